@@ -1,4 +1,4 @@
-"""Measurements: how fast this is, side by side with other systems on the same machine, minute and load. ``make bench``.
+"""Benchmarks (``make bench``), most of them side by side with other systems on the same machine.
 
-Nothing here is a test: numbers move with the machine, so each stands beside the state of the CPUs when it was taken.
+They are not tests: the figures depend on the machine, so each is reported together with the load at the time.
 """

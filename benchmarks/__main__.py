@@ -1,7 +1,7 @@
-"""``python -m benchmarks [NAME …] [--quick] [--write-docs]``: measure, print tables, keep the numbers.
+"""``python -m benchmarks [NAME …] [--quick] [--write-docs]``: run benchmarks, print their tables and save the results.
 
 A benchmark is a module of this package with ``report(quick, say) -> Report``; the first line of its docstring says what it
-measures. One that prints tables of its own instead (``main``, with ``--quick``) is run in a process of its own.
+measures. A module may instead have a ``main`` that takes ``--quick`` and prints its own tables; it runs in a subprocess.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ from benchmarks.peers import PeerFailed
 from benchmarks.show import page, print_report
 
 FIRST = ("real", "failover", "command_line", "simulator")
-"""The order of these; others follow by name."""
+"""These benchmarks come first, in this order. The others follow alphabetically."""
 RESULTS = Path(__file__).parent / "results" / "latest.json"
 DOCS = ROOT / "docs" / "reference" / "benchmarks.md"
 
 
 class Result(msgspec.Struct):
-    """One benchmark as it was run last."""
+    """The latest result of one benchmark."""
 
     when: str
     """UTC"""
@@ -41,9 +41,9 @@ class Result(msgspec.Struct):
 
 
 def benchmarks() -> dict[str, str]:
-    """Name and first line of every benchmark; nothing is imported."""
+    """Map each benchmark's name to the first line of its docstring, without importing it."""
     found = {}
-    for path in sorted(Path(__file__).parent.glob("[!_]*.py"), key=_place):
+    for path in sorted(Path(__file__).parent.glob("[!_]*.py"), key=_sort_key):
         module = ast.parse(path.read_text())
         functions = {node.name for node in module.body if isinstance(node, ast.FunctionDef)}
         if functions & {"report", "main"}:
@@ -51,7 +51,7 @@ def benchmarks() -> dict[str, str]:
     return found
 
 
-def _place(path: Path) -> tuple[int, str]:
+def _sort_key(path: Path) -> tuple[int, str]:
     return FIRST.index(path.stem) if path.stem in FIRST else len(FIRST), path.stem
 
 
@@ -68,17 +68,17 @@ def run(name: str, quick: bool, console: Console) -> Report:
 
 
 def load_results() -> dict[str, Result]:
-    """What was measured before, by name; empty if nothing was, or in another format."""
+    """The saved results by name; empty if there are none, or if their format is outdated."""
     try:
         return msgspec.json.decode(RESULTS.read_bytes(), type=dict[str, Result])
     except (FileNotFoundError, msgspec.ValidationError):
         return {}
 
 
-def write_page(here: dict[str, str], results: dict[str, Result], console: Console) -> None:
+def write_page(available: dict[str, str], results: dict[str, Result], console: Console) -> None:
     """Sections without a result stay as they are."""
     before = DOCS.read_text() if DOCS.exists() else ""
-    now = page([(name, about, results.get(name)) for name, about in here.items()], before)
+    now = page([(name, about, results.get(name)) for name, about in available.items()], before)
     if now != before:
         DOCS.write_text(now)
         console.print(f"written: {DOCS.relative_to(ROOT)}")
@@ -99,22 +99,24 @@ def write_page(here: dict[str, str], results: dict[str, Result], console: Consol
 def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, list_only: bool) -> None:
     """Run the benchmarks NAME (default: all), print their tables and keep the numbers in benchmarks/results/latest.json."""
     console = Console(width=None if sys.stdout.isatty() else 140)
-    here = benchmarks()
+    available = benchmarks()
     if list_only:
-        for name in here:
-            console.print(f"{name:14} {here[name]}", highlight=False)
+        for name in available:
+            console.print(f"{name:14} {available[name]}", highlight=False)
         return
-    unknown = [name for name in names if name not in here]
+    unknown = [name for name in names if name not in available]
     if unknown:
-        raise click.UsageError(f"no benchmark {', '.join(map(repr, unknown))}; the benchmarks are: {', '.join(here)}")
+        raise click.UsageError(
+            f"no benchmark {', '.join(map(repr, unknown))}; the benchmarks are: {', '.join(available)}"
+        )
     results = load_results()
     if no_run:
-        write_page(here, {name: result for name, result in results.items() if not result.quick}, console)
+        write_page(available, {name: result for name, result in results.items() if not result.quick}, console)
         return
     failed = False
     where = machine(Path(tempfile.gettempdir()))
-    for name in names or here:
-        console.rule(f"{name}: {here[name]}", align="left")
+    for name in names or available:
+        console.rule(f"{name}: {available[name]}", align="left")
         try:
             report = run(name, quick, console)
         except PeerFailed as error:
@@ -127,7 +129,7 @@ def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, li
         RESULTS.parent.mkdir(exist_ok=True)
         RESULTS.write_bytes(msgspec.json.format(msgspec.json.encode(results), indent=1))
     if write_docs:
-        write_page(here, results, console)
+        write_page(available, results, console)
     if failed:
         sys.exit(1)
 

@@ -1,7 +1,7 @@
 """The overhead of boxes: etcd in boxes and on loopback, the CPU that the harness uses, and a network round trip.
 
-The same three etcd processes with the same client. On loopback they sync to the disk of this machine, or to memory; in boxes a
-sync ends at our disk, which need not reach the real one.
+Each variant has three etcd nodes and the same client. On loopback the nodes sync to this machine's disk or to memory. In boxes
+they sync to the simulated disk, which does not wait for the real one.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from nemesis.plan import Plan
 from nemesis.port import LinkRule
 
 RATE = 1000
-"""Puts a second, sent by the clock, while our processor time is measured."""
+"""Puts per second while the harness's processor time is measured."""
 NODES = 3
 ROUND_TRIP_BYTES = 100
 ECHO_PORT = 7000
@@ -51,26 +51,26 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
     if missing := Etcd().missing if shutil.which("etcd") is None else "":
         raise PeerFailed(f"etcd is missing: {missing}")
     turns, puts, seconds = (2, 100, 1.0) if quick else (12, 100, 5.0)
-    places = {"loopback, disk": "/var/tmp", "loopback, memory": "/dev/shm", BOXES: ""}
+    locations = {"loopback, disk": "/var/tmp", "loopback, memory": "/dev/shm", BOXES: ""}
     measured: dict[str, dict[str, float]] = {}
-    times: dict[str, list[float]] = {name: [] for name in places}
+    times: dict[str, list[float]] = {name: [] for name in locations}
     with ExitStack() as stack:
-        clusters: dict[str, _Asked] = {}
-        for name, place in places.items():
+        clusters: dict[str, _LoadedCluster] = {}
+        for name, location in locations.items():
             say(f"etcd: {name}")
-            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=place or None)))
-            cluster = _on_loopback(folder, network=len(clusters) + 1) if place else _in_boxes(folder)
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=location or None)))
+            cluster = _on_loopback(folder, network=len(clusters) + 1) if location else _in_boxes(folder)
             clusters[name], ready_s = stack.enter_context(cluster)
             measured[name] = {"ready_s": ready_s}
         say("puts, in turns")
         for turn in range(turns):
-            for name in reversed(places) if turn % 2 else places:
-                times[name] += clusters[name].one_by_one(puts)
-        for name in places:
+            for name in reversed(locations) if turn % 2 else locations:
+                times[name] += clusters[name].put_latencies_ms(puts)
+        for name in locations:
             say(f"{RATE} puts a second: {name}")
             found = sorted(times[name])
-            by_turn = {"p50_ms": statistics.median(found), "p99_ms": found[len(found) * 99 // 100]}
-            measured[name] |= by_turn | clusters[name].by_the_clock(seconds)
+            latencies = {"p50_ms": statistics.median(found), "p99_ms": found[len(found) * 99 // 100]}
+            measured[name] |= latencies | clusters[name].at_fixed_rate(seconds)
     rows = [
         (
             name,
@@ -78,7 +78,7 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
             f"{found['p50_ms']:.2f}",
             f"{found['p99_ms']:.2f}",
             f"{found['answered_per_s']:.0f}",
-            f"{found['ours']:.2f}" if "ours" in found else "",
+            f"{found['harness_cores']:.2f}" if "harness_cores" in found else "",
         )
         for name, found in measured.items()
     ]
@@ -107,26 +107,26 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
     )
 
 
-class _Asked:
-    """A cluster with its client. ``ours``: processes of ours that it needs, whose time is counted."""
+class _LoadedCluster:
+    """Controls the client of a cluster. ``harness`` lists the helper processes whose processor time is counted."""
 
-    def __init__(self, client: SeqQueue, ours: list[psutil.Process] | None = None) -> None:
+    def __init__(self, client: SeqQueue, harness: list[psutil.Process] | None = None) -> None:
         self.client = client
-        self.ours = ours
+        self.harness = harness
 
-    def one_by_one(self, count: int) -> list[float]:
-        """The time of each of so many puts, in ms."""
+    def put_latencies_ms(self, count: int) -> list[float]:
+        """Send ``count`` puts, one at a time."""
         times: list[float] = self._ask({"puts": count})["times"]
         return times
 
-    def by_the_clock(self, seconds: float) -> dict[str, float]:
-        """``RATE`` puts a second; how many were answered, and how many cores we used meanwhile."""
-        before_s = self._used_s()
+    def at_fixed_rate(self, seconds: float) -> dict[str, float]:
+        """Send ``RATE`` puts per second. Returns the rate of replies, and the cores that the harness used meanwhile."""
+        before_s = self._processor_s()
         found: dict[str, float] = self._ask({"seconds": seconds})
-        return found if self.ours is None else {**found, "ours": (self._used_s() - before_s) / seconds}
+        return found if self.harness is None else {**found, "harness_cores": (self._processor_s() - before_s) / seconds}
 
-    def _used_s(self) -> float:
-        return sum(sum(one.cpu_times()[:2]) for one in self.ours or ())
+    def _processor_s(self) -> float:
+        return sum(sum(one.cpu_times()[:2]) for one in self.harness or ())
 
     def _ask(self, order: dict[str, float]) -> dict[str, Any]:
         self.client.put(json.dumps(order).encode())
@@ -135,7 +135,7 @@ class _Asked:
 
 
 @contextmanager
-def _on_loopback(folder: Path, network: int) -> Iterator[tuple[_Asked, float]]:
+def _on_loopback(folder: Path, network: int) -> Iterator[tuple[_LoadedCluster, float]]:
     cluster = Cluster(tuple(Node(f"n{n + 1}", n, f"127.0.{network}.{n + 1}", folder / str(n)) for n in range(NODES)))
     began = time.monotonic()
     with Children() as children:
@@ -153,39 +153,39 @@ def _on_loopback(folder: Path, network: int) -> Iterator[tuple[_Asked, float]]:
         far.close()
         try:
             near.get(timeout=START_S)
-            yield _Asked(near), time.monotonic() - began
+            yield _LoadedCluster(near), time.monotonic() - began
         finally:
             near.close()
             os.waitpid(client, 0)
 
 
 @contextmanager
-def _in_boxes(folder: Path) -> Iterator[tuple[_Asked, float]]:
+def _in_boxes(folder: Path) -> Iterator[tuple[_LoadedCluster, float]]:
     plan = Plan(cluster=PlannedCluster(deployment="system", nodes=NODES))
-    world = BoxesBackend(plan, Etcd(), folder, folder / "data", lambda *_: None)
+    boxes = BoxesBackend(plan, Etcd(), folder, folder / "data", lambda *_: None)
     began = time.monotonic()
     try:
-        world.start()
-        client = world.run_in_clients_box(puts, [node.address for node in world.cluster.nodes])
+        boxes.start()
+        client = boxes.run_in_clients_box(puts, [node.address for node in boxes.cluster.nodes])
         client.queue.get(timeout=START_S)
-        yield _Asked(client.queue, _our_processes()), time.monotonic() - began
+        yield _LoadedCluster(client.queue, _harness_processes()), time.monotonic() - began
     finally:
-        world.close()
+        boxes.close()
 
 
-def _our_processes() -> list[psutil.Process]:
+def _harness_processes() -> list[psutil.Process]:
     below = psutil.Process().children(recursive=True)
     return [one for one in below if one.name().startswith(("supervisor", "switch", "disk", "node"))]
 
 
 def puts(orders: SeqQueue, addresses: list[str]) -> None:
-    """The client: says when etcd answers, then does what it is told."""
+    """The client process. It reports when etcd is ready, and then executes the commands from ``orders``."""
     until = time.monotonic() + START_S
     while True:
         try:
-            line = Connection(CLIENTS, PUT, addresses[0])
-            line.settimeout(ANSWER_S)
-            _put(line, 0)
+            connection = Connection(CLIENTS, PUT, addresses[0])
+            connection.settimeout(ANSWER_S)
+            _put(connection, 0)
             break
         except (OSError, CallFailed):
             if time.monotonic() > until:
@@ -198,7 +198,9 @@ def puts(orders: SeqQueue, addresses: list[str]) -> None:
         except EOFError:
             return
         found: dict[str, Any] = (
-            _in_turn(line, order["puts"]) if "puts" in order else _by_the_clock(line, order["seconds"])
+            _sequentially(connection, order["puts"])
+            if "puts" in order
+            else _at_fixed_rate(connection, order["seconds"])
         )
         orders.put(json.dumps(found).encode())
 
@@ -207,45 +209,45 @@ def _message(number: int) -> bytes:
     return bytes_field(KEY_FIELD, b"key%d" % (number % 64)) + bytes_field(VALUE_FIELD, b"v" * VALUE_BYTES)
 
 
-def _put(line: Connection, number: int) -> None:
-    line.call(_message(number))
-    line.flush()
-    while not line.receive():
-        line.flush()
+def _put(connection: Connection, number: int) -> None:
+    connection.call(_message(number))
+    connection.flush()
+    while not connection.receive():
+        connection.flush()
 
 
-def _in_turn(line: Connection, count: int) -> dict[str, list[float]]:
+def _sequentially(connection: Connection, count: int) -> dict[str, list[float]]:
     times = []
     for number in range(count):
         began = time.perf_counter()
-        _put(line, number)
+        _put(connection, number)
         times.append(round((time.perf_counter() - began) * 1000, 4))
     return {"times": times}
 
 
-def _by_the_clock(line: Connection, seconds: float) -> dict[str, float]:
-    """Every 5 ms so many calls as are due; answers are taken as they come."""
-    line.settimeout(0.005)
+def _at_fixed_rate(connection: Connection, seconds: float) -> dict[str, float]:
+    """Every 5 ms, send the calls that are due, without waiting for replies."""
+    connection.settimeout(0.005)
     began = time.perf_counter()
     sent = answered = 0
     while (now := time.perf_counter() - began) < seconds:
         while sent < now * RATE:
-            line.call(_message(sent))
+            connection.call(_message(sent))
             sent += 1
-        line.flush()
+        connection.flush()
         try:
-            answered += len(line.receive())
+            answered += len(connection.receive())
         except TimeoutError:
             continue
-    line.settimeout(ANSWER_S)
+    connection.settimeout(ANSWER_S)
     while answered < sent:
-        line.flush()
-        answered += len(line.receive())
+        connection.flush()
+        answered += len(connection.receive())
     return {"answered_per_s": answered / (time.perf_counter() - began)}
 
 
 def _round_trips(count: int, fault: bool) -> dict[str, float]:
-    """Between the clients' box and a node that answers every packet; ``fault``: while one is on that spares them all."""
+    """Time UDP round trips from the clients' box to an echo node. With ``fault``, a link fault that drops nothing is active."""
 
     class Echo(Etcd):
         def command(self, node: Node, cluster: Cluster) -> list[str]:
@@ -257,31 +259,31 @@ def _round_trips(count: int, fault: bool) -> dict[str, float]:
 
     with tempfile.TemporaryDirectory() as folder:
         plan = Plan(cluster=PlannedCluster(deployment="system", nodes=1))
-        world = BoxesBackend(plan, Echo(), Path(folder), Path(folder) / "data", lambda *_: None)
+        boxes = BoxesBackend(plan, Echo(), Path(folder), Path(folder) / "data", lambda *_: None)
         try:
-            world.start()
+            boxes.start()
             if fault:
-                world.add_links([LinkRule(0, "drop", CLIENTS_END, 0, {"probability": 0.0, "limit": 0})])
+                boxes.add_links([LinkRule(0, "drop", CLIENTS_END, 0, {"probability": 0.0, "limit": 0})])
             found: dict[str, float] = json.loads(
-                world.run_in_clients_box(trips, world.cluster.nodes[0].address, count).queue.get(timeout=120)
+                boxes.run_in_clients_box(trips, boxes.cluster.nodes[0].address, count).queue.get(timeout=120)
             )
         finally:
-            world.close()
+            boxes.close()
     return found
 
 
 def trips(answer: SeqQueue, address: str, count: int) -> None:
     times: list[float] = []
-    with socket.socket(type=socket.SOCK_DGRAM) as line:
-        line.connect((address, ECHO_PORT))
-        line.settimeout(0.1)
+    with socket.socket(type=socket.SOCK_DGRAM) as connection:
+        connection.connect((address, ECHO_PORT))
+        connection.settimeout(0.1)
         while len(times) < count:
             began = time.perf_counter()
             try:
-                line.send(bytes(ROUND_TRIP_BYTES))
-                line.recv(2000)
+                connection.send(bytes(ROUND_TRIP_BYTES))
+                connection.recv(2000)
             except OSError:
-                time.sleep(0.01)  # it does not listen yet
+                time.sleep(0.01)  # the node is not listening yet
                 continue
             times.append((time.perf_counter() - began) * 1e6)
     times.sort()

@@ -1,8 +1,8 @@
-"""How fast the checkers are. Prints a table: what, size, time, goal. ``python benchmarks/checkers.py [--quick]``
+"""The speed of the checkers: ``python benchmarks/checkers.py [--quick]``.
 
-Each figure is the best of a few runs in one process on one core; memory is the highest of the process so far. The time of
-making the histories is not counted. Porcupine's figures (commit 55508eb, Go 1.27) are of the same kinds of history on two cores
-of another day. They stand only beside rows that time the whole command, including start-up and reading the file.
+Each figure is the best of a few runs on one core, without the time to generate the history. Memory is the peak so far.
+Porcupine's figures (commit 55508eb, Go 1.27) were measured separately, on the same kinds of history and on two cores. They
+appear only in rows that time the whole command, including start-up and reading the file.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def columns(operations: int, keys: int, clients: int, *, cas: bool = False, seed
 def with_log(
     operations: int, keys: int, clients: int, *, cas: bool = False, seed: int = 1
 ) -> tuple[Columns, NDArray[np.int64]]:
-    """The same, and the place of each operation in the log it came from."""
+    """Like ``columns``, but also returns each operation's position in the linearization."""
     rng = np.random.default_rng(seed)
     each = operations // clients
     gaps = rng.exponential(1000.0, (clients, 2 * each)).cumsum(axis=1).astype(np.int64) * 64
@@ -91,7 +91,7 @@ def with_log(
 
 
 def operations(source: Columns) -> list[Op]:
-    """The same as operations of a register."""
+    """Convert the columns to operations on a register."""
     order = np.argsort(source.call)
     names = {READ: "read", WRITE: "write", CAS: "cas"}
     found = []
@@ -99,21 +99,21 @@ def operations(source: Columns) -> list[Op]:
         kind, value = int(source.kind[at]), int(source.cluster[at])
         key = int(source.key_of[value])
         value_or_none = None if source.initial[value] else value
-        asked: Any
+        request: Any
         result: Any
         if kind == READ:
-            asked, result = None, value_or_none
+            request, result = None, value_or_none
         elif kind == WRITE:
-            asked, result = value, None
+            request, result = value, None
         else:
             origin = int(source.source[at])
-            asked, result = (None if source.initial[origin] else origin, value), (True, None)
-        found.append(Op(index, 0, names[kind], key, asked, result, int(source.call[at]), int(source.ret[at])))
+            request, result = (None if source.initial[origin] else origin, value), (True, None)
+        found.append(Op(index, 0, names[kind], key, request, result, int(source.call[at]), int(source.ret[at])))
     return found
 
 
 def parallel_writes(count: int) -> list[Op]:
-    """Writes all in flight at once, then two reads one after the other: 2, then 1, then 2 again is illegal."""
+    """An illegal history: many concurrent writes, followed by two sequential reads that return different values."""
     ops = [Op(i, i, "write", "k", i, None, i, 1000 + i) for i in range(count)]
     return ops + [
         Op(count + n, 99, "read", "k", None, value, 2000 + 2 * n, 2001 + 2 * n) for n, value in enumerate((1, 2))
@@ -128,7 +128,7 @@ def pending_sets(count: int) -> list[Op]:
 
 def ambiguous(seed: int, length: int, clients: int = 5, values: int = 5, crash: float = 0.05) -> list[Op]:
     """A legal history of a compare-and-set register over few values, with clients that crash in the middle."""
-    draw = random.Random(seed)
+    rng = random.Random(seed)
     busy: dict[int, list[Any]] = {}
     process = {client: client for client in range(clients)}
     ops: list[Op] = []
@@ -137,20 +137,20 @@ def ambiguous(seed: int, length: int, clients: int = 5, values: int = 5, crash: 
     fresh = clients
     while len(ops) < length or busy:
         clock += 1
-        client = draw.randrange(clients)
+        client = rng.randrange(clients)
         if client not in busy:
             if len(ops) >= length:
                 if not busy:
                     break
-                client = draw.choice(list(busy))
+                client = rng.choice(list(busy))
             else:
-                f = draw.choice(["read", "write", "cas"])
-                asked = {
+                f = rng.choice(["read", "write", "cas"])
+                request = {
                     "read": None,
-                    "write": draw.randrange(values),
-                    "cas": (draw.randrange(values), draw.randrange(values)),
+                    "write": rng.randrange(values),
+                    "cas": (rng.randrange(values), rng.randrange(values)),
                 }
-                op = Op(len(ops), process[client], f, "k", asked[f], UNKNOWN, clock, NEVER)
+                op = Op(len(ops), process[client], f, "k", request[f], UNKNOWN, clock, NEVER)
                 ops.append(op)
                 busy[client] = [op, False]
                 continue
@@ -166,7 +166,7 @@ def ambiguous(seed: int, length: int, clients: int = 5, values: int = 5, crash: 
             busy[client][1] = True
             continue
         del busy[client]
-        if draw.random() < crash:
+        if rng.random() < crash:
             op.result = UNKNOWN
             process[client] = fresh
             fresh += 1
@@ -180,13 +180,13 @@ def zones_rows(table: Table, size: int) -> None:
         history = columns(size, keys, 10)
         assert check_columns(history).finding is None
         seconds = best(partial(check_columns, history))
-        row(table, f"zones, reads and writes, {keys} keys, 10 clients", size, seconds, "0.3 s")
+        row(table, f"zones, reads and writes, {keys} keys, 10 clients", size, seconds)
     history = columns(size, 1, 20, cas=True)
     assert check_columns(history).finding is None
-    row(table, "zones with compare-and-set, 1 key, 20 clients", size, best(lambda: check_columns(history)), "2 s")
+    row(table, "zones with compare-and-set, 1 key, 20 clients", size, best(lambda: check_columns(history)))
 
 
-def row(table: Table, what: str, size: int, seconds: float, goal: str, porcupine: str = "") -> None:
+def row(table: Table, what: str, size: int, seconds: float, porcupine: str = "") -> None:
     memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1e6
     rate = size / seconds
     table.add_row(
@@ -194,17 +194,16 @@ def row(table: Table, what: str, size: int, seconds: float, goal: str, porcupine
         f"{size:,}",
         f"{seconds * 1e3:,.2f} ms",
         f"{rate:,.0f}/s",
-        goal,
         f"{memory:.2f} GB",
         porcupine,
     )
 
 
 def hard_rows(table: Table) -> None:
-    for what, ops, goal in (
-        ("300 operations by 50 clients on one key", operations(columns(300, 1, 50)), "5 ms"),
-        ("22 parallel writes, then two reads", parallel_writes(22), "5 ms"),
-        ("24 pending compare-and-sets, then a stale read", pending_sets(24), "5 ms"),
+    for what, ops in (
+        ("300 operations by 50 clients on one key", operations(columns(300, 1, 50))),
+        ("22 parallel writes, then two reads", parallel_writes(22)),
+        ("24 pending compare-and-sets, then a stale read", pending_sets(24)),
     ):
         for engine in ("auto", "search") if len(ops) < 300 else ("auto",):
             history = History(ops)
@@ -213,12 +212,11 @@ def hard_rows(table: Table) -> None:
                 f"{what} ({engine})",
                 len(ops),
                 best(partial(check, history, CasRegister(), engine=engine)),
-                goal,
             )
 
 
 def search_rows(table: Table, size: int) -> None:
-    for keys, goal in ((1, "36,000/s"), (100, "300,000/s")):
+    for keys in (1, 100):
         ops = operations(columns(size, keys, 10))
         assert check(History(ops), CasRegister(), engine="search").legal
         row(
@@ -226,12 +224,11 @@ def search_rows(table: Table, size: int) -> None:
             f"search, {keys} keys, 10 clients",
             len(ops),
             best(partial(check, History(ops), CasRegister(), engine="search"), 2),
-            goal,
         )
     ops = ambiguous(5, size // 4, 20, 3, 0)
     assert check(History(ops), CasRegister()).legal
     what = "search, one key, 20 clients, three values written again and again"
-    row(table, what, len(ops), best(partial(check, History(ops), CasRegister()), 2), "")
+    row(table, what, len(ops), best(partial(check, History(ops), CasRegister()), 2))
     histories = [ambiguous(seed, 100 + seed) for seed in range(100)]
     total = sum(len(ops) for ops in histories)
     row(
@@ -239,7 +236,6 @@ def search_rows(table: Table, size: int) -> None:
         "100 ambiguous histories over five values, crashed clients",
         total,
         best(lambda: [check(History(ops), CasRegister()) for ops in histories], 2),
-        "0.4 s",
     )
 
 
@@ -247,7 +243,7 @@ def witness_rows(table: Table, size: int) -> None:
     for keys in (1, 100):
         history, place = with_log(size, keys, 10)
         assert check_witness(history, place) is None
-        row(table, f"witness, {keys} keys", size, best(partial(check_witness, history, place)), "0.2 s")
+        row(table, f"witness, {keys} keys", size, best(partial(check_witness, history, place)))
 
 
 def record_rows(table: Table, size: int) -> None:
@@ -262,7 +258,7 @@ def record_rows(table: Table, size: int) -> None:
                 writer.write(rows)
                 rows.clear()
         writer.close()
-        row(table, "read a stored history", size, best(partial(read_rows, path, Operation)), "1 s")
+        row(table, "read a stored history", size, best(partial(read_rows, path, Operation)))
 
 
 def import_rows(table: Table, size: int) -> None:
@@ -275,27 +271,25 @@ def import_rows(table: Table, size: int) -> None:
         lines, edn = Path(folder) / "h.jsonl", Path(folder) / "h.edn"
         write_native(lines, history)
         write_edn(edn, history, keyed=False)
-        row(table, "import native JSON lines", size, best(partial(read_history, lines), 2), "")
-        text = edn.read_text().replace(', :key "k"', "")
+        row(table, "import native JSON lines", size, best(partial(read_history, lines), 2))
+        text = edn.read_text().replace(', :key "k"')
         edn.write_text(text)
-        row(table, "import EDN", size, best(partial(read_history, edn), 2), "100,000/s")
+        row(table, "import EDN", size, best(partial(read_history, edn), 2))
 
 
-def judged_rows(table: Table, size: int) -> None:
-    """``torture check FILE`` from a cold start: processor time of the command, all in all."""
+def cold_start_rows(table: Table, size: int) -> None:
+    """The total processor time of ``torture check FILE``, including start-up."""
     with tempfile.TemporaryDirectory() as folder:
         edn, transactions = Path(folder) / "h.edn", Path(folder) / "transactions.edn"
         write_edn(edn, events(size, 100))
         write_edn(transactions, appends(size // 10), keyed=False)
-        as_jepsen = (
-            transactions.read_text().replace('":append"', ":append").replace('":r"', ":r").replace(', :key ""', "")
-        )
+        as_jepsen = transactions.read_text().replace('":append"', ":append").replace('":r"', ":r").replace(', :key ""')
         transactions.write_text(as_jepsen)
-        row(table, "check EDN, cold start", size, command_time(edn), "10 s")
-        row(table, "check transactions of appends (EDN), cold start", size // 10, command_time(transactions), "10 s")
+        row(table, "check EDN, cold start", size, command_time(edn))
+        row(table, "check transactions of appends (EDN), cold start", size // 10, command_time(transactions))
 
 
-def compared_rows(table: Table, size: int) -> None:
+def porcupine_rows(table: Table, size: int) -> None:
     """The whole command, on the histories that Porcupine was given."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "h.jsonl"
@@ -313,7 +307,6 @@ def compared_rows(table: Table, size: int) -> None:
                 f"check JSON lines, cold start: {what}",
                 len(ops),
                 command_time(path, code),
-                "",
                 porcupine * comparable,
             )
 
@@ -352,28 +345,28 @@ def as_events(ops: list[Op]) -> Iterator[Operation]:
 
 def appends(size: int) -> Iterator[Operation]:
     """Transactions that append to lists and read them, one after the other."""
-    draw = random.Random(3)
+    rng = random.Random(3)
     lists: dict[int, list[int]] = {}
     for at in range(size):
-        asked: list[Any] = []
-        answered: list[Any] = []
-        for step in range(draw.randrange(1, 5)):
-            key = at // 1000 * 10 + draw.randrange(10)
-            if draw.random() < 0.5:
-                asked.append([":append", key, 4 * at + step])
+        request: list[Any] = []
+        response: list[Any] = []
+        for step in range(rng.randrange(1, 5)):
+            key = at // 1000 * 10 + rng.randrange(10)
+            if rng.random() < 0.5:
+                request.append([":append", key, 4 * at + step])
                 lists.setdefault(key, []).append(4 * at + step)
-                answered.append(asked[-1])
+                response.append(request[-1])
             else:
-                asked.append([":r", key, None])
-                answered.append([":r", key, list(lists.get(key, ())) or None])
-        yield Operation("invoke", 2 * at, at % 20, at, "txn", "", asked)
-        yield Operation("ok", 2 * at + 1, at % 20, at, "txn", "", answered)
+                request.append([":r", key, None])
+                response.append([":r", key, list(lists.get(key, ())) or None])
+        yield Operation("invoke", 2 * at, at % 20, at, "txn", "", request)
+        yield Operation("ok", 2 * at + 1, at % 20, at, "txn", "", response)
 
 
 def agreement_rows(table: Table, slots: int) -> None:
     slot = np.tile(np.arange(slots, dtype=np.int64), 5)
     value = slot.copy()
-    row(table, "agreement, 5 learners", 5 * slots, best(lambda: disagreements(slot, value)), "0.2 s")
+    row(table, "agreement, 5 learners", 5 * slots, best(lambda: disagreements(slot, value)))
 
 
 def online_rows(table: Table, slots: int) -> None:
@@ -393,7 +386,7 @@ def online_rows(table: Table, slots: int) -> None:
             oracles.observe(*event)
         assert not oracles.violations
 
-    row(table, "online invariants (events)", len(events), best(feed), "2,000,000/s")
+    row(table, "online invariants (events)", len(events), best(feed))
 
 
 @click.command()
@@ -403,7 +396,7 @@ def main(quick: bool, huge: bool) -> None:
     """Time every checker and print a table."""
     scale = 10 if quick else 1
     table = Table(title="Checkers")
-    for name in ("what", "operations", "time", "rate", "goal", "memory so far", "Porcupine"):
+    for name in ("what", "operations", "time", "rate", "memory so far", "Porcupine"):
         table.add_column(name, justify="left" if name == "what" else "right")
     hard_rows(table)
     zones_rows(table, 1_000_000 // scale)
@@ -413,8 +406,8 @@ def main(quick: bool, huge: bool) -> None:
     witness_rows(table, 1_000_000 // scale)
     record_rows(table, 1_000_000 // scale)
     import_rows(table, 100_000 // scale)
-    judged_rows(table, 1_000_000 // scale)
-    compared_rows(table, 1_000_000 // scale)
+    cold_start_rows(table, 1_000_000 // scale)
+    porcupine_rows(table, 1_000_000 // scale)
     if huge:
         zones_rows(table, 10_000_000)
     Console(width=170).print(table)

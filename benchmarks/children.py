@@ -1,4 +1,4 @@
-"""Processes that a benchmark starts: killed when it ends, however it ends."""
+"""Starts the processes of a benchmark, and makes sure that they are killed when it ends."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from typing import Any
 from harness.ipc.children import die_with_parent
 
 ROOT = Path(__file__).parent.parent
-DEATH_S = 5.0
+EXIT_TIMEOUT_S = 5.0
 
 
 class Children:
-    """A context: all processes started in it, and their groups, are gone when it is left."""
+    """A context manager that kills the process group of every process started through it."""
 
     def __init__(self) -> None:
         self.processes: list[subprocess.Popen[str]] = []
@@ -29,13 +29,13 @@ class Children:
             if process.poll() is None:
                 os.killpg(process.pid, 9)
         for process in self.processes:
-            process.wait(timeout=DEATH_S)
+            process.wait(timeout=EXIT_TIMEOUT_S)
             for pipe in (process.stdin, process.stdout):
                 if pipe is not None:
                     pipe.close()
 
     def start(self, arguments: list[str], log: Path, **options: Any) -> subprocess.Popen[str]:
-        """A process in a group of its own; what it prints as errors goes to ``log``."""
+        """Start a process in a new process group, with its standard error appended to ``log``."""
         parent = os.getpid()
         with log.open("a") as errors:
             process = subprocess.Popen(

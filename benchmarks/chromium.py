@@ -24,7 +24,7 @@ ANSWER_SECONDS = 60
 
 
 class Browser:
-    """One page of a headless Chromium. ``problems`` and ``requests`` collect what the page logs and asks for."""
+    """One page of a headless Chromium. ``problems`` and ``requests`` collect the page's errors and network requests."""
 
     def __init__(self, program: str, profile: Path) -> None:
         their_read, self._write = os.pipe()
@@ -89,7 +89,7 @@ class Browser:
     def open(
         self, path: Path | str, *, width: int = 1200, height: int = 900, dark: bool = False, scripted: bool = True
     ) -> None:
-        """Load a file or an address and wait until it is complete and painted; without scripts, until it is loaded."""
+        """Load a file or URL, and wait until it is painted (or only loaded, if scripts are disabled)."""
         self.call("Emulation.setScriptExecutionDisabled", value=not scripted)
         self.problems.clear()
         self.requests.clear()

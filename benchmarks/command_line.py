@@ -12,7 +12,6 @@ from pathlib import Path
 from benchmarks.measure import Report, Table, busy_share
 
 RUNS, QUICK_RUNS = 15, 5
-GOAL_MS = 150.0
 TORTURE = Path(sys.executable).with_name("torture")
 
 
@@ -25,13 +24,6 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
         times.append((time.perf_counter() - began) * 1e3)
     median = statistics.median(times)
     say(f"torture --help: median {median:.0f} ms")
-    row = (
-        "torture --help",
-        f"{median:.0f} ms",
-        f"< {GOAL_MS:.0f} ms",
-        "yes" if median < GOAL_MS else "no",
-        f"{min(times):.0f} ms",
-        f"{busy:.0%}",
-    )
-    columns = ("command", "median", "goal", "reached", "least", "CPUs busy before")
+    row = ("torture --help", f"{median:.0f} ms", f"{min(times):.0f} ms", f"{busy:.0%}")
+    columns = ("command", "median", "minimum", "CPUs busy before")
     return Report((Table("Command line", columns, (row,)),), {"times_ms": times})

@@ -1,4 +1,4 @@
-"""What the disk of a boxed node costs: small synced writes, large ones, reads and names, beside this machine's own folders."""
+"""The speed of a boxed node's simulated disk, compared with this machine's disk and memory."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from harness.backends.boxes.namespaces import Space, become_root_of_new_users, u
 
 RECORD = b"x" * 100
 PAGE, LARGE = bytes(4096), bytes(1 << 20)
-WORDS = ("appends with fdatasync /s", "writes of 4 KiB /s", "write MB/s", "read MB/s", "files made and removed /s")
+COLUMNS = ("appends with fdatasync /s", "writes of 4 KiB /s", "write MB/s", "read MB/s", "files made and removed /s")
 
 
 def report(quick: bool, say: Callable[[str], None]) -> Report:
@@ -32,27 +32,27 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
     for name, place in (("disk of a boxed node", None), ("this machine's disk", "/var/tmp"), ("memory", "/dev/shm")):
         say(name)
         with tempfile.TemporaryDirectory(dir=place) as folder:
-            found[name] = _measured_apart(Path(folder), scale, ours=place is None)
+            found[name] = _measure_in_child(Path(folder), scale, simulated=place is None)
     rows = tuple((name, *(f"{figure:,.0f}" for figure in figures)) for name, figures in found.items())
-    return Report((Table("disks, one writer", ("where", *WORDS), rows),), {"disks": found})
+    return Report((Table("disks, one writer", ("where", *COLUMNS), rows),), {"disks": found})
 
 
-def _measured_apart(folder: Path, scale: int, ours: bool) -> list[float]:
-    """In a process of its own, which for a disk of ours has a namespace of its own."""
-    answer, say = os.pipe()
+def _measure_in_child(folder: Path, scale: int, simulated: bool) -> list[float]:
+    """Measure in a child process, because mounting the simulated disk needs a new namespace."""
+    reader, writer = os.pipe()
     pid = os.fork()
     if pid == 0:
         try:
-            place, control = _serve(folder) if ours else (folder, None)
-            os.write(say, json.dumps(measure(place, scale)).encode())
+            place, control = _serve(folder) if simulated else (folder, None)
+            os.write(writer, json.dumps(measure(place, scale)).encode())
             if control is not None:
                 control.close()
         except BaseException:
             traceback.print_exc()
         finally:
             os._exit(0)
-    os.close(say)
-    with os.fdopen(answer) as file:
+    os.close(writer)
+    with os.fdopen(reader) as file:
         figures = file.read()
     os.waitpid(pid, 0)
     if not figures:
@@ -62,7 +62,7 @@ def _measured_apart(folder: Path, scale: int, ours: bool) -> list[float]:
 
 
 def _serve(folder: Path) -> tuple[Path, DiskControl]:
-    """A mounted disk."""
+    """Mount a simulated disk below ``folder``, and start its server."""
     become_root_of_new_users()
     unshare(Space.MOUNTS)
     place, backing = folder / "disk", folder / "bytes"
@@ -80,7 +80,7 @@ def _serve(folder: Path) -> tuple[Path, DiskControl]:
 
 
 def measure(folder: Path, scale: int) -> list[float]:
-    """Figures in the order of ``WORDS``."""
+    """Figures in the order of ``COLUMNS``."""
     log = os.open(folder / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
 
     def append() -> None:
@@ -88,13 +88,13 @@ def measure(folder: Path, scale: int) -> list[float]:
         os.fdatasync(log)
 
     data = os.open(folder / "data", os.O_RDWR | os.O_CREAT)
-    places = iter(range(1 << 30))
-    figures = [_rate(append, 200 * scale), _rate(lambda: os.pwrite(data, PAGE, 4096 * next(places)), 1000 * scale)]
-    places = iter(range(1 << 30))
-    figures.append(_rate(lambda: os.pwrite(data, LARGE, len(LARGE) * next(places)), 20 * scale) * len(LARGE) / 1e6)
+    offsets = iter(range(1 << 30))
+    figures = [_rate(append, 200 * scale), _rate(lambda: os.pwrite(data, PAGE, 4096 * next(offsets)), 1000 * scale)]
+    offsets = iter(range(1 << 30))
+    figures.append(_rate(lambda: os.pwrite(data, LARGE, len(LARGE) * next(offsets)), 20 * scale) * len(LARGE) / 1e6)
     os.posix_fadvise(data, 0, 0, os.POSIX_FADV_DONTNEED)
-    places = iter(range(1 << 30))
-    figures.append(_rate(lambda: os.pread(data, len(LARGE), len(LARGE) * next(places)), 20 * scale) * len(LARGE) / 1e6)
+    offsets = iter(range(1 << 30))
+    figures.append(_rate(lambda: os.pread(data, len(LARGE), len(LARGE) * next(offsets)), 20 * scale) * len(LARGE) / 1e6)
 
     def make_and_remove() -> None:
         (folder / "new").touch()

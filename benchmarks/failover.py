@@ -1,7 +1,7 @@
 """Failover: how long clients wait when the leader of three replicas is killed (SIGKILL), in units of election timeouts.
 
-From the last answer of the killed leader to the first answer of its successor, as the clients saw them. The election timeout
-is the lowest one: each wait is drawn from [1, 2) times it.
+The wait lasts from the killed leader's last reply to its successor's first reply, as seen by the clients. The unit is the
+minimum election timeout; each actual timeout is between one and two times that.
 """
 
 from __future__ import annotations
@@ -24,8 +24,7 @@ FIRST_NS = 1 * SECOND
 PERIOD_NS = 1_250_000_000
 DOWN_NS = 600_000_000
 """In virtual time; real time is longer by ``timing.scale``."""
-GOAL = 3.0
-USUAL = Workload(clients=16, rate=400.0, keys=16, mix={"write": 1.0})
+DEFAULT_WORKLOAD = Workload(clients=16, rate=400.0, keys=16, mix={"write": 1.0})
 
 
 def report(quick: bool, say: Callable[[str], None]) -> Report:
@@ -48,30 +47,18 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
         str(len(units)),
         f"{timeout_ns / 1e6:.0f} ms",
         f"{median:.2f}",
-        f"≤ {GOAL:g}",
-        "yes" if median <= GOAL else "no",
         f"{units[0]:.2f}",
         f"{units[-1]:.2f}",
         f"{statistics.median(waits_ns) / 1e6:.0f} ms",
         f"{busy:.0%}",
     )
-    columns = (
-        "kills",
-        "election timeout",
-        "median (timeouts)",
-        "goal",
-        "reached",
-        "least",
-        "most",
-        "median",
-        "CPUs busy before",
-    )
+    columns = ("kills", "election timeout", "median (timeouts)", "minimum", "maximum", "median", "CPUs busy before")
     note = "Time from the killed leader's last reply to the new leader's first reply. Logs are synced to disk."
     return Report((Table("Failover", columns, (row,), (note,)),), {"election_timeouts": units})
 
 
-def kill_plan(kills: int, workload: Workload = USUAL, period_ns: int = PERIOD_NS) -> Plan:
-    """``kills`` kills of whoever leads, far enough apart that the cluster is whole again before each."""
+def kill_plan(kills: int, workload: Workload = DEFAULT_WORKLOAD, period_ns: int = PERIOD_NS) -> Plan:
+    """A plan that kills the leader ``kills`` times, far enough apart for the cluster to recover in between."""
     return Plan(
         name="failover",
         duration_ns=FIRST_NS + kills * period_ns,
@@ -84,7 +71,7 @@ def kill_plan(kills: int, workload: Workload = USUAL, period_ns: int = PERIOD_NS
 
 
 def outages_ns(faults: Sequence[FaultEvent], history: Sequence[Operation], names: Sequence[str]) -> list[int]:
-    """For each kill: the time from the victim's last answer to the first one of another agent."""
+    """For each kill, the time from the victim's last reply to the first reply from another node."""
     answers = [(operation.time_ns, operation.node) for operation in history if operation.type == "ok"]
     waits: list[int] = []
     for fault in faults:

@@ -1,6 +1,6 @@
-"""Samples, and the state of the machine they were taken in.
+"""The data types of benchmark results, and probes of the machine's state.
 
-A cluster's sample is a closed loop: so many clients, each with one write in flight, counted for some seconds after a warm-up.
+Clusters are measured in a closed loop: each client has one write in flight, and writes are counted after a warm-up.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ PROBE_RECORD = b"x" * 128
 
 
 class Load(msgspec.Struct, frozen=True):
-    """What a cluster is asked to do: ``outstanding`` clients write values of ``VALUE_BYTES`` to ``KEYS`` keys."""
+    """A load in which ``outstanding`` clients write values of ``VALUE_BYTES`` to ``KEYS`` keys."""
 
     place: Place
     outstanding: int
@@ -41,7 +41,7 @@ class Load(msgspec.Struct, frozen=True):
 
 
 class Outcome(msgspec.Struct, frozen=True):
-    """What a cluster did: answered writes a second and their latency in ms (None: not measured)."""
+    """The throughput of acknowledged writes, and their latency if it was measured."""
 
     commits_per_s: float
     p50_ms: float | None
@@ -49,18 +49,18 @@ class Outcome(msgspec.Struct, frozen=True):
 
 
 class Sample(msgspec.Struct, frozen=True):
-    """An outcome and the CPUs beside it, as shares of all CPUs (0 to 1)."""
+    """An outcome together with the CPU utilization, from 0 to 1."""
 
     system: str
     load: Load
     outcome: Outcome
     busy_before: float
-    """Just before, when only others ran."""
+    """The utilization just before the sample, caused by other processes."""
     busy_during: float
 
 
 class Machine(msgspec.Struct, frozen=True):
-    """Where numbers come from."""
+    """The machine on which a benchmark ran."""
 
     cpus: int
     cpu: str
@@ -68,7 +68,7 @@ class Machine(msgspec.Struct, frozen=True):
     kernel: str
     python: str
     load_average: float
-    """Over the minute before."""
+    """The load average over the minute before the benchmark."""
     sync_idle_ms: float
     """Median of fdatasync after a small append, CPUs otherwise idle."""
     sync_busy_ms: float
@@ -76,7 +76,7 @@ class Machine(msgspec.Struct, frozen=True):
 
 
 class Table(msgspec.Struct, frozen=True):
-    """A table of a report. Every row has a text for every column; notes stand below."""
+    """A table of a report. The notes are printed below it."""
 
     title: str
     columns: tuple[str, ...]
@@ -85,16 +85,16 @@ class Table(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What one benchmark found: tables to read, numbers to compute with."""
+    """The result of one benchmark: formatted tables, and the raw numbers."""
 
     tables: tuple[Table, ...]
     numbers: dict[str, object] = {}
     text: str = ""
-    """What a benchmark that writes its own tables printed."""
+    """The output of a benchmark that prints its own tables."""
 
 
 def outcome(latencies_ns: Sequence[int], seconds: float) -> Outcome:
-    """Of the writes answered within ``seconds``. Raises ValueError if there are too few to speak of."""
+    """Summarize the writes that were acknowledged within ``seconds``. Raises ValueError if there are fewer than two."""
     if len(latencies_ns) < 2 or seconds <= 0:
         raise ValueError(f"{len(latencies_ns)} writes were answered in {seconds:g} s: nothing to measure")
     ordered = sorted(latencies_ns)
@@ -106,7 +106,7 @@ def outcome(latencies_ns: Sequence[int], seconds: float) -> Outcome:
 
 
 def median_outcome(outcomes: Sequence[Outcome]) -> Outcome:
-    """Of several runs of one system at one load: the median rate, and the medians of the latencies."""
+    """The median rate and latencies over several runs of one system at one load."""
     return Outcome(
         statistics.median(one.commits_per_s for one in outcomes),
         _median(one.p50_ms for one in outcomes),
@@ -125,12 +125,12 @@ def busy_share(seconds: float) -> float:
 
 
 class BusyMeter:
-    """A context that looks how busy the CPUs are, a few times a second; ``share``: the median."""
+    """A context manager that samples the CPU utilization a few times per second. ``share`` is the median."""
 
     def __init__(self) -> None:
         self._seen: list[float] = []
         self._over = threading.Event()
-        self._thread = threading.Thread(target=self._look, daemon=True)
+        self._thread = threading.Thread(target=self._sample, daemon=True)
 
     def __enter__(self) -> BusyMeter:
         self._thread.start()
@@ -144,7 +144,7 @@ class BusyMeter:
     def share(self) -> float:
         return statistics.median(self._seen)
 
-    def _look(self) -> None:
+    def _sample(self) -> None:
         psutil.cpu_percent()
         while True:
             over = self._over.wait(BUSY_STEP_S)
@@ -166,7 +166,7 @@ def sync_probe_ms(directory: Path, syncs: int = PROBE_SYNCS) -> float:
 
 
 def machine(directory: Path) -> Machine:
-    """This machine; ``directory``: where logs of disk loads will live."""
+    """Describe this machine. Syncs are timed in ``directory``."""
     load_average = os.getloadavg()[0]
     idle_ms = sync_probe_ms(directory)
     cpus = os.cpu_count() or 1

@@ -1,4 +1,4 @@
-"""Reads of our cluster through the log, by index and by lease, taking turns in one run.
+"""Read throughput of the built-in Paxos: through the log, by read index and by lease, measured alternately in one run.
 
 All clients only read. The log is on disk and synced.
 """
@@ -11,7 +11,7 @@ from typing import get_args
 import msgspec
 
 from benchmarks.measure import Load, Outcome, Place, Report, Table, median_outcome
-from benchmarks.peers.ours import Ours
+from benchmarks.peers.built_in import BuiltInPaxos
 from benchmarks.real import take
 from nemesis.plan import Plan, Reads
 
@@ -20,8 +20,8 @@ ROUNDS, SECONDS, QUICK_SECONDS = 2, 3.0, 0.5
 NAMES: dict[Reads, str] = {"log": "through the log", "index": "by index", "lease": "by lease"}
 
 
-class OursReading(Ours):
-    """Our cluster under a load of reads that go this way."""
+class ReadLoad(BuiltInPaxos):
+    """The built-in Paxos under a read-only load, with one of its ways to serve reads."""
 
     def __init__(self, way: Reads) -> None:
         super().__init__()
@@ -38,7 +38,7 @@ class OursReading(Ours):
 
 
 def report(quick: bool, say: Callable[[str], None]) -> Report:
-    systems = [OursReading(way) for way in get_args(Reads)]
+    systems = [ReadLoad(way) for way in get_args(Reads)]
     rows: list[tuple[str, ...]] = []
     numbers: dict[str, object] = {}
     for outstanding in OUTSTANDING:
@@ -55,7 +55,7 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
             rows.append((str(outstanding), name, rate, f"{one.commits_per_s:,.0f}", _ms(one.p50_ms), _ms(one.p99_ms)))
         numbers[str(outstanding)] = {name: msgspec.to_builtins(one) for name, one in medians.items()}
     columns = ("outstanding", "reads", "rate / through the log", "reads/s", "p50 ms", "p99 ms")
-    return Report((Table("Reads", columns, tuple(rows), ("Medians over the turns.",)),), numbers)
+    return Report((Table("Reads", columns, tuple(rows), ("The figures are medians.",)),), numbers)
 
 
 def _ms(value: float | None) -> str:

@@ -1,6 +1,6 @@
 """Write throughput of the built-in Paxos and other systems under the same load, measured alternately (A B B A) in one run.
 
-Turns cancel what drifts slowly on a machine that others use too. A system that is missing is named with how to install it.
+Alternating cancels slow drift on a shared machine. A system that is not installed is reported with its install command.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from benchmarks.measure import (
     VALUE_BYTES,
     BusyMeter,
     Load,
-    Outcome,
     Place,
     Report,
     Sample,
@@ -24,24 +23,24 @@ from benchmarks.measure import (
     median_outcome,
 )
 from benchmarks.peers import PeerFailed, System
+from benchmarks.peers.built_in import BuiltInPaxos
 from benchmarks.peers.etcd import Etcd
-from benchmarks.peers.ours import Ours
 from benchmarks.peers.paxos_package import PaxosPackage
 from benchmarks.peers.pysyncobj_cluster import PySyncObjCluster
 
 SECONDS, QUICK_SECONDS = 3.0, 1.0
 ROUNDS = {1: 4}
-"""Outstanding -> how often all take a turn there and one back; once, if it is not here. One client alone waits for every
-wake-up of every process in turn, so the rates of its turns differ by a fifth and more on a machine that others use."""
-LOOK_S = 0.2
+"""Outstanding requests -> the number of A B B A rounds (default: 1). A single client waits for every process to wake up in
+turn, so on a shared machine its samples differ by 20 % or more."""
+PROBE_S = 0.2
 CONTENDED = 0.15
-"""Above this share of the CPUs taken by others a sample counts as contended."""
+"""A sample counts as contended if other processes used more than this share of the CPUs."""
 
 Say = Callable[[str], None]
 
 
 class Contest(msgspec.Struct, frozen=True):
-    """Who is measured at which loads. The first system is ours."""
+    """Systems that are compared at the same loads. The first is the built-in Paxos."""
 
     title: str
     systems: tuple[System, ...]
@@ -49,31 +48,12 @@ class Contest(msgspec.Struct, frozen=True):
     outstanding: tuple[int, ...]
 
 
-class Goal(msgspec.Struct, frozen=True):
-    """What ours shall reach: ``least`` times the rate of ``against``, or ``least`` commits a second if that is empty."""
-
-    place: Place
-    outstanding: int
-    against: str
-    least: float
-    ours: str = "ours"
-
-
-OURS, PYSYNCOBJ, ETCD, PAXOS = Ours(), PySyncObjCluster(), Etcd(), PaxosPackage()
-CLASSIC, CLASSIC_SINGLE = Ours("classic"), Ours("classic", batch=1)
+BUILT_IN, PYSYNCOBJ, ETCD, PAXOS = BuiltInPaxos(), PySyncObjCluster(), Etcd(), PaxosPackage()
+CLASSIC, CLASSIC_SINGLE = BuiltInPaxos("classic"), BuiltInPaxos("classic", batch=1)
 CONTESTS = (
-    Contest("Logs in memory", (OURS, PYSYNCOBJ), "memory", (1, 16, 64)),
-    Contest("Logs on disk", (OURS, ETCD, PYSYNCOBJ), "disk", (1, 16, 64)),
-    Contest("Classic roles, in memory", (CLASSIC, CLASSIC_SINGLE, PAXOS), "memory", (64,)),
-)
-GOALS = (
-    Goal("memory", 1, PYSYNCOBJ.name, 1.0),
-    Goal("memory", 16, PYSYNCOBJ.name, 2.0),
-    Goal("memory", 64, "", 12_000),
-    Goal("disk", 16, ETCD.name, 1.0),
-    Goal("disk", 64, "", 8_000),
-    Goal("memory", 64, PAXOS.name, 3.0, CLASSIC.name),
-    Goal("memory", 64, PAXOS.name, 3.0, CLASSIC_SINGLE.name),
+    Contest("Logs in memory", (BUILT_IN, PYSYNCOBJ), "memory", (1, 16, 64)),
+    Contest("Logs on disk", (BUILT_IN, ETCD, PYSYNCOBJ), "disk", (1, 16, 64)),
+    Contest("Separate roles, logs in memory", (CLASSIC, CLASSIC_SINGLE, PAXOS), "memory", (64,)),
 )
 
 Key = tuple[str, Place, int]
@@ -81,14 +61,14 @@ Key = tuple[str, Place, int]
 
 
 def report(quick: bool, say: Say) -> Report:
-    """Measure all contests. ``say`` is told of each sample as it is taken."""
+    """Measure all contests. ``say`` prints each sample as it is taken."""
     samples: list[Sample] = []
     failures: list[str] = []
     for contest in CONTESTS:
         samples.extend(_samples(contest, quick, say, failures))
-    medians = {key: median_outcome([one.outcome for one in found]) for key, found in _by_key(samples).items()}
-    tables = [_goals_table(medians, failures)]
-    tables += [_contest_table(contest, samples) for contest in CONTESTS]
+    tables = [_contest_table(contest, samples) for contest in CONTESTS]
+    if failures:
+        tables.append(Table("Not measured", ("reason",), tuple((failure,) for failure in failures)))
     return Report(tuple(tables), {"samples": samples, "failures": failures})
 
 
@@ -97,7 +77,7 @@ def _samples(contest: Contest, quick: bool, say: Say, failures: list[str]) -> It
     for system in contest.systems:
         missing = system.missing()
         if missing:
-            _add(failures, f"{system.name} is not here; install it: {missing}")
+            _add(failures, f"{system.name} is not installed; run: {missing}")
         else:
             present.append(system)
     for outstanding in contest.outstanding:
@@ -116,8 +96,8 @@ def _samples(contest: Contest, quick: bool, say: Say, failures: list[str]) -> It
 
 
 def take(system: System, load: Load) -> Sample:
-    """One sample, in a directory of its own that is gone afterwards."""
-    busy_before = busy_share(LOOK_S)
+    """Take one sample, in a temporary directory."""
+    busy_before = busy_share(PROBE_S)
     with (
         tempfile.TemporaryDirectory(prefix="paxos-benchmark-", ignore_cleanup_errors=True) as directory,
         BusyMeter() as meter,
@@ -133,40 +113,21 @@ def _by_key(samples: list[Sample]) -> dict[Key, list[Sample]]:
     return found
 
 
-def _goals_table(medians: dict[Key, Outcome], failures: list[str]) -> Table:
-    rows = []
-    for goal in GOALS:
-        ours = medians.get((goal.ours, goal.place, goal.outstanding))
-        other = medians.get((goal.against, goal.place, goal.outstanding))
-        what = f"{goal.place}, {goal.outstanding} outstanding" if goal.ours == OURS.name else goal.ours
-        if goal.against:
-            wanted = f"≥ {goal.least:g} × {goal.against}"
-            reached = ours.commits_per_s / other.commits_per_s if ours and other else None
-            shown = "not measured" if reached is None else f"{reached:.2f} ×"
-        else:
-            wanted = f"≥ {goal.least:,.0f} commits/s"
-            reached = ours.commits_per_s if ours else None
-            shown = "not measured" if reached is None else f"{reached:,.0f} commits/s"
-        rows.append((what, wanted, shown, "" if reached is None else "yes" if reached >= goal.least else "no"))
-    return Table(
-        "The built-in Paxos against other systems",
-        ("load", "goal", "measured", "reached"),
-        tuple(rows),
-        tuple(failures),
-    )
-
-
 def _contest_table(contest: Contest, samples: list[Sample]) -> Table:
     by_key = _by_key(samples)
     rows = []
     for outstanding in contest.outstanding:
-        ours = by_key.get((contest.systems[0].name, contest.place, outstanding))
+        built_in = by_key.get((contest.systems[0].name, contest.place, outstanding))
         for system in contest.systems:
             found = by_key.get((system.name, contest.place, outstanding))
             if not found:
                 continue
             middle = median_outcome([one.outcome for one in found])
-            ratio = median_outcome([one.outcome for one in ours]).commits_per_s / middle.commits_per_s if ours else None
+            ratio = (
+                median_outcome([one.outcome for one in built_in]).commits_per_s / middle.commits_per_s
+                if built_in
+                else None
+            )
             rows.append(
                 (
                     str(outstanding),
@@ -183,7 +144,7 @@ def _contest_table(contest: Contest, samples: list[Sample]) -> Table:
     columns = (
         "outstanding",
         "system",
-        "ours / this system",
+        "built-in / this system",
         "commits/s",
         "p50 ms",
         "p99 ms",
@@ -202,8 +163,8 @@ def _notes(contest: Contest, samples: list[Sample]) -> Iterator[str]:
     contended = sum(one.busy_before > CONTENDED for one in seen)
     if contended:
         yield (
-            f"Contended: in {contended} of {len(seen)} samples others took more than {CONTENDED:.0%} of the CPUs just before;"
-            " trust the ratios, not the rates."
+            f"Contended: in {contended} of {len(seen)} samples, other processes used more than {CONTENDED:.0%} of the CPUs "
+            "just before; trust the ratios, not the rates."
         )
 
 

@@ -1,8 +1,7 @@
-"""The page of a long run: how long it takes to build, how large it is, and how soon a browser shows it.
+"""The report of a long run: how long it takes to build, how large it is, and how soon a browser shows it.
 
-A real cluster is tortured at a high rate until about 100,000 operations are on record, and judged. Then `torture report` builds
-its pages anew, each time in a fresh process, and a headless Chromium opens them: from the request to the second frame after
-the page is loaded, its scripts run and its panels drawn.
+A real-time run records about 100,000 operations. Then `torture report` builds its page several times, each in a fresh process,
+and a headless Chromium opens it. Opening is timed from the request until the second frame after the page has loaded.
 """
 
 from __future__ import annotations
@@ -38,34 +37,26 @@ RUN = (
     "1",
 )
 BUILDS, OPENINGS = 3, 5
-GOALS = {"build": 10.0, "size": 1.5e6, "open": 2.0}
-"""Seconds, bytes, seconds."""
 
 Say = Callable[[str], None]
 
 
 def report(quick: bool, say: Say) -> Report:
     with tempfile.TemporaryDirectory(prefix="report-") as scratch:
-        run = tortured(Path(scratch), QUICK_SECONDS if quick else SECONDS)
+        run = record(Path(scratch), QUICK_SECONDS if quick else SECONDS)
         page = run / "report.html"
         operations = int(json.loads((run / "results.json").read_bytes())["counts"]["operations"])
         say(f"{operations:,} operations recorded and checked")
         busy = busy_share(0.5)
         before = _processor_seconds()
-        builds = [built(run) for _ in range(1 if quick else BUILDS)]
+        builds = [build_s(run) for _ in range(1 if quick else BUILDS)]
         worked = (_processor_seconds() - before) / len(builds)
         say(f"torture report: {_spread(builds)} s, {worked:.1f} s of processor time, {page.stat().st_size:,} bytes")
-        openings = opened(page, OPENINGS)
+        openings = opening_times_s(page, OPENINGS)
         size = page.stat().st_size
     rows = [
-        _row("build: `torture report` in a fresh process", builds, GOALS["build"]),
-        (
-            "size of report.html",
-            f"{size / 1e6:.2f} MB",
-            f"≤ {GOALS['size'] / 1e6:g} MB",
-            _reached(size <= GOALS["size"]),
-            "",
-        ),
+        _row("build: `torture report` in a fresh process", builds),
+        ("size of report.html", f"{size / 1e6:.2f} MB", ""),
     ]
     notes = [
         f"{operations:,} operations: `torture {' '.join(RUN)} --duration {QUICK_SECONDS if quick else SECONDS}s`.",
@@ -73,12 +64,10 @@ def report(quick: bool, say: Say) -> Report:
     ]
     if openings:
         say(f"opened in {_spread(openings)} s")
-        rows.append(_row("open in headless Chromium, until painted", openings, GOALS["open"]))
+        rows.append(_row("open in headless Chromium, until painted", openings))
     else:
-        notes.append("There is no chromium here (Debian package `chromium`): opening was not timed.")
-    table = Table(
-        "A long run's page", ("what", "median", "goal", "reached", "least to most"), tuple(rows), tuple(notes)
-    )
+        notes.append("Chromium is not installed (Debian package `chromium`), so opening was not timed.")
+    table = Table("The report of a long run", ("what", "median", "range"), tuple(rows), tuple(notes))
     numbers = {
         "operations": operations,
         "build_s": builds,
@@ -90,13 +79,13 @@ def report(quick: bool, say: Say) -> Report:
 
 
 def _processor_seconds() -> float:
-    """Of all processes that were waited for."""
+    """The processor time of all child processes that have ended."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime
 
 
-def tortured(store: Path, seconds: int) -> Path:
-    """The directory of a run of that length. Raises PeerFailed if it was not judged."""
+def record(store: Path, seconds: int) -> Path:
+    """Make a run of this length, and return its directory. Raises PeerFailed if it has no results."""
     done = subprocess.run(
         [TORTURE, *RUN, "--duration", f"{seconds}s", "--store", store, "--json"], stdout=subprocess.PIPE, check=False
     )
@@ -106,15 +95,15 @@ def tortured(store: Path, seconds: int) -> Path:
     return runs[0]
 
 
-def built(run: Path) -> float:
+def build_s(run: Path) -> float:
     """Seconds that `torture report` takes."""
     began = time.perf_counter()
     subprocess.run([TORTURE, "report", run, "--json"], check=True, stdout=subprocess.DEVNULL)
     return time.perf_counter() - began
 
 
-def opened(page: Path, times: int) -> list[float]:
-    """Seconds until the page is painted, each time anew; empty without a browser."""
+def opening_times_s(page: Path, times: int) -> list[float]:
+    """The seconds until the page is painted, for each of ``times`` loads; empty if Chromium is not installed."""
     program = shutil.which("chromium")
     if program is None:
         return []
@@ -132,13 +121,8 @@ def _open(browser: Browser, page: Path) -> float:
     return time.perf_counter() - began
 
 
-def _row(what: str, seconds: Sequence[float], goal: float) -> tuple[str, ...]:
-    median = statistics.median(seconds)
-    return what, f"{median:.2f} s", f"≤ {goal:g} s", _reached(median <= goal), f"{_spread(seconds)} s"
-
-
-def _reached(yes: bool) -> str:
-    return "yes" if yes else "no"
+def _row(what: str, seconds: Sequence[float]) -> tuple[str, ...]:
+    return what, f"{statistics.median(seconds):.2f} s", f"{_spread(seconds)} s"
 
 
 def _spread(seconds: Sequence[float]) -> str:

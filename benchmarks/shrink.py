@@ -1,7 +1,7 @@
-"""Shrinking: how small the plans get that found planted bugs, and what that costs.
+"""Shrinking: how small the failing plans of planted bugs become, and how long that takes.
 
-For each of some planted bugs the first plan of the portfolio that finds it is shrunk. Replays include those of the unmodified
-code. Times are processor time of one process, which other work on the machine changes little.
+For a sample of planted bugs, the first failing plan of the default strategy is shrunk. Replays include those of the unmodified
+code. Times are processor time, which other work on the machine hardly affects.
 """
 
 from __future__ import annotations
@@ -23,14 +23,13 @@ from paxos_impl.mutants.registry import Mutant, all_mutants
 STRATEGY = "portfolio"
 PLANS, QUICK_PLANS = 40, 4
 SEEDS_MAX = 25
-"""A bug that so many plans do not find is left out: it would say how well plans find bugs, not how well they shrink."""
-GOALS = {"faults p50": 3, "faults p90": 5, "replays": 100, "seconds": 10}
+"""A bug that is not found within this many plans is skipped."""
 
 Say = Callable[[str], None]
 
 
 class Shrunk(msgspec.Struct, frozen=True):
-    """One plan before and after."""
+    """The result of shrinking one plan."""
 
     mutant: str
     seed: int
@@ -54,13 +53,13 @@ def report(quick: bool, say: Say) -> Report:
         "plans": len(done),
         "faults before p50": statistics.median(one.faults_before for one in done),
         "faults p50": statistics.median(one.faults_after for one in done),
-        "faults p90": at([one.faults_after for one in done], 0.9),
+        "faults p90": quantile_of([one.faults_after for one in done], 0.9),
         "faults max": max(one.faults_after for one in done),
         "replays p50": statistics.median(one.replays for one in done),
-        "replays p90": at([one.replays for one in done], 0.9),
+        "replays p90": quantile_of([one.replays for one in done], 0.9),
         "replays max": max(one.replays for one in done),
         "seconds p50": statistics.median(one.seconds for one in done),
-        "seconds p90": at([one.seconds for one in done], 0.9),
+        "seconds p90": quantile_of([one.seconds for one in done], 0.9),
         "seconds max": max(one.seconds for one in done),
         "minimal": sum(one.minimal for one in done) / len(done),
     }
@@ -68,7 +67,7 @@ def report(quick: bool, say: Say) -> Report:
 
 
 def failing_plans(count: int) -> Iterator[tuple[str, Plan]]:
-    """(mutant, plan) for ``count`` planted bugs spread over the registry. Raises PeerFailed if so many cannot be found."""
+    """(mutant, plan) for ``count`` planted bugs spread over the registry. Raises PeerFailed if too few are found."""
     bugs = [one for one in all_mutants().values() if not one.equivalent]
     stride = max(1, len(bugs) // count)
     spread = [bug for start in range(stride) for bug in bugs[start::stride]]
@@ -108,7 +107,7 @@ def shrink_one(mutant: str, plan: Plan) -> Shrunk:
     )
 
 
-def at(values: Sequence[float], share: float) -> float:
+def quantile_of(values: Sequence[float], share: float) -> float:
     """The value that ``share`` of them do not exceed (nearest rank)."""
     ordered = sorted(values)
     return ordered[max(0, -(-round(share * 1000) * len(ordered) // 1000) - 1)]
@@ -116,24 +115,14 @@ def at(values: Sequence[float], share: float) -> float:
 
 def _summary(numbers: dict[str, float]) -> Table:
     rows = [
-        (
-            what,
-            f"{numbers[f'{what} p50']:.3g}",
-            f"{numbers[f'{what} p90']:.3g}",
-            f"{numbers[f'{what} max']:.3g}",
-            wanted,
-        )
-        for what, wanted in (
-            ("faults", f"p50 ≤ {GOALS['faults p50']}, p90 ≤ {GOALS['faults p90']}"),
-            ("replays", f"≤ {GOALS['replays']}"),
-            ("seconds", f"≤ {GOALS['seconds']}"),
-        )
+        (what, *(f"{numbers[f'{what} {quantile}']:.3g}" for quantile in ("p50", "p90", "max")))
+        for what in ("faults", "replays", "seconds")
     ]
     notes = (
         f"{numbers['plans']} plans of the {STRATEGY}, {numbers['faults before p50']:g} faults before (median); "
-        f"{numbers['minimal']:.0%} ended because nothing more could be left out.",
+        f"{numbers['minimal']:.0%} ended with a minimal plan.",
     )
-    return Table("Shrinking", ("what is left, what it cost", "p50", "p90", "max", "wanted"), tuple(rows), notes)
+    return Table("Shrinking", ("per plan", "p50", "p90", "max"), tuple(rows), notes)
 
 
 def _each(done: Sequence[Shrunk]) -> Table:

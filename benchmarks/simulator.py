@@ -1,7 +1,7 @@
 """The simulator: throughput on one core, the cost of each layer, scaling to two jobs, and lockstep.
 
-An event is one agent step or one delivery decision of the network. Rates of one process are over its *processor* time, which
-other work on the machine changes little; jobs and lockstep use several processes and are over wall time.
+An event is one step of a node, or one delivery decision of the network. Single-process rates use processor time, which other
+work on the machine hardly affects. Parallel jobs and lockstep need several processes, so they use wall time.
 """
 
 from __future__ import annotations
@@ -38,18 +38,17 @@ DURATION_NS = 3 * SECOND
 STRATEGY = "fast_uniform"
 SMALL_WINDOWS = (2, 1)
 PLAIN_STEPS = 5_000_000
-GOALS = {"events": 200_000, "commands": 12_000, "digest": 0.2, "oracles": 0.15, "jobs": 1.8, "lockstep": 3_000}
 
 Say = Callable[[str], None]
 
 
 def with_window(slots: int) -> str:
-    """With the default window each command has a slot of its own; with a small one those that wait share the next."""
+    """The label of a configuration. With a small window, waiting commands are batched into the next slot."""
     return "window of 1 slot" if slots == 1 else f"window of {slots} slots"
 
 
 class WithoutDigest(Simulation):
-    """Forgets what would go into the digest."""
+    """Discards the input of the digest instead of hashing it."""
 
     def __init__(self, plan: Plan, oracles: bool = True) -> None:
         super().__init__(plan, oracles=oracles)
@@ -57,7 +56,7 @@ class WithoutDigest(Simulation):
 
 
 class TimedEnd(Simulation):
-    """Tells how long it judged what only the whole run shows."""
+    """Times the checks at the end of the run."""
 
     end_s = 0.0
 
@@ -68,7 +67,7 @@ class TimedEnd(Simulation):
 
 
 class Cost(msgspec.Struct):
-    """The plans of one configuration."""
+    """The totals over all plans of one configuration."""
 
     cpu_s: float = 0.0
     events: int = 0
@@ -119,46 +118,23 @@ def report(quick: bool, say: Say) -> Report:
     digest = 1 - costs["without the digest"].event_us / whole.event_us
     oracles = 1 - costs["without the oracles"].event_us / whole.event_us
     rows = (
-        _goal("events per second on one core", whole.events_per_s, f"≥ {GOALS['events']:,}", GOALS["events"]),
-        _goal("commands per second on one core", whole.commands_per_s, f"≥ {GOALS['commands']:,}", GOALS["commands"]),
-        *(
-            _goal(
-                f"the same, {with_window(slots)}",
-                costs[with_window(slots)].commands_per_s,
-                f"≥ {GOALS['commands']:,}",
-                GOALS["commands"],
-            )
-            for slots in SMALL_WINDOWS
-        ),
-        (
-            "time spent on the digest",
-            f"{digest:.0%}",
-            f"≤ {GOALS['digest']:.0%}",
-            "yes" if digest <= GOALS["digest"] else "no",
-        ),
-        (
-            "time spent in the oracles",
-            f"{oracles:.0%}",
-            f"≤ {GOALS['oracles']:.0%}",
-            "yes" if oracles <= GOALS["oracles"] else "no",
-        ),
-        (
-            "speed-up with two jobs",
-            f"{speed_up:.2f} ×",
-            f"≥ {GOALS['jobs']:g} ×",
-            "yes" if speed_up >= GOALS["jobs"] else "no",
-        ),
-        ("speed-up of two plain loops (the machine's limit)", f"{plain:.2f} ×", "", ""),
-        _goal("lockstep, events per second", lockstep, f"≥ {GOALS['lockstep']:,}", GOALS["lockstep"]),
+        ("events per second on one core", f"{whole.events_per_s:,.0f}"),
+        ("commands per second on one core", f"{whole.commands_per_s:,.0f}"),
+        *((f"the same, {name}", f"{costs[name].commands_per_s:,.0f}") for name in map(with_window, SMALL_WINDOWS)),
+        ("time spent on the digest", f"{digest:.0%}"),
+        ("time spent in the oracles", f"{oracles:.0%}"),
+        ("speed-up with two jobs", f"{speed_up:.2f} ×"),
+        ("speed-up of two plain loops (the machine's limit)", f"{plain:.2f} ×"),
+        ("lockstep, events per second", f"{lockstep:,.0f}"),
     )
     notes = (
         f"{NODES} replicas, {CLIENTS} clients in a closed loop, strategy {STRATEGY}, online oracles and digest on.",
-        "With a window of many slots each command gets a slot of its own, five votes, five records and five syncs.",
+        "With a large window, each command takes its own slot, five votes, five records and five syncs.",
         f"Lockstep: {equal} of {plans} plans gave the digest of the simulator; logs in memory-backed files.",
         f"CPUs {busy:.0%} busy before; two jobs and lockstep are slower when others need the CPUs.",
     )
     tables = (
-        Table("Simulator", ("what", "measured", "goal", "reached"), rows, notes),
+        Table("Simulator", ("what", "measured"), rows, notes),
         _layers_table(costs),
         _schedules_table(schedules),
     )
@@ -173,8 +149,7 @@ def report(quick: bool, say: Say) -> Report:
 
 
 def bench_plan(seed: int) -> Plan:
-    """Faults of the strategy, clients that never wait (the command rate is what the code can do), agents that wait for their
-    syncs as real ones do."""
+    """A plan with the strategy's faults, closed-loop clients, and nodes that block on their syncs as real ones do."""
     frame = Frame(
         deployment="collapsed",
         nodes=NODES,
@@ -189,7 +164,7 @@ def bench_plan(seed: int) -> Plan:
 
 
 def layer_costs(plans: list[Plan]) -> dict[str, Cost]:
-    """Every plan in every way, there and back again; the faster of the two counts."""
+    """Run every plan twice in every configuration, in opposite orders. The faster run counts."""
     costs = {name: Cost() for name in LAYERS}
     for plan in plans:
         times: dict[str, list[float]] = {name: [] for name in LAYERS}
@@ -209,7 +184,7 @@ def layer_costs(plans: list[Plan]) -> dict[str, Cost]:
 
 
 def schedule_costs(count: int) -> dict[str, float]:
-    """Processor seconds of a mean schedule of the portfolio, by part."""
+    """The mean processor seconds of a run of the default strategy, by phase."""
     parts = dict.fromkeys(("generating the plan", "building the cluster", "running it", "final checks"), 0.0)
     for seed in range(count):
         times = [time.process_time()]
@@ -226,7 +201,7 @@ def schedule_costs(count: int) -> dict[str, float]:
 
 
 def jobs_speed_up(runs: int) -> tuple[float, dict[str, list[float]]]:
-    """Schedules a second with two jobs over those with one, in turns; and all rates, by jobs."""
+    """Returns the speed-up of two jobs over one, measured alternately, and the measured runs per second by number of jobs."""
     rates: dict[str, list[float]] = {"1": [], "2": []}
     with tempfile.TemporaryDirectory(prefix="paxos-benchmark-") as store:
         for jobs in (1, 2, 2, 1):
@@ -236,7 +211,7 @@ def jobs_speed_up(runs: int) -> tuple[float, dict[str, list[float]]]:
 
 
 def plain_speed_up() -> float:
-    """The same of loops that share nothing, not even memory: what this machine's two cores are worth together."""
+    """The speed-up of two independent loops, which is the most that this machine's two cores can give."""
     rates: dict[int, list[float]] = {1: [], 2: []}
     with local_executor(2) as executor:
         for jobs in (1, 2, 2, 1):
@@ -252,7 +227,7 @@ def _plain_loop() -> int:
 
 
 def lockstep_rate(count: int) -> tuple[float, int, int]:
-    """Events a second over wall time; how many plans gave the simulator's digest, of how many."""
+    """Returns the events per second, the number of plans that gave the simulator's digest, and the number of plans."""
     events, wall_s, equal = 0, 0.0, 0
     for seed in range(count):
         plan = generate(STRATEGY, seed, Frame(deployment="collapsed", nodes=NODES))
@@ -266,11 +241,7 @@ def lockstep_rate(count: int) -> tuple[float, int, int]:
 
 def _expect_clean(run: SimulatedRun) -> None:
     if run.violations:
-        raise PeerFailed(f"seed {run.plan.seed} of {STRATEGY} is no fit plan: {run.violations[0].sentence}")
-
-
-def _goal(what: str, rate: float, wanted: str, least: float) -> tuple[str, str, str, str]:
-    return what, f"{rate:,.0f}", wanted, "yes" if rate >= least else "no"
+        raise PeerFailed(f"seed {run.plan.seed} of {STRATEGY} broke a rule: {run.violations[0].sentence}")
 
 
 def _schedules_table(parts: dict[str, float]) -> Table:

@@ -1,6 +1,6 @@
 """Sizes: a state of one million keys at full load, and killed leaders with large values and other work on the machine.
 
-*Silence* is the longest time without any answer to any client; *leaderships* counts how often an agent ended phase 1.
+A *pause* is a time without a reply to any client. *Leaderships* counts how often a node completed phase 1.
 """
 
 from __future__ import annotations
@@ -34,13 +34,11 @@ from paxos_impl.sessions import StateImage
 KEYS, QUICK_KEYS = 1_000_000, 50_000
 VALUE_BYTES = 100
 SECONDS, QUICK_SECONDS = 60, 5
-SILENCE_MS = 200.0
 KILLS, QUICK_KILLS = 40, 3
 CLIENTS = 256
 LARGE_VALUE_BYTES = 4096
 BUSY_PROCESSES = 3
 PERIOD_NS = 2 * SECOND
-MEDIAN_GOAL, MOST_GOAL = 3.0, 10.0
 _BUSY = "while True: pass"
 
 
@@ -62,9 +60,9 @@ def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
     leaders, snapshots = steps["leader"], steps["snapshot"]
     if len(answers_ns) < 2:
         raise PeerFailed("sizes: nobody was served")
-    silence_ms = max(later - before for before, later in itertools.pairwise(answers_ns)) / 1e6
+    pause_ms = max(later - before for before, later in itertools.pairwise(answers_ns)) / 1e6
     rate = len(answers_ns) * 1e9 / (answers_ns[-1] - answers_ns[0])
-    say(f"{keys:,} keys: {leaders} leaderships, longest pause {silence_ms:.0f} ms")
+    say(f"{keys:,} keys: {leaders} leaderships, longest pause {pause_ms:.0f} ms")
     return Table(
         "A large state, no fault",
         (
@@ -75,7 +73,6 @@ def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
             "snapshots",
             "leaderships",
             "longest pause",
-            "goal",
             *Peaks.COLUMNS,
             "CPUs busy before",
         ),
@@ -87,8 +84,7 @@ def _large_state(quick: bool, say: Callable[[str], None]) -> Table:
                 f"{rate:,.0f}",
                 str(snapshots),
                 str(leaders),
-                f"{silence_ms:.0f} ms",
-                f"1 leadership, ≤ {SILENCE_MS:.0f} ms",
+                f"{pause_ms:.0f} ms",
                 *peaks.cells(),
                 f"{busy:.0%}",
             ),
@@ -103,7 +99,7 @@ def load_plan(seconds: int, keys: int = KEYS) -> Plan:
 
 
 def fill(data: Path, plan: Plan, keys: int) -> None:
-    """Give each replica a checkpoint with so many keys, as if it had written them before."""
+    """Give each replica a checkpoint with this many keys, as if it had written them earlier."""
     state = {f"key{number}": f"{number:0{VALUE_BYTES}}" for number in range(keys)}
     image = msgspec.msgpack.encode(StateImage(1, 0, state, {}))
     checkpoint = msgspec.structs.replace(EMPTY_CHECKPOINT, slot=1, state=image, floor=1, commit=1)
@@ -121,7 +117,7 @@ def _killed_leaders(quick: bool, say: Callable[[str], None]) -> Table:
     kills = QUICK_KILLS if quick else KILLS
     return Table(
         "Killed leaders, large values, a busy machine",
-        ("deployment", "served again", "election timeout", "median (timeouts)", "most", "goal", *Peaks.COLUMNS),
+        ("deployment", "served again", "election timeout", "median (timeouts)", "maximum", *Peaks.COLUMNS),
         (_killed_leaders_of("collapsed", kills, say), _killed_leaders_of("classic", kills, say)),
         (
             f"{CLIENTS} clients write values of {LARGE_VALUE_BYTES:,} bytes to 1,000 keys, "
@@ -137,18 +133,18 @@ def _killed_leaders_of(deployment: Deployment, kills: int, say: Callable[[str], 
     timeout_ns, peaks = round(plan.timing.election_timeout_ns * plan.timing.scale), Peaks()
     with _busy_processes(BUSY_PROCESSES), _recorded(plan, peaks) as record:
         kills_ns = [one.time_ns for one in record.faults() if (one.kind, one.edge) == ("kill", "begin")]
-        waits_ns = silences_ns(kills_ns, _answers_ns(record), round(PERIOD_NS * plan.timing.scale))
+        waits_ns = longest_pauses_ns(kills_ns, _answers_ns(record), round(PERIOD_NS * plan.timing.scale))
     if not waits_ns:
         raise PeerFailed("sizes: nobody was served after a kill")
     median, most = statistics.median(waits_ns) / timeout_ns, max(waits_ns) / timeout_ns
     say(f"killed leaders, {deployment}: median {median:.2f} election timeouts, most {most:.2f}")
-    served, goal = f"{len(waits_ns)} of {kills}", f"≤ {MEDIAN_GOAL:g}, ≤ {MOST_GOAL:g}"
-    return deployment, served, f"{timeout_ns / 1e6:.0f} ms", f"{median:.2f}", f"{most:.2f}", goal, *peaks.cells()
+    served = f"{len(waits_ns)} of {kills}"
+    return deployment, served, f"{timeout_ns / 1e6:.0f} ms", f"{median:.2f}", f"{most:.2f}", *peaks.cells()
 
 
-def silences_ns(kills_ns: Sequence[int], answers_ns: Sequence[int], period_ns: int) -> list[int]:
-    """For each kill the longest time between two answers, of which the later one came within the period. A kill without an
-    answer in the second half of its period is left out: clients were not served again."""
+def longest_pauses_ns(kills_ns: Sequence[int], answers_ns: Sequence[int], period_ns: int) -> list[int]:
+    """For each kill, the longest gap between two replies that ends within ``period_ns``. A kill without a reply in the second
+    half of its period is omitted, because the cluster did not recover from it."""
     longest = []
     for kill_ns in kills_ns:
         times_ns = answers_ns[max(0, bisect(answers_ns, kill_ns) - 1) : bisect(answers_ns, kill_ns + period_ns)]
@@ -168,11 +164,11 @@ class Peaks:
     def __init__(self) -> None:
         self.memory_bytes = self.disk_bytes = self._next_ns = 0
 
-    def look(self, status: Status) -> None:
+    def sample(self, status: Status) -> None:
         if status.phase != "torture" or status.elapsed_ns < self._next_ns:
             return
         self._next_ns = status.elapsed_ns + SECOND
-        with suppress(psutil.NoSuchProcess, FileNotFoundError):  # killed or cut just now
+        with suppress(psutil.NoSuchProcess, FileNotFoundError):  # a process or file may vanish meanwhile
             for process in psutil.Process().children(recursive=True):
                 self.memory_bytes = max(self.memory_bytes, process.memory_info().rss)
             for folder in (status.directory / "data").iterdir():
@@ -193,7 +189,7 @@ def names(plan: Plan) -> list[str]:
 @contextmanager
 def _recorded(plan: Plan, peaks: Peaks, prepare: Callable[[Path], None] | None = None) -> Iterator[RecordedRun]:
     with tempfile.TemporaryDirectory(prefix="paxos-benchmark-", ignore_cleanup_errors=True) as store:
-        ran = record_run(plan, Path(store), prepare=prepare, progress=peaks.look)
+        ran = record_run(plan, Path(store), prepare=prepare, progress=peaks.sample)
         if ran.errors or ran.interrupted:
             raise PeerFailed(f"sizes: {'; '.join(ran.errors) or 'interrupted'}")
         yield RecordedRun(ran.directory)
@@ -201,7 +197,7 @@ def _recorded(plan: Plan, peaks: Peaks, prepare: Callable[[Path], None] | None =
 
 @contextmanager
 def _busy_processes(count: int) -> Iterator[None]:
-    """Processes beside the cluster that want all the time that they can get."""
+    """Run ``count`` processes that spin, to compete with the cluster for the CPUs."""
     running = [subprocess.Popen([sys.executable, "-c", _BUSY]) for _ in range(count)]
     try:
         yield

@@ -1,4 +1,4 @@
-"""What holds for all tests: none depends on how fast the machine is, or on how pytest was started."""
+"""Settings that make all tests independent of the machine's speed and of how pytest was started."""
 
 from __future__ import annotations
 

@@ -59,20 +59,20 @@ def checkout(tmp_path: Path) -> Checkout:
     return Checkout(tmp_path)
 
 
-def test_the_first_time_sets_up_and_the_second_has_nothing_to_do(checkout: Checkout) -> None:
+def test_second_set_up_does_nothing(checkout: Checkout) -> None:
     assert checkout.set_up() == ["venv 3.12", "pip"]
     assert checkout.set_up() == []
     assert checkout.said == ""
 
 
-def test_changed_versions_are_installed_on_top(checkout: Checkout) -> None:
+def test_changed_constraints_update_the_existing_environment(checkout: Checkout) -> None:
     checkout.set_up()
     (checkout.folder / "constraints.txt").write_text("click==9")
     assert checkout.set_up() == ["pip"]
     assert checkout.set_up() == []
 
 
-def test_what_was_interrupted_begins_from_nothing(checkout: Checkout) -> None:
+def test_interrupted_set_up_starts_from_scratch(checkout: Checkout) -> None:
     broken = Path(f"{checkout.log}.broken")
     broken.touch()
     assert checkout.set_up(code=1) == ["venv 3.12", "pip"]
@@ -91,7 +91,7 @@ def test_a_moved_folder_gets_a_new_environment(checkout: Checkout) -> None:
     assert checkout.set_up() == ["venv 3.12", "pip"]
 
 
-def test_another_python_gets_a_new_environment_which_stays(checkout: Checkout) -> None:
+def test_choosing_another_python_recreates_the_environment_once(checkout: Checkout) -> None:
     checkout.set_up()
     checkout.offer("python3.13", "3.13")
     assert checkout.set_up() == [], "the present one is good enough"
@@ -101,7 +101,7 @@ def test_another_python_gets_a_new_environment_which_stays(checkout: Checkout) -
     assert checkout.set_up() == ["venv 3.12", "pip"], "the system took its Python away"
 
 
-def test_a_python_that_was_tested_is_preferred_to_a_newer_one_and_an_old_one_is_refused(checkout: Checkout) -> None:
+def test_tested_python_is_preferred_and_too_old_python_is_refused(checkout: Checkout) -> None:
     checkout.offer("python3", "3.19")
     checkout.offer("python3.13", "3.13")
     assert checkout.set_up() == ["venv 3.13", "pip"]
@@ -110,7 +110,7 @@ def test_a_python_that_was_tested_is_preferred_to_a_newer_one_and_an_old_one_is_
     assert "Python 3.11 or newer" in checkout.said
 
 
-def test_a_newer_python_than_all_that_were_tested_may_take_newer_packages(checkout: Checkout) -> None:
+def test_untested_newer_python_may_use_unpinned_packages(checkout: Checkout) -> None:
     for name in ("python3", "python3.13", "python3.12", "python3.11"):
         checkout.offer(name, "3.19" if name == "python3" else "")
     Path(f"{checkout.log}.broken").touch()
@@ -118,14 +118,14 @@ def test_a_newer_python_than_all_that_were_tested_may_take_newer_packages(checko
     assert "newer than constraints.txt" in checkout.said
 
 
-def test_without_a_python_that_fits_it_says_how_to_name_one(checkout: Checkout) -> None:
+def test_error_explains_how_to_choose_a_python_if_none_fits(checkout: Checkout) -> None:
     for name in ("python3", "python3.13", "python3.12", "python3.11"):
         checkout.offer(name, "")
     assert checkout.set_up(code=1) == []
     assert "make PYTHON=" in checkout.said
 
 
-def test_the_lock_names_no_machine_and_no_registry() -> None:
+def test_constraints_file_has_no_local_paths_or_registry_urls() -> None:
     text = (SCRIPT.parent.parent / "constraints.txt").read_text()
     assert "/" not in text
     lines = [line for line in text.splitlines() if not line.startswith("#")]

@@ -1,4 +1,4 @@
-"""Systems that are measured side by side: one file each, and what they have in common."""
+"""Systems that are measured side by side: one file each. This module defines their interface."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ class System(Protocol):
     def name(self) -> str: ...
 
     def missing(self) -> str:
-        """Empty if it can be measured here; else what to install."""
+        """The command that installs the system, or "" if it is installed."""
 
     def remark(self, load: Load) -> str:
-        """What a reader must know to compare fairly; empty: nothing."""
+        """What a reader must know to compare the figures fairly, if anything."""
 
     def measure(self, load: Load, directory: Path) -> Outcome:
-        """Start it afresh, load it, stop it. ``directory``: empty, for its files. Raises PeerFailed."""
+        """Start the system in the empty ``directory``, apply the load, and stop it. Raises PeerFailed."""
 
 
 class PeerFailed(Exception):
@@ -31,7 +31,7 @@ class PeerFailed(Exception):
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports of this machine that nobody listens at."""
+    """Unused TCP ports on the loopback interface."""
     with ExitStack() as stack:
         sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
         for one in sockets:

@@ -32,19 +32,19 @@ class Etcd:
         return "" if shutil.which("etcd") else "apt-get install etcd-server"
 
     def remark(self, load: Load) -> str:
-        return "etcd: clients in a process of their own, over gRPC to the leader"
+        return "etcd: clients in a separate process, over gRPC to the leader"
 
     def measure(self, load: Load, directory: Path) -> Outcome:
         ports = free_ports(2 * NODES)
         clients, peers = ports[:NODES], ports[NODES:]
-        cluster = ",".join(f"n{place}=http://127.0.0.1:{port}" for place, port in enumerate(peers))
+        cluster = ",".join(f"n{index}=http://127.0.0.1:{port}" for index, port in enumerate(peers))
         log = directory / "etcd.log"
         with Children() as children:
-            for place in range(NODES):
-                client, peer = (f"http://127.0.0.1:{port}" for port in (clients[place], peers[place]))
+            for index in range(NODES):
+                client, peer = (f"http://127.0.0.1:{port}" for port in (clients[index], peers[index]))
                 options = {
-                    "name": f"n{place}",
-                    "data-dir": str(directory / f"n{place}"),
+                    "name": f"n{index}",
+                    "data-dir": str(directory / f"n{index}"),
                     "listen-client-urls": client,
                     "advertise-client-urls": client,
                     "listen-peer-urls": peer,
@@ -63,38 +63,38 @@ class Etcd:
 def _closed_loop(port: int, load: Load) -> Outcome:
     connection = Connection(port, PUT)
     connection.settimeout(ANSWER_S)
-    asked: dict[int, int] = {}
+    sent: dict[int, int] = {}
     latencies: list[int] = []
     count = 0
     now_ns = time.perf_counter_ns()
     begin_ns = now_ns + int(WARM_UP_S * 1e9)
     end_ns = begin_ns + int(load.seconds * 1e9)
 
-    def ask() -> None:
+    def send() -> None:
         nonlocal count
         count += 1
         key, value = f"key{count % KEYS}".encode(), str(count).ljust(VALUE_BYTES, ".").encode()
-        asked[connection.call(bytes_field(KEY_FIELD, key) + bytes_field(VALUE_FIELD, value))] = now_ns
+        sent[connection.call(bytes_field(KEY_FIELD, key) + bytes_field(VALUE_FIELD, value))] = now_ns
 
     try:
         for _ in range(load.outstanding):
-            ask()
+            send()
         while now_ns < end_ns:
             connection.flush()
             answered = connection.receive()
             now_ns = time.perf_counter_ns()
             for call in answered:
-                asked_ns = asked.pop(call)
+                sent_ns = sent.pop(call)
                 if begin_ns <= now_ns < end_ns:
-                    latencies.append(now_ns - asked_ns)
-                ask()
+                    latencies.append(now_ns - sent_ns)
+                send()
     finally:
         connection.close()
     return outcome(latencies, load.seconds)
 
 
 def _leader_port(ports: list[int]) -> int:
-    """Client port of the node that leads. Raises TimeoutError."""
+    """The leader's client port. Raises TimeoutError."""
     until = time.monotonic() + START_S
     while time.monotonic() < until:
         for port in ports:
@@ -106,7 +106,7 @@ def _leader_port(ports: list[int]) -> int:
 
 
 def _status(port: int) -> dict[str, Any] | None:
-    """What a node says of itself; None if it does not answer."""
+    """A node's status, or None if it does not answer."""
     request = urllib.request.Request(f"http://127.0.0.1:{port}/v3/maintenance/status", b"{}")
     try:
         with urllib.request.urlopen(request, timeout=2) as answer:

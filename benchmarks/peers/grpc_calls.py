@@ -2,9 +2,9 @@
 
 HTTP/2 (RFC 9113): frames ``length u24 | type u8 | flags u8 | stream u32``, a stream for each call. gRPC: a message is
 ``compressed u8 | length u32 | protobuf``; a call that failed answers without a message. Headers are sent as literals that
-change no table (RFC 7541), so sending needs no state; headers received are skipped, since a message tells enough.
+change no table (RFC 7541), so sending needs no state; headers received are skipped, because any message means success.
 
-A client library would do the same at several times the cost to the CPU, which here the servers need.
+A client library would use several times as much CPU, and take it from the servers that are being measured.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class CallFailed(Exception):
 
 
 class Connection:
-    """One connection that calls one method. ``send`` starts a call; ``receive`` tells which calls were answered."""
+    """One connection that calls one method. ``call`` starts a call, and ``receive`` returns the answered ones."""
 
     def __init__(self, port: int, method: str, host: str = "127.0.0.1") -> None:
         self._socket = socket.create_connection((host, port))
@@ -53,7 +53,7 @@ class Connection:
         self._outgoing.clear()
 
     def receive(self) -> list[int]:
-        """Wait for something to come; the calls that are answered. Raises CallFailed."""
+        """Wait for data, and return the numbers of the calls that it completes. Raises CallFailed."""
         data = self._socket.recv(_READ_BYTES)
         if not data:
             raise CallFailed("the server hung up")
@@ -114,7 +114,7 @@ def _frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def _header_block(authority: str, path: str) -> bytes:
-    """POST over http: method and scheme stand in HPACK's fixed table (3, 6), as do most names (4, 1, 31)."""
+    """POST over http: method and scheme are in HPACK's static table (3, 6), as do most names (4, 1, 31)."""
     return b"".join(
         [
             b"\x83\x86",

@@ -1,7 +1,7 @@
-"""The PyPI package ``paxos`` 0.1: a demonstration of Paxos in Python, classic roles, each a process, multiprocessing queues.
+"""The PyPI package ``paxos`` 0.1: a demonstration of Paxos in Python, with one process per role.
 
-It has no clients that wait: all requests are sent at once, and it is timed until a learner has told of all (open loop). A
-request decides one instance. It keeps nothing on disk, and may hang, so its time is bounded.
+Its clients cannot wait for replies, so all requests are sent at once and timed until a learner has learned them all. Each
+request is one Paxos instance. It keeps nothing on disk, and may hang, so its time is bounded.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from benchmarks.measure import Load, Outcome
 from benchmarks.peers import PeerFailed
 
 REQUESTS_PER_S = 1000
-"""Requests sent for each second that the load shall last, about."""
+"""The approximate rate of this package, used to choose the number of requests."""
 BOUND_S = 20.0
 
 

@@ -1,6 +1,6 @@
 """One run of the PyPI package ``paxos``. ``python -m benchmarks.peers.paxos_package_run REQUESTS`` prints the outcome.
 
-It is not stopped in order (that takes it seconds, and may hang): whoever started it kills it.
+An orderly shutdown takes seconds and may hang, so the caller kills this process.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """PySyncObj: Raft in Python, https://github.com/bakwc/PySyncObj. Three processes over TCP on this machine.
 
-``appendEntriesUseBatch=False``: its default waits up to 100 ms for a batch and would be no fair peer. It has no client
-protocol; the load comes from within the leader's process, which spares it the way of a request.
+``appendEntriesUseBatch=False``: its default of waiting up to 100 ms for a batch would make the comparison unfair. It has no
+client protocol, so the load is generated inside the leader's process, which saves it a network round trip.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ NODES = 3
 START_S = 20.0
 
 
-class NodeOrder(msgspec.Struct, frozen=True):
-    """What one node's process is to do. ``journal``: its file; empty: in memory."""
+class NodeConfig(msgspec.Struct, frozen=True):
+    """The configuration of one node's process. If ``journal`` is empty, the log is kept in memory."""
 
     address: str
     others: tuple[str, ...]
@@ -50,14 +50,14 @@ class PySyncObjCluster:
         log = directory / "pysyncobj.log"
         with Children() as children:
             for place, address in enumerate(addresses):
-                order = NodeOrder(
+                config = NodeConfig(
                     address,
                     tuple(other for other in addresses if other != address),
                     "" if load.place == "memory" else str(directory / f"journal{place}"),
                     load.outstanding,
                     load.seconds,
                 )
-                children.start_module("benchmarks.peers.pysyncobj_node", msgspec.json.encode(order).decode(), log=log)
+                children.start_module("benchmarks.peers.pysyncobj_node", msgspec.json.encode(config).decode(), log=log)
             outputs = [process.stdout for process in children.processes if process.stdout is not None]
             ready, _, _ = select.select(outputs, [], [], START_S + WARM_UP_S + load.seconds)
             line = ready[0].readline() if ready else ""

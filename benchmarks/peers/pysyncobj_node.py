@@ -1,6 +1,6 @@
-"""One node of PySyncObj. ``python -m benchmarks.peers.pysyncobj_node ORDER`` (JSON of ``NodeOrder``).
+"""One node of PySyncObj. ``python -m benchmarks.peers.pysyncobj_node ORDER`` (JSON of ``NodeConfig``).
 
-The node that leads loads the cluster and prints the outcome as JSON; the others serve until they are killed.
+The leader generates the load and prints the outcome as JSON; the others serve until they are killed.
 """
 
 from __future__ import annotations
@@ -14,45 +14,45 @@ import msgspec
 from pysyncobj import SyncObj, SyncObjConf, replicated
 
 from benchmarks.measure import KEYS, VALUE_BYTES, WARM_UP_S, outcome
-from benchmarks.peers.pysyncobj_cluster import NodeOrder
+from benchmarks.peers.pysyncobj_cluster import NodeConfig
 
 TICK_S = 0.05
 CONNECTED = 2
-"""What PySyncObj's status calls a node that is connected."""
+"""The status value of a connected peer."""
 
 
 class Store(SyncObj):  # type: ignore[misc]
     """A key-value store."""
 
-    def __init__(self, order: NodeOrder) -> None:
+    def __init__(self, config: NodeConfig) -> None:
         conf = SyncObjConf(
-            autoTick=False, appendEntriesUseBatch=False, journalFile=order.journal or None, connectionRetryTime=0.2
+            autoTick=False, appendEntriesUseBatch=False, journalFile=config.journal or None, connectionRetryTime=0.2
         )
-        super().__init__(order.address, list(order.others), conf)
+        super().__init__(config.address, list(config.others), conf)
         self.data: dict[str, str] = {}
 
     @replicated  # type: ignore[untyped-decorator]
     def write(self, key: str, value: str) -> None:
         self.data[key] = value
 
-    def leads_all(self, order: NodeOrder) -> bool:
+    def leads_all(self, config: NodeConfig) -> bool:
         """Whether this node leads and is connected to all others."""
         status = self.getStatus()
-        leads = str(status["leader"]) == order.address
-        return leads and all(status[f"partner_node_status_server_{other}"] == CONNECTED for other in order.others)
+        leads = str(status["leader"]) == config.address
+        return leads and all(status[f"partner_node_status_server_{other}"] == CONNECTED for other in config.others)
 
 
 class Clients:
     """``outstanding`` clients in a closed loop."""
 
-    def __init__(self, store: Store, order: NodeOrder) -> None:
+    def __init__(self, store: Store, config: NodeConfig) -> None:
         self.store = store
         self.latencies: list[int] = []
         self.count = 0
         now_ns = time.perf_counter_ns()
         self.begin_ns = now_ns + int(WARM_UP_S * 1e9)
-        self.end_ns = self.begin_ns + int(order.seconds * 1e9)
-        for _ in range(order.outstanding):
+        self.end_ns = self.begin_ns + int(config.seconds * 1e9)
+        for _ in range(config.outstanding):
             self.ask(now_ns)
 
     def ask(self, now_ns: int) -> None:
@@ -71,14 +71,14 @@ class Clients:
 
 
 def main() -> None:
-    order = msgspec.json.decode(sys.argv[1], type=NodeOrder)
-    store = Store(order)
-    while not store.leads_all(order):
+    config = msgspec.json.decode(sys.argv[1], type=NodeConfig)
+    store = Store(config)
+    while not store.leads_all(config):
         store.doTick(TICK_S)
-    clients = Clients(store, order)
+    clients = Clients(store, config)
     while time.perf_counter_ns() < clients.end_ns:
         store.doTick(TICK_S)
-    print(msgspec.json.encode(outcome(clients.latencies, order.seconds)).decode(), flush=True)
+    print(msgspec.json.encode(outcome(clients.latencies, config.seconds)).decode(), flush=True)
     while True:
         store.doTick(TICK_S)
 

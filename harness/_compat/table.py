@@ -388,7 +388,12 @@ NAMES = {
     "harness.paxos.checkers.end_of_run": {"judge": "check_end_of_run"},
     "harness.paxos.checkers.memory_damage": {"CURED": "REPAIRS", "RottenTimes": "DamagePeriods"},
     "harness.paxos.hypothesis_machine": {"SteppedWorld": "SteppedSimulation"},
-    "harness.paxos.mutation.matrix": _now_in("harness.paxos.mutation.state", "bare read_trials")
+    "harness.paxos.mutation.matrix": {
+        "PORTFOLIO_BASES": "PORTFOLIO_TRIALS",
+        "SINGLE_BASES": "OTHER_TRIALS",
+        "DEEPER": "ROUND_FACTOR",
+    }
+    | _now_in("harness.paxos.mutation.state", "bare read_trials")
     | _now_in("harness.paxos.mutation.summary", "MatrixRow versions")
     | _now_in(
         "harness.paxos.mutation.trial",
@@ -409,6 +414,17 @@ NAMES = {
     "harness.record.merged": {"Say": "Formatter"},
     "harness.record.own_commit": {"ANSWER_S": "GIT_TIMEOUT_S"},
     "harness.record.rows": _now_in("nemesis.evidence", "NOT_LANDED landed"),
+    "harness.regression.compare": {"RUN_ENDS_S": "RUN_TIMEOUT_S", "VIRTUAL_ENDS_S": "VIRTUAL_TIMEOUT_S"},
+    "harness.regression.decision": {"VirtualMetric": "Metric", "WallMetric": "Metric", "TO_SEE": "MUST_DETECT"},
+    "harness.regression.gate": {
+        "draw_plans": "generate_plans",
+        "KEPT_AT_MOST": "MAX_KEPT_RUNS",
+        "SALTS_APART": "SALT_SEED_STEP",
+        "HERE": "FOLDER",
+    },
+    "harness.regression.plot": {"VERDICT_WORDS_OF_A_GATE": "HEADLINES", "PAIRS_AT_MOST": "MAX_DOTS"},
+    "harness.regression.revisions": {"ANSWER_S": "PROBE_TIMEOUT_S"},
+    "harness.regression.text": {"BROKEN_AT_MOST": "MAX_VIOLATIONS"},
     "harness.runs.black_box": _now_in("harness._compat.runs", "SystemRun"),
     "harness.runs.checking": {"judge_run": "check_run"},
     "harness.runs.run": _now_in("harness._compat.runs", "run_real")

@@ -141,7 +141,7 @@ def _generate_plans(path: Path, asked: Asked | None, as_json: bool) -> int:
     from harness.regression import gate
 
     if asked is None:
-        gate.write_plans(gate.draw_plans(), path)
+        gate.write_plans(gate.generate_plans(), path)
     plans = gate.read_plans(path, asked)
     if as_json:
         return emit_result(0, plans=len(plans), path=str(path))

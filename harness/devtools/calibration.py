@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from harness.devtools.markdown import markdown_table
 from harness.record.figures import Figures, WallFigures, pooled
-from harness.regression.decision import LOST, MESSAGES, P99, RECOVERY, TO_SEE, compare_virtual, compare_wall
+from harness.regression.decision import LOST, MESSAGES, MUST_DETECT, P99, RECOVERY, compare_virtual, compare_wall
 from harness.regression.gate import SALTS, Progress, measure_all
 from nemesis.plan import Plan
 
@@ -60,7 +60,7 @@ class Calibration(msgspec.Struct, frozen=True):
     cannot_tell: Rate
     """The rate of inconclusive results without a change."""
     power: tuple[Rate, ...]
-    """The detection rate for a slowdown of ``TO_SEE`` in each metric, and for planted slowdowns."""
+    """The detection rate for a slowdown of ``MUST_DETECT`` in each metric, and for planted slowdowns."""
     interrupted: bool = False
 
 
@@ -108,7 +108,7 @@ def calibrate_virtual(
         alarms += bool(found.having("worse"))
         undecided += bool(found.having("unknown"))
         for metric in (RECOVERY, P99, MESSAGES, LOST):
-            slower = [_slower(metric, 1.0 + TO_SEE)(one) for one in head]
+            slower = [_slower(metric, 1.0 + MUST_DETECT)(one) for one in head]
             seen[metric] += metric in compare_virtual(base, slower, resamples=RESAMPLES).having("worse")
         for (name, _), figures in zip(REAL_SLOWDOWNS, slow, strict=True):
             slower = _pooled_figures(figures, sample, range(SALTS))
@@ -120,7 +120,7 @@ def calibrate_virtual(
         Rate("no change", undecided, comparisons),
         (
             *(
-                Rate(f"{metric} + {TO_SEE:.0%}", seen[metric], comparisons)
+                Rate(f"{metric} + {MUST_DETECT:.0%}", seen[metric], comparisons)
                 for metric in (RECOVERY, P99, MESSAGES, LOST)
             ),
             *(Rate(name, seen[name], comparisons) for name, _ in REAL_SLOWDOWNS),
@@ -152,7 +152,7 @@ def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int)
         found = compare_wall(base, head, resamples=RESAMPLES)
         alarms += bool(found.having("worse"))
         undecided += bool(found.having("unknown"))
-        slower = compare_wall(base, [_slower_run(run, 1.0 + TO_SEE) for run in head], resamples=RESAMPLES)
+        slower = compare_wall(base, [_slower_run(run, 1.0 + MUST_DETECT) for run in head], resamples=RESAMPLES)
         metrics = [finding.metric for finding in slower.findings]
         seen.update(slower.having("worse"))
         seen["any"] += bool(slower.having("worse"))
@@ -163,9 +163,9 @@ def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int)
         Rate("no change", alarms, comparisons),
         Rate("no change", undecided, comparisons),
         (
-            *(Rate(f"{metric} + {TO_SEE:.0%}", seen[metric], comparisons) for metric in metrics),
-            Rate(f"any metric, all + {TO_SEE:.0%}", seen["any"], comparisons),
-            Rate(f"cannot tell, all + {TO_SEE:.0%}", seen["unknown"], comparisons),
+            *(Rate(f"{metric} + {MUST_DETECT:.0%}", seen[metric], comparisons) for metric in metrics),
+            Rate(f"any metric, all + {MUST_DETECT:.0%}", seen["any"], comparisons),
+            Rate(f"cannot tell, all + {MUST_DETECT:.0%}", seen["unknown"], comparisons),
         ),
     )
 

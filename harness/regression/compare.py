@@ -1,12 +1,10 @@
-"""Runs two versions for comparison. ``harness.regression.decision`` makes the decision.
+"""Measures two versions of the code for `torture compare`. ``harness.regression.decision`` decides whether one is worse.
 
-Rules
-* Each revision runs in its own worktree, through its own command line (``revisions``). In virtual time both run this code's
-  stored plans with the same salts. In real time, pairs of fault-free runs go base, head, head, base, so that drift affects
-  both.
-* Recordings can be compared too: two baselines, or two run directories or sets of runs. These did not alternate, so their
-  times say less, and a single run on a side never decides.
-* A real run that breaks a rule is a violation, and is not retried.
+* Each revision runs in its own worktree, through its own command line (``revisions.py``). In virtual time both run the current
+  stored plans with the same salts. In real time, fault-free runs alternate base, head, head, base, so that drift affects both.
+* Earlier recordings can be compared too: two baselines, or two sets of runs. Those runs did not alternate, so their times
+  are weaker evidence, and a single run on each side is always inconclusive.
+* A real-time run that breaks a rule is a violation, and is not retried.
 """
 
 from __future__ import annotations
@@ -17,21 +15,23 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
+from harness.record import state_file
 from harness.record.figures import WallFigures
 from harness.record.results import Results, read_results
-from harness.regression.decision import Broken, Comparison, GateResult, compare_virtual, compare_wall
+from harness.regression.decision import Broken, GateResult, compare_virtual, compare_wall
 from harness.regression.gate import PLANS, SALTS, Baseline, read_baseline, read_plans
-from harness.regression.revisions import WORKING_TREE, Revision, ask, checked_out
+from harness.regression.revisions import WORKING_TREE, Answer, Revision, ask, checked_out
 from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
 
 PAIRS = 32
 """Runs of the same code on two cores differ by an eighth. This many pairs detect a loss of a fifth (docs/measured.md)."""
 RUN_NS = SECOND
-RUN_ENDS_S = 120.0
-VIRTUAL_ENDS_S = 1800.0
+RUN_TIMEOUT_S = 120.0
+VIRTUAL_TIMEOUT_S = 1800.0
 Say = Callable[[str], None]
 
 
@@ -64,91 +64,71 @@ def compare_revisions(
     say: Say = lambda text: None,
 ) -> GateResult:
     """Run both and compare. Raises UserError if either is not a runnable revision."""
-    comparisons: list[Comparison] = []
-    broken: list[Broken] = []
-    unknown: list[str] = []
-    schedules = 0
-    interrupted = False
-    with checked_out(base, repository) as before, checked_out(head, repository) as after:
-        names = f"{before.name} ({before.commit})", f"{after.name} ({after.commit})"
+    with (
+        checked_out(base, repository) as before,
+        checked_out(head, repository) as after,
+        tempfile.TemporaryDirectory(prefix="torture-compare-") as scratch,
+    ):
+        both = _Comparer(before, after, Path(scratch), say)
         try:
             if virtual:
-                schedules = _virtual(before, after, plans, salts, jobs, comparisons, broken, unknown, say)
-            if wall and not broken:
-                _wall(before, after, pairs, duration_ns, hard_wall, comparisons, broken, unknown, say)
+                both.in_virtual_time(plans, salts, jobs)
+            if wall and not both.result.broken:
+                both.in_real_time(pairs, duration_ns, hard_wall)
         except KeyboardInterrupt:
-            interrupted = True
-    return GateResult(*names, schedules, tuple(broken), tuple(comparisons), tuple(unknown), interrupted)
+            return replace(both.result, interrupted=True)
+    return both.result
 
 
-def _virtual(
-    base: Revision,
-    head: Revision,
-    plans: Path,
-    salts: int,
-    jobs: int,
-    comparisons: list[Comparison],
-    broken: list[Broken],
-    unknown: list[str],
-    say: Say,
-) -> int:
-    """Both revisions measure the same plans; returns how many schedules head ran."""
-    measured: list[Baseline] = []
-    with tempfile.TemporaryDirectory(prefix="torture-compare-") as scratch:
-        for place, revision in enumerate((base, head)):
-            say(f"{revision.name}: virtual time")
-            target = Path(scratch) / f"{place}.json"
-            answer = ask(
-                revision,
-                ["gate", "--write-baseline", "--plans", str(plans.resolve()), "--baseline", str(target),
-                 "--salts", str(salts), "--jobs", str(jobs)],
-                VIRTUAL_ENDS_S,
-            )  # fmt: skip
+class _Comparer:
+    """Runs two revisions, and collects the findings in ``result``."""
+
+    def __init__(self, base: Revision, head: Revision, scratch: Path, say: Say) -> None:
+        self._base, self._head, self._scratch, self._say = base, head, scratch, say
+        self.result = GateResult(f"{base.name} ({base.commit})", f"{head.name} ({head.commit})", 0, (), ())
+
+    def _add(self, field: str, *items: object) -> None:
+        self.result = replace(self.result, **{field: (*getattr(self.result, field), *items)})
+
+    def in_virtual_time(self, plans: Path, salts: int, jobs: int) -> None:
+        measured: list[Baseline] = []
+        for number, revision in enumerate((self._base, self._head)):
+            self._say(f"{revision.name}: virtual time")
+            target = self._scratch / f"{number}.json"
+            files = ["--plans", str(plans.resolve()), "--baseline", str(target)]
+            arguments = ["gate", "--write-baseline", *files, "--salts", str(salts), "--jobs", str(jobs)]
+            answer = ask(revision, arguments, VIRTUAL_TIMEOUT_S)
             if answer.exit_code == 0:
                 measured.append(read_baseline(target))
-            elif answer.exit_code == 1 and revision is head:
-                broken.extend(msgspec.convert(answer.told["broken"], tuple[Broken, ...]))
+            elif answer.exit_code == 1 and revision is self._head:
+                self._add("broken", *msgspec.convert(answer.told["broken"], tuple[Broken, ...]))
             else:
-                unknown.append(f"{revision.name} could not measure the plans: {_why(answer.told, answer.errors)}")
-    if len(measured) == 2:
-        comparisons.append(compare_virtual(measured[0].figures, measured[1].figures))
-    return len(read_plans(plans)) * salts
+                self._add("unknown", f"{revision.name} could not measure the plans: {_error_of(answer)}")
+        if len(measured) == 2:
+            self._add("comparisons", compare_virtual(measured[0].figures, measured[1].figures))
+        self.result = replace(self.result, schedules=len(read_plans(plans)) * salts)
 
-
-def _wall(
-    base: Revision,
-    head: Revision,
-    pairs: int,
-    duration_ns: int,
-    hard: bool,
-    comparisons: list[Comparison],
-    broken: list[Broken],
-    unknown: list[str],
-    say: Say,
-) -> None:
-    figures: dict[Revision, list[WallFigures]] = {base: [], head: []}
-    sides = [(base, head) if number % 2 == 0 else (head, base) for number in range(pairs)]
-    with tempfile.TemporaryDirectory(prefix="torture-compare-") as scratch:
-        plan = Path(scratch) / "plan.json"
+    def in_real_time(self, pairs: int, duration_ns: int, hard: bool) -> None:
+        base, head, plan = self._base, self._head, self._scratch / "plan.json"
+        figures: dict[Revision, list[WallFigures]] = {base: [], head: []}
         plan.write_bytes(encode_plan(wall_plan(duration_ns)))
-        for number, order in enumerate(sides, 1):
-            say(f"pair {number} of {pairs}: {order[0].name}, {order[1].name}")
+        for number in range(1, pairs + 1):
+            order = (base, head) if number % 2 else (head, base)
+            self._say(f"pair {number} of {pairs}: {order[0].name}, {order[1].name}")
             for revision in order:
-                found = real_run(revision, plan, Path(scratch))
+                found = real_run(revision, plan, self._scratch)
                 if isinstance(found, WallFigures):
                     figures[revision].append(found)
-                    continue
-                if revision is head and isinstance(found, Broken):
-                    broken.append(found)
+                elif revision is head and isinstance(found, Broken):
+                    return self._add("broken", found)
                 else:
-                    unknown.append(f"a real run of {revision.name} failed: {_said(found)}")
-                return
-    comparisons.append(compare_wall(figures[base], figures[head], hard=hard))
+                    return self._add("unknown", f"a real run of {revision.name} failed: {_describe(found)}")
+        return self._add("comparisons", compare_wall(figures[base], figures[head], hard=hard))
 
 
 def real_run(revision: Revision, plan: Path, store: Path) -> WallFigures | Broken | str:
-    """One run: its figures, the rule that it broke, or why there are none."""
-    answer = ask(revision, ["run", "--plan", str(plan), "--store", str(store / "store")], RUN_ENDS_S)
+    """Run the plan in real time. Returns its figures, or the rule that it broke, or an error message."""
+    answer = ask(revision, ["run", "--plan", str(plan), "--store", str(store / "store")], RUN_TIMEOUT_S)
     if answer.exit_code == 0:
         return figures_of(answer.told["metrics"])
     if answer.exit_code == 130:
@@ -156,15 +136,15 @@ def real_run(revision: Revision, plan: Path, store: Path) -> WallFigures | Broke
     if answer.exit_code == 1 and answer.told.get("violations"):
         first = answer.told["violations"][0]
         return Broken(f"a real run of {revision.name}", first["rule"], first["sentence"])
-    return _why(answer.told, answer.errors)
+    return _error_of(answer)
 
 
-def _why(told: dict[str, Any], errors: str) -> str:
-    lines = errors.strip().splitlines()
-    return str(told.get("sentence") or (lines[-1] if lines else "it printed nothing"))
+def _error_of(answer: Answer) -> str:
+    lines = answer.errors.strip().splitlines()
+    return str(answer.told.get("sentence") or (lines[-1] if lines else "it printed nothing"))
 
 
-def _said(found: Broken | str) -> str:
+def _describe(found: Broken | str) -> str:
     return found if isinstance(found, str) else f"{found.rule}: {found.sentence}"
 
 
@@ -174,11 +154,11 @@ def figures_of(metrics: dict[str, Any]) -> WallFigures:
     return WallFigures(metrics["throughput_per_s"], latency["p50"], latency["p99"])
 
 
-# -- what was recorded before -----------------------------------------------------------------------------------------
+# -- earlier recordings -----------------------------------------------------------------------------------------------
 
 
 def recorded(path: Path) -> Baseline | list[Results] | None:
-    """The baseline at ``path``, or the runs up to two levels below it, or None. Raises UserError for other files."""
+    """Read the baseline at ``path``, or the runs up to two levels below it. Returns None if it may be a git revision."""
     if path.name == "results.json":
         path = path.parent
     if path.is_file():
@@ -222,7 +202,7 @@ def compare_recorded(
         notes.append(
             f"base has {len(sides[0])} runs and head has {len(sides[1])}: only the first {both} of each are paired"
         )
-    compared = msgspec.structs.replace(compared, notes=tuple(notes))
+    compared = replace(compared, notes=tuple(notes))
     return GateResult(base_name, head_name, 0, broken, (compared,))
 
 
@@ -233,13 +213,13 @@ def _wall_figures(name: str, runs: Sequence[Results]) -> list[WallFigures]:
         raise UserError(f"no operation succeeded in one of the runs of {name}; leave that run out") from None
 
 
-# -- runs to calibrate with -------------------------------------------------------------------------------------------
+# -- calibration runs -------------------------------------------------------------------------------------------------
 
 
 def repeated_runs(
     repository: Path, count: int, duration_ns: int, say: Say, kept: Path | None = None
 ) -> list[WallFigures]:
-    """``count`` consecutive real runs of the working tree, resuming from and appending to ``kept``. Raises HarnessFault."""
+    """Make ``count`` real-time runs of the working tree, resuming from the file ``kept``. Raises HarnessFault if one fails."""
     found = [] if kept is None else read_runs(kept)
     with (
         checked_out(WORKING_TREE, repository) as revision,
@@ -251,21 +231,15 @@ def repeated_runs(
             one = real_run(revision, plan, Path(scratch))
             if not isinstance(one, WallFigures):
                 raise HarnessFault(
-                    f"calibration needs passing runs, but run {len(found) + 1} of {count} did not pass: {_said(one)}"
+                    f"calibration needs passing runs, but run {len(found) + 1} of {count} did not pass: {_describe(one)}"
                 )
             found.append(one)
             if kept is not None:
-                with kept.open("ab") as file:
-                    file.write(msgspec.json.encode(one) + b"\n")
+                state_file.append(kept, one)
             say(f"run {len(found)} of {count}: {one.throughput_per_s:,.0f} op/s, p99 {one.p99_ns / 1e6:.2f} ms")
     return found[:count]
 
 
 def read_runs(kept: Path) -> list[WallFigures]:
-    """The runs in a ``kept`` file; empty if it is missing. Raises UserError if it is another file."""
-    if not kept.exists():
-        return []
-    try:
-        return [msgspec.json.decode(line, type=WallFigures) for line in kept.read_bytes().splitlines()]
-    except (OSError, msgspec.DecodeError) as error:
-        raise UserError(f"{kept} is not a file of runs ({error}); name another one, or remove it") from error
+
+    return state_file.read(kept, WallFigures, "a calibration run")

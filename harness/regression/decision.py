@@ -1,12 +1,11 @@
-"""The regression gate's decisions: newer code (head) against older code (base), metric by metric.
+"""Decides, metric by metric, whether the newer code (head) is worse than the older code (base).
 
-Rules
-* The unit is the plan (virtual time) or the run (wall clock), never the operation.
-* *Worse* needs three things: the whole interval of the ratio lies beyond a predefined limit, a test corrected for all
-  metrics (Holm) agrees, and the loss is larger than the difference between runs of base, where that is known.
-* *Cannot tell* is a decision of its own: the interval is so wide that a slowdown of ``TO_SEE`` could hide in it. Nothing
-  counts as equal because it was measured badly.
-* All ratios are head / base of a quantity where lower is better.
+* All ratios are head / base, of a quantity where lower is better.
+* The unit of observation is a plan in virtual time and a run in real time, never a single operation.
+* A metric is *worse* if the whole confidence interval of its ratio lies above the metric's tolerance (``floor``), a test with
+  the Holm correction for all metrics agrees, and the loss exceeds the noise between runs of base, where that is known.
+* The decision is *cannot tell* if the interval is so wide that it includes a slowdown of ``MUST_DETECT``. A noisy measurement
+  therefore never passes as "no regression".
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from itertools import pairwise
 from statistics import fmean, median
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
@@ -30,10 +29,10 @@ from reports.statistics import (
 )
 from reports.wording import count, span
 
-TO_SEE = 0.20
-"""A slowdown that must not be missed."""
+MUST_DETECT = 0.20
+"""The relative slowdown that the gate must not miss."""
 ALPHA_VIRTUAL = 0.005
-"""The false-alarm probability over all virtual-time metrics. The limits reduce it further."""
+"""The false-alarm probability over all virtual-time metrics. The tolerances reduce it further."""
 ALPHA_WALL = 0.05
 
 Decision = Literal["same", "better", "worse", "unknown"]
@@ -55,7 +54,7 @@ class Finding(msgspec.Struct, frozen=True):
     interval: RatioInterval | None
     """None for a count, or if there is too little data."""
     noise: RatioInterval | None = None
-    """Base against base."""
+    """The interval from comparing runs of base with each other."""
     pairs: tuple[float, ...] = ()
     """The ratio of each pair, for the picture."""
 
@@ -63,7 +62,7 @@ class Finding(msgspec.Struct, frozen=True):
 class Comparison(msgspec.Struct, frozen=True):
     kind: Literal["virtual time", "wall clock"]
     hard: bool
-    """Its decisions count for the exit code."""
+    """Whether its decisions determine the exit code. Otherwise they are advisory."""
     unit: str
     """What is paired: plans or runs."""
     findings: tuple[Finding, ...]
@@ -74,8 +73,10 @@ class Comparison(msgspec.Struct, frozen=True):
 
 
 class Broken(msgspec.Struct, frozen=True):
+    """A run that broke a rule."""
+
     what: str
-    """Which run: a plan and its salt, or a real one."""
+    """Identifies the run, such as "plan 3, salt 0"."""
     rule: str
     sentence: str
     run_directory: str = ""
@@ -85,16 +86,16 @@ class GateResult(msgspec.Struct, frozen=True):
     base: str
     head: str
     schedules: int
-    """The number of runs simulated with all oracles."""
+    """The number of runs in virtual time."""
     broken: tuple[Broken, ...]
     comparisons: tuple[Comparison, ...]
     unknown: tuple[str, ...] = ()
-    """Why a deciding comparison could not be made."""
+    """The reason for each comparison that could not be made."""
     interrupted: bool = False
 
     @property
     def exit_code(self) -> int:
-        """1: a rule is broken. 4: a hard metric is worse. 3: cannot tell. 130: interrupted. 0: as the baseline says."""
+        """1 if a rule was broken, 4 if a hard metric is worse, 130 if interrupted, 3 if inconclusive, otherwise 0."""
         if self.broken:
             return 1
         if self._names("worse", hard=True):
@@ -109,7 +110,7 @@ class GateResult(msgspec.Struct, frozen=True):
 
     @property
     def _undecided(self) -> list[str]:
-        """The inconclusive deciding metrics, or the advisory ones if nothing else was compared."""
+        """The inconclusive hard metrics, or the advisory ones if nothing else was compared."""
         return self._names("unknown", hard=any(one.hard for one in self.comparisons))
 
     @property
@@ -137,14 +138,17 @@ class GateResult(msgspec.Struct, frozen=True):
 # -- virtual time -----------------------------------------------------------------------------------------------------
 
 
-class VirtualMetric(msgspec.Struct, frozen=True):
-    """A positive per-plan quantity, where lower is better. ``value`` is None if a plan has none."""
+class Metric(msgspec.Struct, frozen=True):
+    """A positive quantity of a plan or a run, where lower is better."""
 
     name: str
     about: str
     floor: float
-    value: Callable[[Figures], float | None]
+    """The tolerance: a smaller relative loss is no regression."""
+    value: Callable[[Any], Any]
+    """Computes the quantity from ``Figures`` or ``WallFigures``. Returns None for a plan that does not have it."""
     written: Callable[[float], str]
+    """Formats a value with its unit."""
 
 
 RECOVERY = "recovery time"
@@ -154,8 +158,8 @@ LOST = "operations that did not succeed"
 NEVER = "schedules that never recover"
 
 
-VIRTUAL: tuple[VirtualMetric, ...] = (
-    VirtualMetric(
+VIRTUAL: tuple[Metric, ...] = (
+    Metric(
         RECOVERY,
         "longest gap between successful operations, from the start of a fault to the first success after it is "
         "healed; mean over faults",
@@ -163,14 +167,14 @@ VIRTUAL: tuple[VirtualMetric, ...] = (
         lambda one: one.recovery_ns / one.recovered if one.recovered else None,
         span,
     ),
-    VirtualMetric(
+    Metric(
         P99,
         "of successful operations, from their scheduled start",
         0.05,
         lambda one: one.p99_ns / one.with_latency if one.with_latency else None,
         span,
     ),
-    VirtualMetric(
+    Metric(
         MESSAGES,
         "between agents before the final heal, for each slot that some learner had learned by then",
         0.03,
@@ -180,13 +184,13 @@ VIRTUAL: tuple[VirtualMetric, ...] = (
 )
 LOST_FLOOR = 0.05
 NEVER_AT_LEAST = 3
-"""The fewest additional plans that must never recover. Fewer cannot be significant."""
+"""A regression needs this many more plans that never recover; fewer cannot be significant."""
 
 
 def compare_virtual(
     base: Sequence[Figures], head: Sequence[Figures], *, hard: bool = True, resamples: int = 4000
 ) -> Comparison:
-    """Plan by plan, in the same order. Raises ValueError unless both hold the same number of plans."""
+    """Compare the figures plan by plan. Raises ValueError unless both have the same number of plans."""
     if len(base) != len(head):
         raise ValueError(f"{len(base)} plans of base but {len(head)} of head; they are compared plan by plan")
     confidence = 1.0 - ALPHA_VIRTUAL
@@ -195,56 +199,56 @@ def compare_virtual(
     metrics = [metric for metric in VIRTUAL if metric.name != MESSAGES or counts_messages]
     drafts = [
         *(_ratio_of_plans(metric, base, head, confidence, resamples) for metric in metrics),
-        _lost(base, head, confidence, resamples),
-        _never(base, head),
+        _lost_operations(base, head, confidence, resamples),
+        _never_recovered(base, head),
     ]
-    findings = _decided(drafts, ALPHA_VIRTUAL, {NEVER: _never_p(base, head)})
+    findings = _decide_all(drafts, ALPHA_VIRTUAL, {NEVER: _never_recovered_p_value(base, head)})
     same = sum(before == after for before, after in zip(base, head, strict=True))
     note = f"{same} of {count(len(base), 'plan')} ran exactly as in the base"
     return Comparison("virtual time", hard, "plan", findings, (note,))
 
 
 def _ratio_of_plans(
-    metric: VirtualMetric, base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int
+    metric: Metric, base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int
 ) -> Finding:
     both = [(metric.value(before), metric.value(after)) for before, after in zip(base, head, strict=True)]
     pairs = [(before, after) for before, after in both if before is not None and after is not None]
-    befores, afters = [before for before, _ in pairs], [after for _, after in pairs]
+    base_values, head_values = [before for before, _ in pairs], [after for _, after in pairs]
     if len(pairs) < PAIRS_AT_LEAST:
-        return Finding(metric.name, "-", "-", "unknown", _too_few(len(pairs), "plan"), None)
-    interval = paired_mean_ratio(befores, afters, floor=metric.floor, confidence=confidence, resamples=resamples)
-    return Finding(
-        metric.name,
-        metric.written(fmean(befores)),
-        metric.written(fmean(afters)),
-        "same",
-        "",
-        interval,
-        pairs=tuple(after / before for before, after in pairs),
+        return _too_few(metric.name, len(pairs), "plan")
+    interval = paired_mean_ratio(
+        base_values, head_values, floor=metric.floor, confidence=confidence, resamples=resamples
     )
+    base_text, head_text = metric.written(fmean(base_values)), metric.written(fmean(head_values))
+    ratios = tuple(after / before for before, after in pairs)
+    return Finding(metric.name, base_text, head_text, "same", "", interval, pairs=ratios)
 
 
-def _lost(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
+def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
     """Compares failure shares, because the ratio of two success shares near 1 says nothing."""
-    befores, afters = ([(one.wanted - one.succeeded, one.wanted) for one in side] for side in (base, head))
-    if len(befores) < PAIRS_AT_LEAST or not sum(whole for _, whole in befores) or not sum(whole for _, whole in afters):
-        return Finding(LOST, "-", "-", "unknown", _too_few(len(befores), "plan"), None)
-    interval = pooled_ratio(befores, afters, floor=LOST_FLOOR, confidence=confidence, resamples=resamples)
-    shares = [sum(part for part, _ in side) / sum(whole for _, whole in side) for side in (befores, afters)]
+    base_values, head_values = ([(one.wanted - one.succeeded, one.wanted) for one in side] for side in (base, head))
+    if (
+        len(base_values) < PAIRS_AT_LEAST
+        or not sum(whole for _, whole in base_values)
+        or not sum(whole for _, whole in head_values)
+    ):
+        return _too_few(LOST, len(base_values), "plan")
+    interval = pooled_ratio(base_values, head_values, floor=LOST_FLOOR, confidence=confidence, resamples=resamples)
+    shares = [sum(part for part, _ in side) / sum(whole for _, whole in side) for side in (base_values, head_values)]
     pairs = tuple(
         (after[0] + 0.5) / after[1] * before[1] / (before[0] + 0.5)
-        for before, after in zip(befores, afters, strict=True)
+        for before, after in zip(base_values, head_values, strict=True)
         if before[1] and after[1]
     )
     return Finding(LOST, f"{shares[0]:.2%}", f"{shares[1]:.2%}", "same", "", interval, pairs=pairs)
 
 
-def _never(base: Sequence[Figures], head: Sequence[Figures]) -> Finding:
+def _never_recovered(base: Sequence[Figures], head: Sequence[Figures]) -> Finding:
     counts = [sum(one.never_recovered for one in side) for side in (base, head)]
     return Finding(NEVER, str(counts[0]), str(counts[1]), "same", "", None)
 
 
-def _never_p(base: Sequence[Figures], head: Sequence[Figures]) -> float:
+def _never_recovered_p_value(base: Sequence[Figures], head: Sequence[Figures]) -> float:
     """The p-value of a paired test on how many runs of each plan never recover."""
     more = sum(after.never_recovered > before.never_recovered for before, after in zip(base, head, strict=True))
     less = sum(after.never_recovered < before.never_recovered for before, after in zip(base, head, strict=True))
@@ -254,60 +258,41 @@ def _never_p(base: Sequence[Figures], head: Sequence[Figures]) -> float:
 # -- wall clock -------------------------------------------------------------------------------------------------------
 
 
-class WallMetric(msgspec.Struct, frozen=True):
-    name: str
-    about: str
-    floor: float
-    value: Callable[[WallFigures], float]
-    """Less is better."""
-    written: Callable[[float], str]
-
-
-WALL: tuple[WallMetric, ...] = (
-    WallMetric(
+WALL: tuple[Metric, ...] = (
+    Metric(
         "time per operation",
         "the inverse of the throughput of a closed loop",
         0.05,
         lambda run: 1e9 / run.throughput_per_s,
         lambda value_ns: f"{1e9 / value_ns:,.0f} op/s",
     ),
-    WallMetric("latency p50", "of a closed loop", 0.05, lambda run: run.p50_ns, span),
-    WallMetric("latency p99", "of a closed loop", 0.10, lambda run: run.p99_ns, span),
+    Metric("latency p50", "of a closed loop", 0.05, lambda run: run.p50_ns, span),
+    Metric("latency p99", "of a closed loop", 0.10, lambda run: run.p99_ns, span),
 )
-"""Few and predefined, because each further metric weakens the test of all others."""
+"""There are few metrics, because each further metric weakens the test of all others."""
 
 
 def compare_wall(
     base: Sequence[WallFigures], head: Sequence[WallFigures], *, hard: bool = False, resamples: int = 4000
 ) -> Comparison:
     """Compare pairwise. The n-th runs of base and head were adjacent, in alternating order."""
-    drafts = []
-    for metric in WALL:
-        befores, afters = [metric.value(run) for run in base], [metric.value(run) for run in head]
-        if len(befores) != len(afters) or len(befores) < PAIRS_AT_LEAST:
-            drafts.append(
-                Finding(metric.name, "-", "-", "unknown", _too_few(min(len(befores), len(afters)), "run"), None)
-            )
-            continue
-        interval = paired_ratio(befores, afters, floor=metric.floor, resamples=resamples)
-        noise = _base_against_base(befores, metric.floor, resamples)
-        drafts.append(
-            Finding(
-                metric.name,
-                metric.written(median(befores)),
-                metric.written(median(afters)),
-                "same",
-                "",
-                interval,
-                noise,
-                tuple(after / before for before, after in zip(befores, afters, strict=True)),
-            )
-        )
-    return Comparison("wall clock", hard, "pair of runs", _decided(drafts, ALPHA_WALL, {}))
+    drafts = [_ratio_of_runs(metric, base, head, resamples) for metric in WALL]
+    return Comparison("wall clock", hard, "pair of runs", _decide_all(drafts, ALPHA_WALL, {}))
+
+
+def _ratio_of_runs(metric: Metric, base: Sequence[WallFigures], head: Sequence[WallFigures], resamples: int) -> Finding:
+    if len(base) != len(head) or len(base) < PAIRS_AT_LEAST:
+        return _too_few(metric.name, min(len(base), len(head)), "run")
+    base_values, head_values = [metric.value(run) for run in base], [metric.value(run) for run in head]
+    interval = paired_ratio(base_values, head_values, floor=metric.floor, resamples=resamples)
+    noise = _base_against_base(base_values, metric.floor, resamples)
+    ratios = tuple(after / before for before, after in zip(base_values, head_values, strict=True))
+    base_text, head_text = metric.written(median(base_values)), metric.written(median(head_values))
+    return Finding(metric.name, base_text, head_text, "same", "", interval, noise, ratios)
 
 
 def _base_against_base(values: Sequence[float], floor: float, resamples: int) -> RatioInterval | None:
-    """The noise: each run of base against the next, in both orders."""
+    """Estimate the noise by comparing each run of base with the next, in alternating order."""
     if len(values) <= PAIRS_AT_LEAST:
         return None
     ordered = [(one, other) if place % 2 else (other, one) for place, (one, other) in enumerate(pairwise(values))]
@@ -317,50 +302,42 @@ def _base_against_base(values: Sequence[float], floor: float, resamples: int) ->
 # -- both -------------------------------------------------------------------------------------------------------------
 
 
-def _decided(drafts: Sequence[Finding], alpha: float, counted: Mapping[str, float]) -> tuple[Finding, ...]:
-    """Decide all metrics together. ``counted``: p-values of metrics that have no interval."""
+def _decide_all(drafts: Sequence[Finding], alpha: float, counted: Mapping[str, float]) -> tuple[Finding, ...]:
+    """Decide all metrics together. ``counted`` has the p-values of the metrics that are counts, and so have no interval."""
     p_values = {one.metric: one.interval.p_value for one in drafts if one.interval is not None} | dict(counted)
-    fallen = holm(p_values, alpha)
-    return tuple(_decide(one, fallen.get(one.metric, False), one.metric in counted) for one in drafts)
+    significant = holm(p_values, alpha)
+    return tuple(_decide(one, significant.get(one.metric, False), one.metric in counted) for one in drafts)
 
 
-def _decide(draft: Finding, fallen: bool, counted: bool) -> Finding:
+def _decide(draft: Finding, significant: bool, counted: bool) -> Finding:
     if counted:
-        decision: Decision = "worse" if fallen else "same"
+        decision: Decision = "worse" if significant else "same"
         return msgspec.structs.replace(draft, decision=decision, sentence=f"{draft.base} before, {draft.head} now")
     interval = draft.interval
     if interval is None:
         return draft
     noise = draft.noise
     beyond_noise = noise is None or interval.low > noise.high
-    widest = 1.0 + TO_SEE
-    if interval.worse and fallen and beyond_noise:
+    limit, span_text = 1.0 + MUST_DETECT, f"{_percent(interval.low)} to {_percent(interval.high)}"
+    if interval.worse and significant and beyond_noise:
         decision, why = "worse", f"at least {_percent(interval.low)}"
-    elif noise is not None and max(noise.high, 1 / max(noise.low, 1e-9)) > widest / (1.0 + interval.floor):
-        decision, why = (
-            "unknown",
-            f"too noisy to decide: base against base shows {_percent(noise.low)} to {_percent(noise.high)}",
-        )
-    elif interval.high > widest:
-        decision, why = (
-            "unknown",
-            f"a regression of {TO_SEE:.0%} cannot be ruled out: the interval is {_percent(interval.low)} to "
-            f"{_percent(interval.high)}",
-        )
+    elif noise is not None and max(noise.high, 1 / max(noise.low, 1e-9)) > limit / (1.0 + interval.floor):
+        decision = "unknown"
+        why = f"too noisy to decide: base against base shows {_percent(noise.low)} to {_percent(noise.high)}"
+    elif interval.high > limit:
+        decision, why = "unknown", f"a regression of {MUST_DETECT:.0%} cannot be ruled out: the interval is {span_text}"
     elif interval.high < 1.0 - interval.floor:
         decision, why = "better", f"at most {_percent(interval.high)}"
     else:
-        decision, why = (
-            "same",
-            f"{_percent(interval.low)} to {_percent(interval.high)}, floor {_percent(1 + interval.floor)}",
-        )
+        decision, why = "same", f"{span_text}, floor {_percent(1 + interval.floor)}"
     return msgspec.structs.replace(draft, decision=decision, sentence=f"{_percent(interval.ratio)} ({why})")
 
 
-def _too_few(number: int, noun: str) -> str:
-    return f"{count(number, noun)} with a value on both sides: at least {PAIRS_AT_LEAST} are needed"
+def _too_few(metric: str, number: int, noun: str) -> Finding:
+    sentence = f"{count(number, noun)} with a value on both sides: at least {PAIRS_AT_LEAST} are needed"
+    return Finding(metric, "-", "-", "unknown", sentence, None)
 
 
 def _percent(ratio: float) -> str:
-    """``+12.3 %``: how much more than the base."""
-    return "without end" if ratio == float("inf") else f"{100 * (ratio - 1):+.1f} %"
+    """Format a ratio as a change, such as ``+12.3 %``."""
+    return "unbounded" if ratio == float("inf") else f"{100 * (ratio - 1):+.1f} %"

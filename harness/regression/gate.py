@@ -1,11 +1,11 @@
-"""The regression gate for any system with a deterministic backend: its plans, its baseline and its runs.
+"""The regression gate: runs stored plans on a deterministic backend, and compares the results with a stored baseline.
 
-* Plans are stored, one on each line, so they stay the same when strategies change. What a line leaves out, above all the
-  timeouts, comes from the current code, so a changed default shows.
-* Each plan runs with several *salts*: the same faults, other random numbers. Any change to the code reshuffles the random
-  numbers, so runs of the same code with other salts show what "no change" looks like.
+* Plans are stored, one per line, so they stay the same when strategies change. Fields that a line omits, above all the
+  timeouts, come from the current code, so the gate also measures a changed default.
+* Each plan runs with several *salts*, which keep its faults but change its random numbers. Any change to the code also changes
+  the random numbers, so a comparison must be robust against that.
 * The baseline holds each plan's figures and the hash of the plans. Code that behaves the same gives the same figures.
-* Every run is checked. A violation is final; nothing is retried.
+* Every run is checked. A violation fails the gate, and is not retried.
 """
 
 from __future__ import annotations
@@ -34,21 +34,21 @@ from nemesis.plan import Plan, Plant
 from nemesis.strategies import generate
 
 SCHEMA_VERSION = 1
-HERE = Path(__file__).parent / "baseline"
-PLANS = HERE / "plans.jsonl"
-BASELINE = HERE / "metrics.json"
+FOLDER = Path(__file__).parent / "baseline"
+PLANS = FOLDER / "plans.jsonl"
+BASELINE = FOLDER / "metrics.json"
 SALTS = 3
-SALTS_APART = 1_000_000
+SALT_SEED_STEP = 1_000_000
 """The distance between the seeds of two salts. Plan seeds are smaller."""
 FAMILIES = (("takeover", 140), ("jepsen", 60), ("portfolio", 40))
-"""(strategy, how many of the stored plans it generated). Most leave time to recover from their faults."""
+"""(strategy, how runs of the stored plans it generated). Most leave time to recover from their faults."""
 FIRST_SEED = 500_000
-"""Seeds that no campaign of CI uses."""
-KEPT_AT_MOST = 5
-"""The most run directories kept for violations."""
+"""The stored plans use seeds from here on, which no campaign in CI uses."""
+MAX_KEPT_RUNS = 5
+"""How many run directories with a violation are kept."""
 
 Progress = Callable[[int, int], None]
-"""(runs finished, runs in all)"""
+"""Called with the number of finished runs and the total."""
 
 
 class Baseline(msgspec.Struct, frozen=True):
@@ -60,7 +60,7 @@ class Baseline(msgspec.Struct, frozen=True):
 
 
 class Measurement(msgspec.Struct, frozen=True):
-    """Every plan run with every salt."""
+    """The results of running every plan with every salt."""
 
     runs: tuple[tuple[Measured, ...], ...]
     """By plan, then by salt. Shorter if interrupted."""
@@ -68,14 +68,14 @@ class Measurement(msgspec.Struct, frozen=True):
 
     @property
     def figures(self) -> list[Figures]:
-        return [pooled([one.figures for one in many]) for many in self.runs]
+        return [pooled([one.figures for one in runs]) for runs in self.runs]
 
 
 # -- plans ------------------------------------------------------------------------------------------------------------
 
 
-def draw_plans() -> list[Plan]:
-    """The plans to store. They change only with the strategies."""
+def generate_plans() -> list[Plan]:
+    """Generate the plans of the built-in Paxos. The result changes only if the strategies do."""
     return [generate(strategy, FIRST_SEED + number) for strategy, count in FAMILIES for number in range(count)]
 
 
@@ -98,7 +98,7 @@ def _non_default(default: dict[str, Any], given: dict[str, Any]) -> dict[str, An
 
 
 def read_plans(path: Path, asked: Asked | None = None) -> list[Plan]:
-    """``asked`` names the system that runs them. Raises UserError or PlanError."""
+    """Read the plans of the system ``asked`` (default: the built-in Paxos). Raises UserError or PlanError."""
     try:
         lines = path.read_bytes().splitlines()
     except OSError as error:
@@ -116,7 +116,7 @@ def hash_of_plans(path: Path) -> str:
 
 def salted(plan: Plan, salt: int) -> Plan:
     """The same plan with other random streams."""
-    return msgspec.structs.replace(plan, seed=plan.seed + salt * SALTS_APART)
+    return msgspec.structs.replace(plan, seed=plan.seed + salt * SALT_SEED_STEP)
 
 
 # -- baseline ---------------------------------------------------------------------------------------------------------
@@ -130,7 +130,7 @@ def write_baseline(path: Path, plans_hash: str, salts: int, figures: Sequence[Fi
 
 
 def read_baseline(path: Path) -> Baseline:
-    """Raises UserError if there is none."""
+    """Raises UserError if the file is missing or invalid."""
     try:
         found = msgspec.json.decode(path.read_bytes(), type=Baseline)
     except OSError as error:
@@ -156,21 +156,21 @@ def measure_all(
     done: dict[int, tuple[Measured, ...]] = {}
     interrupted = False
 
-    def finish(place: int, many: tuple[Measured, ...]) -> None:
-        done[place] = many
+    def finish(index: int, runs: tuple[Measured, ...]) -> None:
+        done[index] = runs
         if progress is not None:
             progress(len(done) * len(salts), len(plans) * len(salts))
 
     try:
         if jobs <= 1:
-            for place, plan in enumerate(plans):
-                finish(place, run_plan(plan, tuple(salts)))
+            for index, plan in enumerate(plans):
+                finish(index, run_plan(plan, tuple(salts)))
         else:
             limit = WORKER_BYTES if all(plugin_for(plan).has_simulator for plan in plans) else None
             with Pool[int](partial(local_executor, jobs, limit)) as pool:
                 run = partial(run_plan, salts=tuple(salts))
-                for place, result in pool.run(((place, run, plan) for place, plan in enumerate(plans)), jobs):
-                    finish(place, result())
+                for index, result in pool.run(((index, run, plan) for index, plan in enumerate(plans)), jobs):
+                    finish(index, result())
     except KeyboardInterrupt:
         interrupted = True
     except WorkerDied as error:
@@ -179,19 +179,19 @@ def measure_all(
             f"a worker died{f' ({error})' if str(error) else ''}; {len(missing)} plans were not finished, the first "
             f"on line {missing[0] + 1} of the plans file; {LITTLE_MEMORY}"
         ) from error
-    return Measurement(tuple(done[place] for place in sorted(done)), interrupted)
+    return Measurement(tuple(done[index] for index in sorted(done)), interrupted)
 
 
 def broken_runs(plans: Sequence[Plan], measured: Measurement, store: Path | None) -> tuple[Broken, ...]:
-    """The runs that broke a rule. The first of each rule is kept in ``store``, up to ``KEPT_AT_MOST``."""
+    """The runs that broke a rule. The first of each rule is kept in ``store``, up to ``MAX_KEPT_RUNS``."""
     found: list[Broken] = []
     kept: set[str] = set()
-    for number, (plan, many) in enumerate(zip(plans, measured.runs, strict=False), 1):
-        for salt, one in enumerate(many):
+    for number, (plan, runs) in enumerate(zip(plans, measured.runs, strict=False), 1):
+        for salt, one in enumerate(runs):
             if not one.rule:
                 continue
             directory = ""
-            if store is not None and one.rule not in kept and len(kept) < KEPT_AT_MOST:
+            if store is not None and one.rule not in kept and len(kept) < MAX_KEPT_RUNS:
                 kept.add(one.rule)
                 directory = str(_keep(salted(plan, salt), one, store))
             found.append(Broken(f"plan {number}, salt {salt}", one.rule, one.sentence, directory))
@@ -222,11 +222,11 @@ def gate(
     progress: Progress | None = None,
     asked: Asked | None = None,
 ) -> GateResult:
-    """Run the stored plans with this code and compare with the baseline. Safety first: a violation outranks all."""
+    """Run the stored plans with this code and compare with the baseline. A violation outranks any other result."""
     plans = planted(read_plans(plans_path, asked), mutant)
     baseline = read_baseline(baseline_path)
     measured = measure_all(plans, range(baseline.salts), jobs=jobs, progress=progress)
-    schedules = sum(len(many) for many in measured.runs)
+    schedules = sum(len(runs) for runs in measured.runs)
     names = "the baseline", "this code"
     broken = broken_runs(plans, measured, store)
     unknown: tuple[str, ...] = ()

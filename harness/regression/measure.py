@@ -2,7 +2,7 @@
 
 * *Recovery*: for each fault, the longest time without a success between its start and the first success after its end. If
   nothing succeeds after a fault, it counts as never recovered. Faults that last for the whole run are left out.
-* *Latency*: of the operations that were due before the final heal and succeeded, counted from when they were due.
+* *Latency*: measured from an operation's scheduled start, for successful operations scheduled before the final heal.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ HANG_S = 60.0
 
 
 class Measured(msgspec.Struct, frozen=True):
-    """One run: its figures, and the first rule it broke (empty: none)."""
+    """The figures of one run, and the first rule that it broke, if any."""
 
     figures: Figures
     rule: str = ""
@@ -61,7 +61,7 @@ def measure_recorded(plan: Plan) -> Measured:
 
 
 def figures_of(plan: Plan, history: Sequence[Operation], faults: Sequence[FaultEvent], healed_ns: int) -> Figures:
-    """All times count from the start of the load."""
+    """The times in ``history`` and ``faults`` must be relative to the start of the load."""
     wanted, latencies = _latencies(history, plan.duration_ns)
     successes = [row.time_ns for row in history if row.type == "ok"]
     recovery, never = recoveries(episodes(faults, healed_ns), successes, healed_ns + plan.settle_ns)
@@ -93,7 +93,7 @@ def _latencies(history: Sequence[Operation], until_ns: int) -> tuple[int, list[i
 
 
 def episodes(faults: Sequence[FaultEvent], healed_ns: int) -> list[tuple[int, int]]:
-    """(begin, end) of every planned fault that hit a node. The final heal ends them all."""
+    """Returns (begin, end) of every planned fault that hit a node. All end at ``healed_ns`` at the latest."""
     begun: dict[int, int] = {}
     ended: dict[int, int] = {}
     for row in faults:
@@ -107,7 +107,7 @@ def episodes(faults: Sequence[FaultEvent], healed_ns: int) -> list[tuple[int, in
 
 
 def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until_ns: int) -> tuple[list[int], int]:
-    """Recovery times (see above), and how many faults never recovered. ``successes``: ascending times."""
+    """Returns the recovery times, and the number of faults without a recovery. ``successes`` must be sorted."""
     found, never = [], 0
     for begin_ns, end_ns in spans:
         first, after = bisect_right(successes, begin_ns), bisect_right(successes, end_ns)

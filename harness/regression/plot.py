@@ -1,6 +1,6 @@
-"""compare.png: one row per metric, with the ratio of head to base, its interval, every pair, the limit and the noise.
+"""Draws compare.png: for each metric, the ratio of head to base, its interval, every pair, the tolerance and the noise.
 
-The picture is self-contained and deterministic. Right of the limit is worse, and shapes repeat what colours say.
+The picture is self-contained and deterministic. Marker shapes repeat the meaning of the colours.
 """
 
 from __future__ import annotations
@@ -27,12 +27,13 @@ DECISION_COLOURS = {
     "worse": VERDICT_COLOURS["FAIL"],
     "unknown": VERDICT_COLOURS["INCONCLUSIVE"],
 }
+HEADLINES = VERDICT_WORDS | {"PASS": "No regression", "FAIL": "Worse than the base"}
 DECISION_MARKERS = {"same": "o", "better": "<", "worse": "X", "unknown": "s"}
 TICKS = (0.8, 0.9, 1.0, 1.1, 1.2, 1.3)
 FAR_TICKS = (0.25, 0.5, 1.0, 1.5, 2.0, 3.0, 4.0)
 LOWEST, HIGHEST = 0.25, 4.0
 """Ratios outside this range are drawn at the edge."""
-PAIRS_AT_MOST = 400
+MAX_DOTS = 400
 ROW_INCHES = 0.62
 
 
@@ -46,16 +47,16 @@ def compare_png(result: GateResult) -> bytes:
         figure = Figure(figsize=(WIDTH_INCHES, total), dpi=DPI, facecolor="white")
         FigureCanvasAgg(figure)
         left, width = 0.24, 0.5
-        figure.text(0.02, 1 - 0.3 / total, VERDICT_WORDS_OF_A_GATE[result.verdict], fontsize=15, fontweight="bold",
+        figure.text(0.02, 1 - 0.3 / total, HEADLINES[result.verdict], fontsize=15, fontweight="bold",
                     color=VERDICT_COLOURS[result.verdict], va="center")  # fmt: skip
         about = f"head: {ascii_shown(result.head, 40)}  |  base: {ascii_shown(result.base, 40)}"
         figure.text(0.985, 1 - 0.3 / total, about, color=QUIET, va="center", ha="right")
         figure.text(0.02, 1 - 0.52 / total, "\n".join(lines), color=INK, va="top", linespacing=1.35)
         top = header
-        for place, height in enumerate(heights):
+        for index, height in enumerate(heights):
             panel = figure.add_axes((left, 1 - (top + height) / total, width, height / total))
             if drawn:
-                _draw(panel, drawn[place])
+                _draw(panel, drawn[index])
             else:
                 panel.set_axis_off()
                 panel.text(0.5, 0.5, "nothing was compared", ha="center", color=QUIET, transform=panel.transAxes)
@@ -63,13 +64,10 @@ def compare_png(result: GateResult) -> bytes:
         return png_bytes(figure)
 
 
-VERDICT_WORDS_OF_A_GATE = VERDICT_WORDS | {"PASS": "No regression", "FAIL": "Worse than the base"}
-
-
 def _draw(panel: Axes, comparison: Comparison) -> None:
     rows = comparison.findings
     panel.set_xscale("log")
-    low, high = _reach(rows)
+    low, high = _axis_limits(rows)
     panel.set_xlim(low, high)
     panel.xaxis.set_major_locator(
         FixedLocator([tick for tick in (FAR_TICKS if high / low > 1.8 else TICKS) if low <= tick <= high])
@@ -82,8 +80,8 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
     panel.tick_params(axis="y", length=0)
     panel.grid(False, axis="y")
     panel.axvline(1.0, color=INK, linewidth=1.0)
-    for place, row in enumerate(rows):
-        _draw_row(panel, place, row, low, high)
+    for index, row in enumerate(rows):
+        _draw_row(panel, index, row, low, high)
     unit = f"{title(comparison)}; a dot is a {comparison.unit}"
     panel.set_title(unit, loc="left", fontsize=8.5, color=QUIET, pad=5)
     handles = [
@@ -95,32 +93,32 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
     panel.legend(handles=handles, loc="lower right", bbox_to_anchor=(1.49, 1.0), ncols=len(handles), borderaxespad=0.15)
 
 
-def _reach(rows: tuple[Finding, ...]) -> tuple[float, float]:
-    """Limits that hold every interval, at least 0.8 to 1.35."""
+def _axis_limits(rows: tuple[Finding, ...]) -> tuple[float, float]:
+    """A range that contains every interval, and at least 0.8 to 1.35."""
     ends = [end for row in rows for part in (row.interval, row.noise) if part for end in (part.low, part.high)]
     return max(LOWEST, min([0.8, *(end * 0.95 for end in ends)])), min(
         HIGHEST, max([1.35, *(end * 1.05 for end in ends)])
     )
 
 
-def _draw_row(panel: Axes, place: int, row: Finding, low: float, high: float) -> None:
+def _draw_row(panel: Axes, index: int, row: Finding, low: float, high: float) -> None:
     colour = DECISION_COLOURS[row.decision]
     words = f"{ascii_shown(row.base, 16)} -> {ascii_shown(row.head, 16)}\n{DECISION_WORDS[row.decision]}"
     if row.pairs:
         words += f" ({count(len(row.pairs), 'pair')})"
-    panel.text(1.02, place, words, transform=panel.get_yaxis_transform(), va="center", color=colour, fontsize=8.5)
+    panel.text(1.02, index, words, transform=panel.get_yaxis_transform(), va="center", color=colour, fontsize=8.5)
     if row.noise is not None:
-        panel.barh(place, row.noise.high - row.noise.low, left=row.noise.low, height=0.62, facecolor=GRID,
+        panel.barh(index, row.noise.high - row.noise.low, left=row.noise.low, height=0.62, facecolor=GRID,
                    edgecolor=QUIET, hatch="////", linewidth=0.5)  # fmt: skip
-    shown = row.pairs[:PAIRS_AT_MOST]
+    shown = row.pairs[:MAX_DOTS]
     inside = [min(max(ratio, low), high) for ratio in shown]
-    heights = [place + 0.3 * (((number * 7) % 11) / 5 - 1) * 0.8 for number in range(len(shown))]
+    heights = [index + 0.3 * (((number * 7) % 11) / 5 - 1) * 0.8 for number in range(len(shown))]
     panel.plot(inside, heights, linestyle="", marker=".", markersize=3.5, color=QUIET, alpha=0.45)
     if row.interval is None:
         return
     ends = [min(max(end, low), high) for end in (row.interval.low, row.interval.ratio, row.interval.high)]
     floor = 1.0 + row.interval.floor
-    panel.plot([floor, floor], [place - 0.42, place + 0.42], color=INK, linestyle=":", linewidth=1.6)
-    panel.plot([ends[0], ends[2]], [place, place], color=colour, linewidth=3, solid_capstyle="butt")
-    panel.plot([ends[1]], [place], marker=DECISION_MARKERS[row.decision], markersize=8, color=colour,
+    panel.plot([floor, floor], [index - 0.42, index + 0.42], color=INK, linestyle=":", linewidth=1.6)
+    panel.plot([ends[0], ends[2]], [index, index], color=colour, linewidth=3, solid_capstyle="butt")
+    panel.plot([ends[1]], [index], marker=DECISION_MARKERS[row.decision], markersize=8, color=colour,
                markeredgecolor="white")  # fmt: skip

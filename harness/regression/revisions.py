@@ -21,23 +21,25 @@ from harness.record.own_commit import outside_hooks
 
 WORKING_TREE = "."
 PROBE = "import harness, pathlib; print(pathlib.Path(harness.__file__).resolve().parent.parent)"
-ANSWER_S = 60.0
+PROBE_TIMEOUT_S = 60.0
 
 
 class Revision(msgspec.Struct, frozen=True):
     """A version of this project, checked out at ``tree``."""
 
     name: str
-    """As the user wrote it."""
+    """The revision as the user wrote it."""
     commit: str
     """The short hash, followed by ``+`` for the working tree."""
     tree: Path
 
 
 class Answer(msgspec.Struct, frozen=True):
+    """The result of a ``torture`` command."""
+
     exit_code: int
     told: dict[str, Any]
-    """Its one JSON object; empty if it printed none."""
+    """The JSON object that it printed; empty if there was none."""
     errors: str
 
 
@@ -63,22 +65,22 @@ def checked_out(name: str, repository: Path) -> Iterator[Revision]:
 def ask(revision: Revision, arguments: Sequence[str], timeout_s: float) -> Answer:
     """Run ``torture`` of that revision with ``--json``. Raises HarnessFault if it does not end in time."""
     try:
-        ended = _python(revision.tree, ["-m", "harness", *arguments, "--json"], timeout_s)
+        done = _python(revision.tree, ["-m", "harness", *arguments, "--json"], timeout_s)
     except subprocess.TimeoutExpired:
         raise HarnessFault(f"{revision.name}: `torture {' '.join(arguments)}` did not end in {timeout_s:g} s") from None
     try:
-        told = json.loads(ended.stdout)
+        told = json.loads(done.stdout)
     except ValueError:
         told = {}
-    return Answer(ended.returncode, told if isinstance(told, dict) else {}, ended.stderr[-2000:])
+    return Answer(done.returncode, told if isinstance(told, dict) else {}, done.stderr[-2000:])
 
 
 def _check_import_path(revision: Revision) -> None:
-    """An installed copy must not be run in place of the tree."""
-    ended = _python(revision.tree, ["-c", PROBE], ANSWER_S)
-    if ended.returncode:
+    """Check that Python imports the code of the worktree, and not an installed copy."""
+    done = _python(revision.tree, ["-c", PROBE], PROBE_TIMEOUT_S)
+    if done.returncode:
         raise UserError(f"{revision.name} ({revision.commit}) is not a runnable version of this project")
-    found = ended.stdout.strip()
+    found = done.stdout.strip()
     if found != str(revision.tree.resolve()):
         raise HarnessFault(f"{revision.name} would run the code in {found}, not its own in {revision.tree}")
 
@@ -98,16 +100,16 @@ def _python(tree: Path, arguments: Sequence[str], timeout_s: float) -> subproces
 
 def _git(where: Path, *arguments: str) -> str:
     try:
-        ended = _run_git(where, *arguments)
+        done = _run_git(where, *arguments)
     except FileNotFoundError:
         raise UserError("git is not installed; install it to compare revisions") from None
-    if ended.returncode:
+    if done.returncode:
         what = arguments[-1].removesuffix("^{commit}")
         raise UserError(
-            f"git {arguments[0]} {what}: {ended.stderr.strip() or 'no such revision'}; name a commit, a branch or `.`, "
+            f"git {arguments[0]} {what}: {done.stderr.strip() or 'no such revision'}; name a commit, a branch or `.`, "
             "or give two directories of recorded runs or two baselines"
         )
-    return ended.stdout.strip()
+    return done.stdout.strip()
 
 
 def _run_git(where: Path, *arguments: str) -> subprocess.CompletedProcess[str]:

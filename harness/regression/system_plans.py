@@ -37,7 +37,7 @@ def write_system_plans(path: Path, nodes: int, duration_ns: int = DURATION_NS) -
 
 
 def _plan(seed: int, kind: str, duration_ns: int) -> dict[str, Any]:
-    """The leader, or a random node if the system names none, is out for half of the run."""
+    """The fault hits the leader, or a random node if the system has none, and lasts for half of the run."""
     duration_ms = duration_ns // MILLISECOND
     at_ms = between(stream(f"{seed}/gate"), duration_ms // 8, duration_ms // 4)
     fault: dict[str, Any] = {"kind": kind, "target": "leader", "at": f"{at_ms}ms", "duration": f"{duration_ms // 2}ms"}

@@ -11,13 +11,13 @@ from reports.summary import code, table, text
 from reports.wording import count, shown
 
 DECISION_SIGNS = {"same": "✓", "better": "✓", "worse": "✕", "unknown": "?"}
-BROKEN_AT_MOST = 20
+MAX_VIOLATIONS = 20
 
 
 def lines(result: GateResult) -> Iterator[str]:
-    """For a terminal, below the verdict."""
+    """The lines that a terminal shows below the verdict."""
     yield f"  {count(result.schedules, 'run')} checked, {len(result.broken)} broke a rule"
-    for broken in result.broken[:BROKEN_AT_MOST]:
+    for broken in result.broken[:MAX_VIOLATIONS]:
         yield f"  {DECISION_SIGNS['worse']} {broken.what}: {broken.rule}: {shown(broken.sentence, 300)}"
         if broken.run_directory:
             yield f"      torture replay {broken.run_directory}"
@@ -47,7 +47,7 @@ def _blocks(result: GateResult) -> Iterator[str]:
     yield f"## {VERDICT_SIGNS[result.verdict]} {text(result.head, 60)} against {text(result.base, 60)}"
     yield text(result.sentence, 600)
     yield f"{count(result.schedules, 'simulated run')} checked, {len(result.broken)} broke a rule."
-    for broken in result.broken[:BROKEN_AT_MOST]:
+    for broken in result.broken[:MAX_VIOLATIONS]:
         again = f", again: {code(f'torture replay {broken.run_directory}', 300)}" if broken.run_directory else ""
         yield f"- {code(broken.rule, 80)} {text(broken.what, 80)}: {text(broken.sentence, 400)}{again}"
     for unknown in result.unknown:
@@ -75,11 +75,17 @@ def junit_xml(result: GateResult) -> str:
     cases = [_safety(result)]
     cases += [_case(comparison, one) for comparison in result.comparisons for one in comparison.findings]
     cases += [_unknown(number, why) for number, why in enumerate(result.unknown, 1)]
-    bad = sum(case.find("failure") is not None for case in cases)
-    odd = sum(case.find("error") is not None for case in cases)
-    root = ET.Element("testsuites", tests=str(len(cases)), failures=str(bad), errors=str(odd))
+    failures = sum(case.find("failure") is not None for case in cases)
+    errors = sum(case.find("error") is not None for case in cases)
+    root = ET.Element("testsuites", tests=str(len(cases)), failures=str(failures), errors=str(errors))
     suite = ET.SubElement(
-        root, "testsuite", name="torture gate", tests=str(len(cases)), failures=str(bad), errors=str(odd), skipped="0"
+        root,
+        "testsuite",
+        name="torture gate",
+        tests=str(len(cases)),
+        failures=str(failures),
+        errors=str(errors),
+        skipped="0",
     )
     suite.extend(cases)
     ET.indent(root)
@@ -93,7 +99,7 @@ def _safety(result: GateResult) -> ET.Element:
         failure = ET.SubElement(case, "failure", type=shown(first.rule, 120), message=shown(first.sentence, 500))
         failure.text = "\n".join(
             f"{shown(one.what, 80)}: {shown(one.rule, 120)}: {shown(one.sentence, 400)}"
-            for one in result.broken[:BROKEN_AT_MOST]
+            for one in result.broken[:MAX_VIOLATIONS]
         )
     elif result.interrupted:
         ET.SubElement(case, "error", type="interrupted", message=result.sentence)
@@ -102,13 +108,13 @@ def _safety(result: GateResult) -> ET.Element:
 
 def _case(comparison: Comparison, one: Finding) -> ET.Element:
     case = ET.Element("testcase", classname=f"gate.{comparison.kind.replace(' ', '-')}", name=one.metric)
-    words = f"{one.base} to {one.head}: {DECISION_WORDS[one.decision]}: {one.sentence}"
+    message = f"{one.base} to {one.head}: {DECISION_WORDS[one.decision]}: {one.sentence}"
     if one.decision == "worse" and comparison.hard:
-        ET.SubElement(case, "failure", type="regression", message=shown(words, 500))
+        ET.SubElement(case, "failure", type="regression", message=shown(message, 500))
     elif one.decision == "unknown" and comparison.hard:
-        ET.SubElement(case, "error", type="cannot tell", message=shown(words, 500))
+        ET.SubElement(case, "error", type="cannot tell", message=shown(message, 500))
     else:
-        ET.SubElement(case, "system-out").text = shown(words, 500)
+        ET.SubElement(case, "system-out").text = shown(message, 500)
     return case
 
 

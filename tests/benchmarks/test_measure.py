@@ -1,4 +1,4 @@
-"""What benchmarks compute from what they saw."""
+"""The calculations of the benchmarks."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ import pytest
 from benchmarks.children import ROOT, Children
 from benchmarks.failover import kill_plan, outages_ns
 from benchmarks.measure import Load, Machine, Outcome, Report, Table, median_outcome, outcome
-from benchmarks.peers.ours import Ours, outcome_of
-from benchmarks.real import CONTESTS, GOALS
+from benchmarks.peers.built_in import BuiltInPaxos, outcome_of
+from benchmarks.real import CONTESTS
 from benchmarks.show import page
 from harness.record.rows import FaultEvent, Operation
 from nemesis.plan import SECOND, validate
@@ -23,7 +23,7 @@ def test_outcome_counts_answers_and_orders_latencies() -> None:
     assert found == Outcome(2.0, 3.0, 50.0)
 
 
-def test_outcome_of_nothing_is_an_error() -> None:
+def test_outcome_without_writes_is_an_error() -> None:
     with pytest.raises(ValueError, match="nothing to measure"):
         outcome([], seconds=1.0)
 
@@ -32,7 +32,7 @@ def test_the_median_leaves_out_latencies_that_were_not_measured() -> None:
     assert median_outcome([Outcome(10, 1.0, None), Outcome(30, 3.0, None)]) == Outcome(20, 2.0, None)
 
 
-def test_a_turn_that_others_disturbed_does_not_move_the_median() -> None:
+def test_one_slow_sample_does_not_move_the_median() -> None:
     turns = [Outcome(3000, 0.3, 0.5), Outcome(900, 1.1, 9.0), Outcome(3200, 0.28, 0.4)]
     assert median_outcome(turns) == Outcome(3000, 0.3, 0.5)
 
@@ -46,25 +46,13 @@ def test_outcome_of_a_history_counts_what_follows_the_warm_up() -> None:
     assert outcome_of(history, seconds=1.0) == Outcome(2.0, 2.0, 2.0)  # 420 and 600: the first answer was at 10
 
 
-def test_every_plan_of_ours_can_be_run() -> None:
-    for system in {system for contest in CONTESTS for system in contest.systems if isinstance(system, Ours)}:
+def test_benchmark_plans_are_valid() -> None:
+    for system in {system for contest in CONTESTS for system in contest.systems if isinstance(system, BuiltInPaxos)}:
         validate(system.plan("disk", 64, 3.0))
     validate(kill_plan(20))
 
 
-def test_goals_name_what_is_measured() -> None:
-    measured = {
-        (system.name, contest.place, outstanding)
-        for contest in CONTESTS
-        for system in contest.systems
-        for outstanding in contest.outstanding
-    }
-    for goal in GOALS:
-        assert (goal.ours, goal.place, goal.outstanding) in measured
-        assert not goal.against or (goal.against, goal.place, goal.outstanding) in measured
-
-
-def test_an_outage_lasts_from_the_victims_last_answer_to_another_ones_first() -> None:
+def test_outage_lasts_from_killed_leaders_last_reply_to_next_nodes_first() -> None:
     def ok(time_ns: int, node: int) -> Operation:
         return Operation("ok", time_ns, 1, time_ns, "write", "k", node=node)
 
@@ -75,7 +63,7 @@ def test_an_outage_lasts_from_the_victims_last_answer_to_another_ones_first() ->
     assert outages_ns([killed], history[2:], ["r0", "r1", "r2"]) == []  # it never answered: no leader was hit
 
 
-def test_page_states_circumstances_and_escapes_bars() -> None:
+def test_page_names_the_machine_and_escapes_pipes() -> None:
     class Dated:
         when, quick = "2030-01-02 03:04", True
         machine = Machine(2, "Some CPU", 24.0, "6.1", "3.11.7", 1.5, 4.0, 0.1)
@@ -87,14 +75,14 @@ def test_page_states_circumstances_and_escapes_bars() -> None:
     assert "- a note" in text
 
 
-def test_children_are_gone_when_their_context_is_left(tmp_path: Path) -> None:
+def test_child_processes_are_killed_on_leaving_the_context(tmp_path: Path) -> None:
     with Children() as children:
         process = children.start([sys.executable, "-c", "import time; time.sleep(60)"], tmp_path / "log")
         assert process.poll() is None
     assert process.returncode == -9
 
 
-def test_the_command_lists_what_is_here_and_names_what_is_not() -> None:
+def test_command_lists_benchmarks_and_rejects_unknown_names() -> None:
     listed = subprocess.run(
         [sys.executable, "-m", "benchmarks", "--list"], capture_output=True, text=True, check=True, cwd=ROOT
     )
@@ -106,6 +94,6 @@ def test_the_command_lists_what_is_here_and_names_what_is_not() -> None:
 
 
 @pytest.mark.slow
-def test_our_cluster_can_be_measured(tmp_path: Path) -> None:
-    found = Ours().measure(Load("memory", 4, 0.5), tmp_path)
+def test_built_in_paxos_can_be_measured(tmp_path: Path) -> None:
+    found = BuiltInPaxos().measure(Load("memory", 4, 0.5), tmp_path)
     assert found.commits_per_s > 0 and found.p50_ms is not None and found.p50_ms < SECOND / 1e6

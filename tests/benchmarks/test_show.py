@@ -18,7 +18,7 @@ RESULT = Result(
 )
 
 
-def test_what_was_not_measured_here_stays_as_it_was() -> None:
+def test_section_without_a_new_result_is_kept() -> None:
     first = page([("one", "About one.", RESULT), ("two", "About two.", RESULT)])
     later = page(
         [("one", "About one.", None), ("two", "About two, again.", RESULT), ("three", "Never run.", None)], first
@@ -26,12 +26,12 @@ def test_what_was_not_measured_here_stays_as_it_was() -> None:
     assert later == first.replace("About two.", "About two, again.")
 
 
-def test_what_looks_like_a_heading_inside_a_quote_is_none() -> None:
+def test_heading_inside_a_code_block_starts_no_section() -> None:
     text = "# All\n\n## one\n\n```\n## no heading\n```\n\n## two\n\nAbout two.\n"
     assert sections(text) == {"one": "## one\n\n```\n## no heading\n```\n", "two": "## two\n\nAbout two.\n"}
 
 
-def test_the_committed_page_is_one_of_sections() -> None:
+def test_committed_page_is_unchanged_by_regeneration_without_results() -> None:
     text = PAGE.read_text(encoding="utf-8")
     named = sections(text)
     assert "simulator" in named

@@ -1,4 +1,4 @@
-"""What the shrink benchmark shrinks: plans that fail."""
+"""The shrink benchmark starts from failing plans."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from harness.paxos.backends.simulated.simulation import Simulation
 from paxos_impl.mutants.registry import find
 
 
-def test_the_first_failing_plan_of_a_bug_has_it_planted() -> None:
+def test_first_failing_plan_contains_the_planted_bug() -> None:
     (bug,) = find("P01")
     plan = first_failing(bug)
     assert plan is not None and plan.mutant is not None and plan.mutant.id == "P01"

@@ -1,4 +1,4 @@
-"""The command line: every command answers, says in one JSON object what it found, and ends with the code that is documented."""
+"""The command line: help, JSON output, error messages and exit codes."""
 
 from __future__ import annotations
 
@@ -107,14 +107,14 @@ def failed_run(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_every_command_explains_itself(call: Call, command: str) -> None:
+def test_every_command_has_help(call: Call, command: str) -> None:
     ended = call(command, "--help")
     assert ended.code == 0
     assert f"torture {command}" in ended.out or "Usage:" in ended.out
     assert "--json" in ended.out
 
 
-def test_the_first_help_lists_every_command(call: Call) -> None:
+def test_top_level_help_lists_every_command(call: Call) -> None:
     ended = call("--help")
     assert ended.code == 0
     assert all(command in ended.out for command in COMMANDS)
@@ -196,7 +196,7 @@ def test_every_option_has_a_help_text() -> None:
         (["compare", "main", ".", "--runs-file", "runs"], "--runs-file: only with --calibrate"),
     ],
 )
-def test_a_mistake_of_the_user_ends_with_2_and_says_what_to_do(call: Call, args: list[str], told: str) -> None:
+def test_usage_error_exits_with_2_and_suggests_a_fix(call: Call, args: list[str], told: str) -> None:
     ended = call(*args)
     assert ended.code == 2
     assert told in ended.err
@@ -211,7 +211,7 @@ def test_a_mistake_of_the_user_ends_with_2_and_says_what_to_do(call: Call, args:
     ("error", "verdict", "code"),
     [(KeyboardInterrupt(), None, 130), (HarnessFault("gone"), "ERROR", 70), (ZeroDivisionError("by 0"), "ERROR", 70)],
 )
-def test_whatever_ends_a_command_json_says_so(
+def test_errors_are_printed_as_json_with_the_json_option(
     call: Call, monkeypatch: pytest.MonkeyPatch, error: BaseException, verdict: str | None, code: int
 ) -> None:
     def fail(*_: object) -> None:
@@ -249,7 +249,9 @@ def test_whatever_ends_a_command_json_says_so(
     ],
 )
 @pytest.mark.parametrize("command", ["replay", "shrink", "run"])
-def test_a_bad_plan_file_says_where_it_is_bad(call: Call, tmp_path: Path, command: str, text: str, where: str) -> None:
+def test_invalid_plan_file_error_gives_the_location(
+    call: Call, tmp_path: Path, command: str, text: str, where: str
+) -> None:
     (tmp_path / "plan.json").write_text(text)
     ended = call(command, *(["--plan"] if command == "run" else []), "plan.json")
     assert ended.code == 2
@@ -259,7 +261,7 @@ def test_a_bad_plan_file_says_where_it_is_bad(call: Call, tmp_path: Path, comman
     assert not (tmp_path / "store").exists()
 
 
-def test_a_store_that_cannot_be_written_is_told(call: Call, tmp_path: Path) -> None:
+def test_unwritable_store_is_reported(call: Call, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     for command in (["simulate", "--runs", "1"], ["run", "--duration", "1s"]):
         ended = call(*command, "--store", "file/store")
@@ -267,20 +269,20 @@ def test_a_store_that_cannot_be_written_is_told(call: Call, tmp_path: Path) -> N
         assert "--store" in ended.err
 
 
-def test_options_that_a_plan_outvotes_are_refused(call: Call, good: Path) -> None:
+def test_options_that_conflict_with_a_plan_are_refused(call: Call, good: Path) -> None:
     ended = call("run", "--plan", good, "--seed", 4, "--nodes", 5)
     assert ended.code == 2
     assert "--seed, --nodes: the plan" in ended.err
 
 
-def test_shrink_asks_for_a_place_before_it_works(call: Call, bad: Path) -> None:
+def test_shrink_checks_its_output_directory_first(call: Call, bad: Path) -> None:
     ended = call("shrink", bad, "--out", "/dev/null/x")
     assert ended.code == 2
     assert "replays" not in ended.err and "with --out" in ended.err
 
 
 @pytest.mark.parametrize(("number", "code"), [(errno.ENOSPC, 2), (errno.EACCES, 2), (errno.EBADF, 70)])
-def test_what_the_disk_refuses_is_told_in_one_line(
+def test_disk_error_is_reported_in_one_line(
     call: Call, monkeypatch: pytest.MonkeyPatch, number: int, code: int
 ) -> None:
     def refuse(*_: object, **__: object) -> None:
@@ -293,7 +295,7 @@ def test_what_the_disk_refuses_is_told_in_one_line(
     assert (told in ended.err, "Traceback" in ended.err) == (code == 2, code == 70)
 
 
-def test_a_campaign_whose_store_is_full_still_tells_what_it_found(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_campaign_prints_its_findings_even_if_the_disk_is_full(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object, **__: object) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
@@ -304,7 +306,7 @@ def test_a_campaign_whose_store_is_full_still_tells_what_it_found(call: Call, mo
     assert "No space left on device; free" in ended.err and "Traceback" not in ended.err
 
 
-def test_a_fault_of_the_harness_ends_with_70(call: Call, good: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_harness_error_exits_with_70(call: Call, good: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def broken(*args: object, **options: object) -> None:
         raise RuntimeError("never seen before")
 
@@ -318,7 +320,7 @@ def test_a_fault_of_the_harness_ends_with_70(call: Call, good: Path, monkeypatch
 # What the commands say.
 
 
-def test_simulate_tells_of_a_campaign(call: Call) -> None:
+def test_simulate_prints_a_campaign_summary(call: Call) -> None:
     ended = call("simulate", "--runs", 3, "--jobs", 1, "--strategy", "calm", "--nodes", 3, "--json")
     told = ended.json
     assert (ended.code, told["exit_code"], told["verdict"], told["runs"], told["failures"]) == (0, 0, "PASS", 3, 0)
@@ -326,7 +328,7 @@ def test_simulate_tells_of_a_campaign(call: Call) -> None:
 
 
 @pytest.mark.slow
-def test_simulate_finds_a_planted_bug_and_keeps_it_to_be_replayed_shrunk_and_checked(call: Call) -> None:
+def test_failure_found_by_simulate_can_be_replayed_shrunk_and_checked(call: Call) -> None:
     ended = call("simulate", "--runs", 4, "--jobs", 1, "--mutant", "P01", "--json")
     assert ended.code == 1
     assert ended.json["verdict"] == "FAIL"
@@ -346,7 +348,7 @@ def test_simulate_finds_a_planted_bug_and_keeps_it_to_be_replayed_shrunk_and_che
 
 
 @pytest.mark.slow
-def test_a_planted_bug_of_a_file_works_everywhere(
+def test_planted_bug_from_a_users_file_works_in_every_command(
     call: Call, tmp_path: Path, good: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "bugs.py").write_text(BUGS)
@@ -381,7 +383,7 @@ def test_a_planted_bug_of_a_file_works_everywhere(
         ("while True: pass", "harness/hang: the schedule did not end within 1 s of real time"),
     ],
 )
-def test_what_cannot_be_run_to_an_end_is_to_be_replayed_and_not_shrunk(
+def test_run_that_cannot_finish_suggests_replay_instead_of_shrink(
     call: Call, tmp_path: Path, ends: str, told: str
 ) -> None:
     unmade = BUGS.replace("proposer", "client").replace("Proposer", "ClientSession")
@@ -399,7 +401,7 @@ def test_what_cannot_be_run_to_an_end_is_to_be_replayed_and_not_shrunk(
         assert again.code == int(path != kept) and told in again.out
 
 
-def test_what_a_full_disk_kept_out_of_the_record_is_told_all_the_same(
+def test_violation_is_reported_even_if_a_full_disk_truncates_the_record(
     call: Call, good: Path, failed_run: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     clean = tmp_path / "store" / "test" / "clean"
@@ -413,9 +415,7 @@ def test_what_a_full_disk_kept_out_of_the_record_is_told_all_the_same(
         assert "could not write its record; free space" in ended.out
 
 
-def test_a_planted_bug_of_the_users_own_that_draws_by_itself_is_his_mistake(
-    call: Call, tmp_path: Path, good: Path
-) -> None:
+def test_nondeterministic_planted_bug_is_a_user_error(call: Call, tmp_path: Path, good: Path) -> None:
     chance = BUGS.replace("return True", "import random; return random.random() < 0.7 and super().is_quorum(*args)")
     (tmp_path / "bugs.py").write_text(chance)
     ended = call("replay", good, "--mutant", "bugs.py:MINE", "--tries", 3)
@@ -423,7 +423,7 @@ def test_a_planted_bug_of_the_users_own_that_draws_by_itself_is_his_mistake(
     assert "bugs.py:MINE is not deterministic" in ended.err
 
 
-def test_replay_of_a_plan(call: Call, good: Path, bad: Path) -> None:
+def test_replay_runs_a_plan_file(call: Call, good: Path, bad: Path) -> None:
     ended = call("replay", good, "--tries", 2, "--json")
     told = ended.json
     assert (ended.code, told["verdict"], told["tries"], told["deterministic"]) == (0, "PASS", 2, True)
@@ -440,7 +440,7 @@ def test_replay_in_lockstep_gives_the_same_digest(call: Call, bad: Path) -> None
     assert here["results"] == there["results"]
 
 
-def test_replay_of_a_run_says_whether_it_was_as_recorded(call: Call, failed_run: Path, good: Path) -> None:
+def test_replay_reports_whether_it_matches_the_recording(call: Call, failed_run: Path, good: Path) -> None:
     ended = call("replay", failed_run)
     assert ended.code == 0
     assert "1 of 1 tries" in ended.out
@@ -448,20 +448,20 @@ def test_replay_of_a_run_says_whether_it_was_as_recorded(call: Call, failed_run:
     assert call("replay", failed_run).code == 3
 
 
-def test_shrink_tells_what_is_left(call: Call, bad: Path, tmp_path: Path) -> None:
+def test_shrink_prints_the_remaining_faults(call: Call, bad: Path, tmp_path: Path) -> None:
     ended = call("shrink", bad, "--out", "small")
     assert ended.code == 0
     assert "from 1 to 0 faults" in ended.out
     assert sorted(path.name for path in (tmp_path / "small").iterdir()) == ["shrunk", "shrunk.json", "test_shrunk.py"]
 
 
-def test_shrink_of_a_plan_that_passes_ends_with_3(call: Call, good: Path) -> None:
+def test_shrinking_a_passing_plan_exits_with_3(call: Call, good: Path) -> None:
     assert call("shrink", good).code == 3
     ended = call("shrink", good, "--json")
     assert (ended.code, ended.json["exit_code"], ended.json["verdict"]) == (3, 3, "PASS")
 
 
-def test_check_and_report_of_a_run(call: Call, failed_run: Path) -> None:
+def test_check_and_report_work_on_a_stored_run(call: Call, failed_run: Path) -> None:
     ended = call("check", failed_run, "--json")
     assert (ended.code, ended.json["verdict"], ended.json["world"]) == (1, "FAIL", "simulated")
     assert "torture replay" in ended.json["reproduce"]
@@ -471,7 +471,7 @@ def test_check_and_report_of_a_run(call: Call, failed_run: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "{}", "nothing"])
-def test_results_that_are_damaged_are_told_and_check_makes_them_anew(call: Call, failed_run: Path, text: str) -> None:
+def test_damaged_results_file_is_reported_and_check_rewrites_it(call: Call, failed_run: Path, text: str) -> None:
     (failed_run / "results.json").write_text(text)
     ended = call("report", failed_run)
     assert ended.code == 2
@@ -480,7 +480,7 @@ def test_results_that_are_damaged_are_told_and_check_makes_them_anew(call: Call,
     assert call("report", failed_run).code == 0
 
 
-def test_check_refuses_options_that_say_nothing_there(call: Call, failed_run: Path, tmp_path: Path) -> None:
+def test_check_refuses_options_that_do_not_apply(call: Call, failed_run: Path, tmp_path: Path) -> None:
     ended = call("check", failed_run, "--model", "register", "--key-field", "key")
     assert ended.code == 2
     assert "--model, --key-field: " in ended.err
@@ -491,7 +491,7 @@ def test_check_refuses_options_that_say_nothing_there(call: Call, failed_run: Pa
     assert "--export" in ended.err
 
 
-def test_a_run_on_real_processes(call: Call, good: Path) -> None:
+def test_run_command_works_on_real_processes(call: Call, good: Path) -> None:
     ended = call("run", "--plan", good, "--json")
     told = ended.json
     assert told["world"] == "free"
@@ -506,7 +506,7 @@ def test_a_run_on_real_processes(call: Call, good: Path) -> None:
 
 
 @pytest.mark.parametrize("what", ["strategies", "mutants", "faults", "targets", "checks", "situations"])
-def test_list_tells_what_there_is(call: Call, what: str) -> None:
+def test_list_prints_each_category(call: Call, what: str) -> None:
     rows = call("list", what, "--json").json[what]
     assert len(rows) > 5
     text = call("list", what)
@@ -516,7 +516,7 @@ def test_list_tells_what_there_is(call: Call, what: str) -> None:
     assert text.out.count("\n") == len(rows) + 1
 
 
-def test_a_run_that_is_not_judged_yet_has_no_verdict(call: Call, tmp_path: Path) -> None:
+def test_unchecked_run_is_listed_without_a_verdict(call: Call, tmp_path: Path) -> None:
     run = tmp_path / "store" / "torture" / "20260101T000000-1"
     run.mkdir(parents=True)
     (run / "plan.json").write_text("{}")
@@ -526,7 +526,7 @@ def test_a_run_that_is_not_judged_yet_has_no_verdict(call: Call, tmp_path: Path)
     assert "  -  " in call("list").out
 
 
-def test_the_gate_tells_at_once_that_its_reports_have_no_place(call: Call, tmp_path: Path) -> None:
+def test_gate_checks_its_report_directory_before_running(call: Call, tmp_path: Path) -> None:
     (tmp_path / "gate").write_text("in the way")
     ended = call("gate", "--store", ".")
     assert ended.code == 2
@@ -553,7 +553,7 @@ def test_matrix_measures_one_bug(call: Call) -> None:
 # The process itself.
 
 
-def test_an_interrupted_campaign_keeps_what_there_is_and_ends_with_130(tmp_path: Path) -> None:
+def test_interrupted_campaign_keeps_its_results_and_exits_with_130(tmp_path: Path) -> None:
     command = [*TORTURE, "simulate", "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"]
     campaign = _started(command, tmp_path)
     try:
@@ -574,7 +574,7 @@ def test_an_interrupted_campaign_keeps_what_there_is_and_ends_with_130(tmp_path:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupted_gate_waits_for_no_plan(tmp_path: Path, number: signal.Signals) -> None:
+def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path, number: signal.Signals) -> None:
     with _started([*TORTURE, "gate", "--jobs", "2"], tmp_path) as gate:
         workers = psutil.Process(gate.pid).children(recursive=True)
         gate.send_signal(number)
@@ -582,7 +582,7 @@ def test_an_interrupted_gate_waits_for_no_plan(tmp_path: Path, number: signal.Si
     assert psutil.wait_procs(workers, timeout=20)[1] == []
 
 
-def test_a_terminated_campaign_ends_like_an_interrupted_one(tmp_path: Path) -> None:
+def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
     with _started(
         [*TORTURE, "simulate", "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"], tmp_path
     ) as campaign:
@@ -592,7 +592,7 @@ def test_a_terminated_campaign_ends_like_an_interrupted_one(tmp_path: Path) -> N
         assert json.loads(campaign.stdout.read())["interrupted"] is True
 
 
-def test_an_impatient_interrupt_ends_a_campaign_at_once(tmp_path: Path) -> None:
+def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
     """Whoever presses Ctrl-C twice is not left with a program that waits for its workers."""
     with _started(
         [*TORTURE, "simulate", "--runs", "100000", "--jobs", "2", "--strategy", "calm"], tmp_path
@@ -606,7 +606,7 @@ def test_an_impatient_interrupt_ends_a_campaign_at_once(tmp_path: Path) -> None:
     assert psutil.wait_procs(workers, timeout=20)[1] == []
 
 
-def test_a_matrix_tells_that_its_state_is_of_other_code(call: Call, tmp_path: Path) -> None:
+def test_matrix_warns_if_its_state_file_is_from_another_version(call: Call, tmp_path: Path) -> None:
     given = ("matrix", "--ids", "P01", "--budget", 30, "--trials", 1, "--jobs", 1, "--state", "state.jsonl", "--json")
     assert "warning: some trials" not in call(*given).err
     state = tmp_path / "state.jsonl"
@@ -615,14 +615,14 @@ def test_a_matrix_tells_that_its_state_is_of_other_code(call: Call, tmp_path: Pa
     assert "warning: some trials in state.jsonl" in again.err and again.code == 0
 
 
-def test_an_interrupted_matrix_waits_for_no_trial(tmp_path: Path) -> None:
+def test_interrupted_matrix_does_not_wait_for_running_trials(tmp_path: Path) -> None:
     with _started([*TORTURE, "matrix", "--ids", "EQ2", "--budget", "100000", "--jobs", "2"], tmp_path) as matrix:
         matrix.send_signal(signal.SIGINT)
         assert _end_of(matrix) == 130
 
 
 @pytest.mark.slow
-def test_an_interrupted_matrix_of_ones_own_bugs_goes_on_where_it_stopped(call: Call, tmp_path: Path) -> None:
+def test_interrupted_matrix_of_a_users_bugs_resumes(call: Call, tmp_path: Path) -> None:
     harmless = (
         BUGS.replace("MINE", "LONG")
         .replace("OneIsEnough", "Long")
@@ -660,7 +660,7 @@ def test_an_interrupted_matrix_of_ones_own_bugs_goes_on_where_it_stopped(call: C
         (["--ids", "P28"], None),
     ],
 )
-def test_of_ones_own_bugs_one_trial_each_is_run(
+def test_users_bugs_get_one_trial_each_by_default(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, given: list[Any], trials: int | None
 ) -> None:
     (tmp_path / "bugs.py").write_text(BUGS)
@@ -694,7 +694,7 @@ class Slips(Proposer):
         ("bugs.py:MINE,./bugs.py:SLIPS+MINE", ["bugs.py:MINE", "bugs.py:SLIPS+bugs.py:MINE"]),
     ],
 )
-def test_bugs_of_a_file_are_named_as_anywhere(
+def test_ids_option_accepts_short_and_full_names_of_a_users_bugs(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ids: str, measured: list[str]
 ) -> None:
     (tmp_path / "bugs.py").write_text(TWO)
@@ -719,7 +719,7 @@ class Later(Proposer):
 """Nothing of it shows before there is a leader."""
 
 
-def test_a_bug_that_dies_of_its_own_slip_is_told(call: Call, tmp_path: Path) -> None:
+def test_matrix_warns_about_a_typo_in_a_planted_bug(call: Call, tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text(TWO + LATER)
     ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 20, "--ids", "SLIPS, SLIPS+LATER")
     assert "bugs.py:" not in ended.out.replace("--mutant bugs.py:", "").replace("+bugs.py:LATER", "")
@@ -737,7 +737,7 @@ def test_a_bug_that_dies_of_its_own_slip_is_told(call: Call, tmp_path: Path) -> 
     ],
 )
 @pytest.mark.slow
-def test_the_kill_that_a_matrix_tells_happens_again(call: Call, given: list[str], options_: str) -> None:
+def test_command_printed_by_matrix_reproduces_the_failure(call: Call, given: list[str], options_: str) -> None:
     measured = call("matrix", *given, "--budget", 50, "--trials", 1, "--jobs", 1)
     told = measured.out.splitlines()
     seed, rule = told[1].split()[-2:]
@@ -747,7 +747,7 @@ def test_the_kill_that_a_matrix_tells_happens_again(call: Call, given: list[str]
 
 
 @pytest.mark.slow
-def test_a_matrix_tells_each_round_and_what_dies_in_it(
+def test_matrix_prints_each_round_and_the_bugs_found_in_it(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("harness.commands.matrix_output.PLAIN_EVERY_S", 1e9)  # a slow machine would be told more often
@@ -769,7 +769,9 @@ def test_a_matrix_tells_each_round_and_what_dies_in_it(
 
 
 @pytest.mark.parametrize("how", ["--power", "--confirm", "--write"])
-def test_from_a_part_of_the_trials_nothing_is_concluded(call: Call, monkeypatch: pytest.MonkeyPatch, how: str) -> None:
+def test_interrupted_matrix_compares_confirms_and_writes_nothing(
+    call: Call, monkeypatch: pytest.MonkeyPatch, how: str
+) -> None:
     monkeypatch.setattr(
         "harness.paxos.mutation.matrix.run_matrix", lambda *args, **options: summarise([], interrupted=True)
     )
@@ -778,7 +780,7 @@ def test_from_a_part_of_the_trials_nothing_is_concluded(call: Call, monkeypatch:
     assert "nothing is compared" in ended.err
 
 
-def test_an_interrupted_confirmation_ends_with_130_and_is_not_written_down(
+def test_interrupted_confirmation_exits_with_130_and_writes_no_page(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def interrupted(*args: object, **options: object) -> None:
@@ -821,7 +823,7 @@ def test_help_imports_nothing_heavy() -> None:
 
 
 @pytest.mark.parametrize("arguments", [["list", "mutants"], ["list", "mutants", "--json"]])
-def test_a_reader_that_goes_away_is_no_fault_of_the_harness_and_no_violation(arguments: list[str]) -> None:
+def test_closed_output_pipe_is_neither_an_error_nor_a_violation(arguments: list[str]) -> None:
     reader, writer = os.pipe()
     os.close(reader)
     ended = subprocess.run([*TORTURE, *arguments], stdout=writer, stderr=subprocess.PIPE, text=True, check=False)
@@ -830,7 +832,7 @@ def test_a_reader_that_goes_away_is_no_fault_of_the_harness_and_no_violation(arg
 
 
 @pytest.mark.slow
-def test_what_the_tested_code_prints_does_not_mix_with_json(tmp_path: Path) -> None:
+def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
     talks = "print('talk'); __import__('os').system('echo shell'); return True"
     (tmp_path / "bugs.py").write_text("print('loaded')\n" + BUGS.replace("return True", talks))
     (tmp_path / "plan.json").write_bytes(encode_plan(small()))
@@ -850,7 +852,7 @@ def test_what_the_tested_code_prints_does_not_mix_with_json(tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize(("value", "coloured"), [("1", False), ("", True)])
-def test_no_color_is_obeyed(value: str, coloured: bool, tmp_path: Path) -> None:
+def test_no_color_variable_disables_colours(value: str, coloured: bool, tmp_path: Path) -> None:
     """https://no-color.org: any value but none."""
     ours, theirs = pty.openpty()
     words = [*TORTURE, "simulate", "--runs", "1", "--jobs", "1"]
@@ -873,7 +875,7 @@ def test_no_color_is_obeyed(value: str, coloured: bool, tmp_path: Path) -> None:
     ],
 )
 @pytest.mark.parametrize("unbuffered", ["", "1"])
-def test_output_that_cannot_be_written_is_never_taken_for_a_violation(
+def test_unwritable_output_never_exits_with_the_violation_code(
     arguments: list[str], full: str, code: int, unbuffered: str
 ) -> None:
     with Path("/dev/full").open("w") as nowhere:
@@ -884,7 +886,7 @@ def test_output_that_cannot_be_written_is_never_taken_for_a_violation(
     assert full == "stderr" or "output could not be written: No space left on device" in ended.stderr
 
 
-def test_a_closed_standard_input_is_the_users_mistake() -> None:
+def test_closed_standard_input_is_a_user_error() -> None:
     ended = subprocess.run(
         ["sh", "-c", 'exec "$@" <&-', "sh", *TORTURE, "check", "-"], capture_output=True, text=True, check=False
     )
@@ -892,7 +894,7 @@ def test_a_closed_standard_input_is_the_users_mistake() -> None:
     assert "the standard input is closed" in ended.stderr
 
 
-def test_a_bad_history_from_a_pipe_is_called_what_the_user_knows_it_by() -> None:
+def test_error_for_a_piped_history_does_not_name_the_temporary_file() -> None:
     ended = subprocess.run([*TORTURE, "check", "-"], input="garbage", capture_output=True, text=True, check=False)
     assert (ended.returncode, ended.stdout) == (2, "")
     assert ended.stderr.startswith("torture: standard input, line 1: expected a history")
@@ -910,7 +912,7 @@ def test_a_history_may_come_through_a_pipe(answer: int) -> None:
     assert "model register" in ended.stdout
 
 
-def test_a_matrix_tells_of_survivors(call: Call, tmp_path: Path) -> None:
+def test_matrix_reports_undetected_bugs(call: Call, tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text(BUGS.replace("return True", "return super().is_quorum(*args, **options)"))
     ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 1, "--trials", 1)
     assert ended.code == 1
@@ -920,7 +922,7 @@ def test_a_matrix_tells_of_survivors(call: Call, tmp_path: Path) -> None:
     assert "a minority is enough" in page and "survived 1 schedules; is_quorum was called in 1 of them" in page
 
 
-def test_a_matrix_tells_of_a_bug_that_does_not_behave_the_same_twice(call: Call, tmp_path: Path) -> None:
+def test_matrix_reports_a_nondeterministic_bug(call: Call, tmp_path: Path) -> None:
     text = "import itertools\nSTEPS = itertools.count()\n" + BUGS
     (tmp_path / "bugs.py").write_text(text.replace("return True", "assert next(STEPS) < 40; return len(args[0]) > 1"))
     ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 1)
@@ -929,7 +931,7 @@ def test_a_matrix_tells_of_a_bug_that_does_not_behave_the_same_twice(call: Call,
     assert "? INCONCLUSIVE  0 of 1 bugs killed, 1 trial gave no repeatable result" in ended.out
 
 
-def test_a_file_that_never_ends_is_the_users_mistake(
+def test_users_file_that_hangs_on_import_is_a_user_error(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("harness.search.time_limit.LOAD_S", 0.2)

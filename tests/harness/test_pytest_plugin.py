@@ -1,4 +1,4 @@
-"""The plugin for pytest: what a test of one's own system does, tells and remembers."""
+"""The pytest fixture: its results, its messages and its cache of failing plans."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def run(pytester: pytest.Pytester, *options: str) -> pytest.RunResult:
     return pytester.runpytest_inprocess(*options)
 
 
-def test_a_broken_promise_reads_like_a_failed_test(pytester: pytest.Pytester, runs: Runs) -> None:
+def test_violation_is_reported_as_a_test_failure(pytester: pytest.Pytester, runs: Runs) -> None:
     ended = run(pytester, "--junitxml=junit.xml")
     ended.assert_outcomes(failed=1)
     ended.stdout.fnmatch_lines(["FAIL: *", "rule     *", "repeat   torture *", f"report   {runs.broken}/report.html"])
@@ -62,7 +62,7 @@ def test_a_broken_promise_reads_like_a_failed_test(pytester: pytest.Pytester, ru
     assert runs.called == [{"faults": "kill", "duration": "2s", "system": system}]
 
 
-def test_what_failed_is_tried_first_until_it_has_passed_often_enough(pytester: pytest.Pytester, runs: Runs) -> None:
+def test_failing_plan_is_rerun_first_until_it_passes_several_times(pytester: pytest.Pytester, runs: Runs) -> None:
     run(pytester)
     runs.fail = False
     for _ in range(QUIET):
@@ -75,7 +75,7 @@ def test_what_failed_is_tried_first_until_it_has_passed_often_enough(pytester: p
     assert len(runs.called) == 1
 
 
-def test_a_marker_says_how_many_plans_are_tried_and_an_option_how_long(pytester: pytest.Pytester, runs: Runs) -> None:
+def test_marker_sets_the_number_of_seeds_and_option_sets_the_duration(pytester: pytest.Pytester, runs: Runs) -> None:
     runs.fail = False
     marked = "import pytest\n\n@pytest.mark.torture(seeds=2, seed=5)" + TEST.replace(', duration="2s"', "")
     pytester.makepyfile(marked.replace("\n\ndef", "\ndef"))
@@ -84,20 +84,22 @@ def test_a_marker_says_how_many_plans_are_tried_and_an_option_how_long(pytester:
     assert all(one["duration"] == "7s" for one in runs.called)
 
 
-def test_what_cannot_run_says_why(pytester: pytest.Pytester) -> None:
+def test_setup_error_fails_the_test_with_its_reason(pytester: pytest.Pytester) -> None:
     pytester.makepyfile('def test_it(torture):\n    torture("etdc")\n')
     ended = run(pytester)
     ended.assert_outcomes(failed=1)
     ended.stdout.fnmatch_lines(["torture could not run: unknown system 'etdc'*"])
 
 
-def test_lists_and_maps_become_options_and_no_cache_is_needed(pytester: pytest.Pytester, runs: Runs) -> None:
+def test_fixture_accepts_lists_and_dicts_and_works_without_the_cache_plugin(
+    pytester: pytest.Pytester, runs: Runs
+) -> None:
     pytester.makepyfile('def test_it(torture):\n    torture(faults=["kill", "power"], set={"a": 1, "b": 2})\n')
     run(pytester, "-p", "no:cacheprovider").stdout.fnmatch_lines(["FAIL: *"])
     assert runs.called == [{"faults": ["kill", "power"], "settings": {"a": 1, "b": 2}}]
 
 
-def test_a_marker_that_would_do_nothing_is_refused(pytester: pytest.Pytester) -> None:
+def test_marker_with_unknown_arguments_is_refused(pytester: pytest.Pytester) -> None:
     pytester.makepyfile('import pytest\n\n@pytest.mark.torture(time="1m")' + TEST)
     run(pytester).stdout.fnmatch_lines(["the marker torture takes seeds=, *"])
 

@@ -1,4 +1,4 @@
-"""Trials and rows of a kill matrix that nobody ran."""
+"""Synthetic trials and rows for tests of the kill matrix."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ INCOMPATIBLE = {
 
 
 @pytest.mark.parametrize("path", RELEASED)
-def test_a_released_module_offers_what_it_did(path: str) -> None:
+def test_released_module_still_has_its_names(path: str) -> None:
     module = import_module(path)
     missing = []
     for name in RELEASED[path]:
@@ -122,7 +122,7 @@ def test_program_written_against_a_release_still_runs(release: str, tmp_path: Pa
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_a_released_command_takes_the_options_it_did(name: str) -> None:
+def test_released_command_still_accepts_its_options(name: str) -> None:
     group = next(value for value in vars(cli).values() if isinstance(value, click.Group))
     command = group.get_command(click.Context(group), name)
     assert command is not None
@@ -139,7 +139,7 @@ def test_released_rule_ids_are_still_documented() -> None:
     assert [rule for rule in listed("rules.txt") if f"`{rule}`" not in page] == []
 
 
-def test_what_moved_is_one_module_under_two_names() -> None:
+def test_old_and_new_name_import_the_same_module() -> None:
     for old, new in MODULES.items():
         assert import_module(old) is import_module(new)
     for path in RELEASED:
@@ -147,7 +147,7 @@ def test_what_moved_is_one_module_under_two_names() -> None:
         assert not module.__name__.startswith(tuple(f"{old}." for old in MODULES)), "a second copy was loaded"
 
 
-def test_old_names_work_for_a_program_of_its_own() -> None:
+def test_old_names_work_in_a_fresh_interpreter() -> None:
     for command in (
         ["-m", "harness.time_limit"],
         ["-c", "import reports.gate"],

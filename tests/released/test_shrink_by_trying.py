@@ -1,4 +1,4 @@
-"""Plans of programs that are not ours are shrunk by running each several times."""
+"""The released functions that shrink the plans of black-box systems by running each several times."""
 
 from pathlib import Path
 from types import SimpleNamespace
@@ -21,7 +21,7 @@ def times(plan: Plan) -> list[float]:
     return [(fault.at_ns or 0) / SECOND for fault in plan.faults]
 
 
-def test_faults_that_are_left_move_to_the_beginning_and_keep_their_overlaps() -> None:
+def test_remaining_faults_move_earlier_and_keep_their_overlaps() -> None:
     moved = earlier(
         plan(
             Fault("partition", at_ns=10 * SECOND, duration_ns=3 * SECOND),
@@ -33,11 +33,11 @@ def test_faults_that_are_left_move_to_the_beginning_and_keep_their_overlaps() ->
     assert moved.duration_ns == 12 * SECOND
 
 
-def test_without_faults_a_little_load_is_left() -> None:
+def test_plan_without_faults_keeps_a_short_load() -> None:
     assert earlier(plan()).duration_ns == 2 * SECOND
 
 
-def test_a_plan_with_triggers_stays_as_it_is() -> None:
+def test_plan_with_triggers_is_not_moved_earlier() -> None:
     waits = plan(Fault("power", "it", trigger="9th agent n1 appended"), Fault("kill", at_ns=9 * SECOND))
     assert earlier(waits) == waits
 
@@ -51,14 +51,12 @@ def test_a_plan_with_triggers_stays_as_it_is() -> None:
         ([], set()),
     ],
 )
-def test_a_disk_that_nobody_can_use_is_lost_data_too(rules: list[str], kinds: set[str]) -> None:
+def test_unusable_disk_counts_as_data_loss(rules: list[str], kinds: set[str]) -> None:
     checks = [CheckResult(rule.split("/")[0], Verdict.FAIL, "", (Violation(rule, ""),)) for rule in rules]
     assert kinds_of(SimpleNamespace(checks=checks)) == kinds
 
 
-def test_a_caller_that_knows_its_bug_keeps_the_plan_from_sliding_to_another(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_callers_filter_keeps_shrinking_on_the_same_bug(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stale, gone = Violation("durability/lost-write", "stale"), Violation("durability/lost-write", "gone")
 
     def two_bugs(self: RecordedRunner, plan: Plan, scratch: Path) -> Attempt:

@@ -27,7 +27,7 @@ torture matrix --systems --write --ids ID --again         # replace the results 
 ```
 
 * A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to three runs in real time.
-* *Processor time* is the median over the trials that found the failure, and includes the checks.
+* *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
 * *Needs* describes the shrunk plan: no fault, one fault, or a schedule (several faults, or one at a particular event).
 * A row is *not measured* if the record has no trial of the current search for it.

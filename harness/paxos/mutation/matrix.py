@@ -1,11 +1,9 @@
-"""The kill matrix: how many schedules each planted bug survives, by strategy, and which rule kills it.
+"""Runs the kill matrix: for each planted bug and strategy, how many schedules (simulated runs) it takes to detect the bug.
 
-Rules
-* Each bug and strategy has several trials (``trial.py``), with seeds far apart.
+* Each bug and strategy has several trials (``trial.py``) with disjoint seeds.
 * Harmless changes (equivalent mutants) must survive.
-* The search goes deeper in rounds: first every trial runs a few schedules, then the survivors run up to ten times as many,
-  and so on to the whole budget. Easy bugs therefore never wait for hard ones. The result is the same as without rounds.
-* For each survivor it counts how often the bug's own code was called: a bug that no schedule reaches was not tried.
+* Trials run in rounds: first every trial runs a few schedules, then the survivors run up to ten times as many, and so on up to
+  the budget. Easy bugs therefore never wait for hard ones. The result is the same as without rounds.
 """
 
 from __future__ import annotations
@@ -26,17 +24,20 @@ from harness.search.pool import Pool, WorkerDied, local_executor
 from paxos_impl.mutants.registry import MutantError, all_mutants, find
 from paxos_impl.mutants.waiting import PAIRS
 
-PORTFOLIO_BASES = 20
-SINGLE_BASES = 5
+PORTFOLIO_TRIALS = 20
+OTHER_TRIALS = 5
+"""The default numbers of trials per bug: for the default strategy, and for any other."""
 BUDGET = 5000
-"""The most schedules in a trial."""
+"""The default maximum number of schedules in a trial."""
 FIRST_ROUND = 20
 """Schedules that each trial runs before any trial runs more."""
-DEEPER = 10
+ROUND_FACTOR = 10
 """Each round runs this many times as many schedules as the one before."""
 
 
 class Round(msgspec.Struct, frozen=True):
+    """Describes round ``number`` out of ``of``, for progress output."""
+
     number: int
     of: int
     up_to: int
@@ -54,10 +55,10 @@ OnRound = Callable[[Round], None]
 def tasks_for(
     ids: Iterable[str] | None, strategies: Sequence[str], budget: int, bases: int | None, equivalent_budget: int
 ) -> list[Task]:
-    """All trials of a matrix, every mutant's first before any second. ``ids`` None means all mutants and pairs."""
+    """List all trials, with every bug's first trial before any second one. If ``ids`` is None, all bugs are included."""
     known = all_mutants()
     names = list(ids) if ids is not None else [*known, *(pair.ids for pair in PAIRS)]
-    counts = {name: bases or (PORTFOLIO_BASES if name == "portfolio" else SINGLE_BASES) for name in strategies}
+    counts = {name: bases or (PORTFOLIO_TRIALS if name == "portfolio" else OTHER_TRIALS) for name in strategies}
     tasks = []
     for base in range(max(counts.values(), default=0)):
         for strategy in strategies:
@@ -84,8 +85,8 @@ def run_matrix(
 ) -> MatrixResult:
     """Run all trials that ``state`` does not contain yet, and summarise.
 
-    ``ids``: as in the registry, ``A+B`` for pairs, ``FILE.py:ID`` for your own. ``bases``: trials for each mutant and
-    strategy (default: 20 for the portfolio, 5 for any other). Raises UserError if an id is unknown.
+    ``ids`` are ids of the registry, ``A+B`` for a pair, or ``FILE.py:ID`` for your own bug. ``bases`` is the number of trials
+    for each bug and strategy. Raises UserError if an id is unknown.
     """
     try:
         tasks = tasks_for(ids, strategies, budget, bases, equivalent_budget)
@@ -103,7 +104,7 @@ def round_levels(budget: int) -> list[int]:
     level = FIRST_ROUND
     while 3 * level <= budget:
         levels.append(level)
-        level *= DEEPER
+        level *= ROUND_FACTOR
     return [*levels, budget]
 
 

@@ -1,7 +1,7 @@
 """Counts the calls of a planted bug's code, to distinguish a bug that survived from one that was never reached.
 
-Each overridden function or property is wrapped while a trial runs. Calls during a trial restart (``rehearsal.py``) are not
-counted, because they are not part of the run.
+Each overridden function or property is wrapped while a trial runs. Calls are not counted while the simulator rehearses a
+restart (``rehearsal.py``), because that is not part of the run.
 """
 
 from __future__ import annotations
@@ -24,26 +24,29 @@ class MethodCalls(msgspec.Struct, frozen=True):
     method: str
     calls: int
     schedules: int
-    """The schedules in which it was called, out of ``of``."""
+    """The method was called in this many simulated runs, out of ``of``."""
     of: int
     otherwise: int | None = None
     """Calls in which the correct method would have returned something else; None if it has side effects (``pure_rules``)."""
 
 
 class CallCounter:
-    """Counts one trial. ``rules``: method -> the correct one to compare with. ``aside``: whether to ignore the current call."""
+    """Counts the calls in one trial.
+
+    ``rules`` maps a method's name to the correct method, for comparing results. Calls are ignored while ``aside()`` is true.
+    """
 
     def __init__(self, methods: Iterable[str], rules: dict[str, Callable[..., Any]], aside: Callable[[], bool]) -> None:
         self._calls = dict.fromkeys(methods, 0)
-        self._before = dict(self._calls)
+        self._calls_before_run = dict(self._calls)
         self._schedules = dict(self._calls)
         self._rules = rules
-        self._aside = aside
-        self._otherwise = dict.fromkeys(rules, 0)
-        self._run = 0
+        self._ignoring = aside
+        self._differences = dict.fromkeys(rules, 0)
+        self._runs = 0
 
     def wrap(self, method: str, function: Callable[..., Any]) -> Callable[..., Any]:
-        calls, otherwise, aside = self._calls, self._otherwise, self._aside
+        calls, otherwise, aside = self._calls, self._differences, self._ignoring
 
         @functools.wraps(function)
         def counted(*args: Any, **options: Any) -> Any:
@@ -65,24 +68,24 @@ class CallCounter:
         return compared
 
     def end_schedule(self) -> None:
-        self._run += 1
+        self._runs += 1
         for method, calls in self._calls.items():
-            self._schedules[method] += calls > self._before[method]
-        self._before.update(self._calls)
+            self._schedules[method] += calls > self._calls_before_run[method]
+        self._calls_before_run.update(self._calls)
 
     def result(self) -> tuple[MethodCalls, ...]:
         return tuple(
-            MethodCalls(method, calls, self._schedules[method], self._run, self._otherwise.get(method))
+            MethodCalls(method, calls, self._schedules[method], self._runs, self._differences.get(method))
             for method, calls in self._calls.items()
         )
 
 
 def _differs(answer: Any, rule: Callable[..., Any], args: Any, options: Any) -> bool:
     try:
-        asked = rule(*args, **options)
+        expected = rule(*args, **options)
     except Exception:
         return True
-    return bool(bool(answer) != asked if isinstance(asked, bool) else answer != asked)
+    return bool(bool(answer) != expected if isinstance(expected, bool) else answer != expected)
 
 
 @contextlib.contextmanager
@@ -93,34 +96,34 @@ def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
     counter = CallCounter(methods, _rules(mutants), lambda: TrialRestarts.under_way)
     try:
         for method, (class_, name, found) in methods.items():
-            _put(class_, name, _counted(found, functools.partial(counter.wrap, method)))
+            _set_attribute(class_, name, _counted(found, functools.partial(counter.wrap, method)))
         yield counter
     finally:
         for class_, name, found in methods.values():
-            _put(class_, name, found)
+            _set_attribute(class_, name, found)
 
 
 def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
-    """Only for a single bug in a single class, because two could interact through their state."""
+    """The correct methods to compare with. There are none unless only one class is planted, since two could interact."""
     classes = [each for one in mutants for each in one.classes]
     found = [pure_rule(class_, getattr(CORRECT, place)) for place, class_ in classes] if len(classes) == 1 else []
     return dict(one for one in found if one is not None)
 
 
-def _put(class_: type, name: str, value: Any) -> None:
+def _set_attribute(class_: type, name: str, value: Any) -> None:
     """Like ``setattr``, but bypasses any metaclass."""
     type.__setattr__(class_, name, value)
 
 
 def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
-    """Reported name -> (class, attribute, value). ``__init__`` counts only if nothing else is overridden."""
+    """Map the name of each overridden method to (class, attribute, value). ``__init__`` counts only if it is alone."""
     found: dict[tuple[type, str], Any] = {}
     for one in mutants:
         for place, class_ in one.classes:
             base = getattr(CORRECT, place)
             above = class_.__mro__[: class_.__mro__.index(base)]
-            for its in [each for each in above if each.__module__ == class_.__module__]:
-                found |= {(its, name): value for name, value in vars(its).items() if hasattr(base, name)}
+            for owner in [each for each in above if each.__module__ == class_.__module__]:
+                found |= {(owner, name): value for name, value in vars(owner).items() if hasattr(base, name)}
     kept = {key: value for key, value in found.items() if _can_count(value)}
     plain = {key: value for key, value in kept.items() if key[1][:2] != "__"}
     kept = plain or {key: value for key, value in kept.items() if key[1] == "__init__"}
@@ -168,15 +171,15 @@ def sentence(calls: Sequence[MethodCalls]) -> str:
     """Describes the calls of a surviving bug; empty if nothing was counted."""
     if not calls:
         return ""
-    told = [f"{one.method} was called in {one.schedules} of them ({_times(one)})" for one in calls if one.calls]
+    parts = [f"{one.method} was called in {one.schedules} of them ({_times(one)})" for one in calls if one.calls]
     never = [one.method for one in calls if not one.calls]
     if never:
         verb = "was" if len(never) == 1 else "were"
-        told.append(
+        parts.append(
             f"{', '.join(never)} {verb} never called; check that the plans use the option and the deployment that "
             "this bug needs"
         )
-    return f"{calls[0].of} schedules; {', '.join(told)}"
+    return f"{calls[0].of} schedules; {', '.join(parts)}"
 
 
 def _times(one: MethodCalls) -> str:

@@ -1,7 +1,7 @@
-"""The progress of each trial, according to the state file, and the part of it that must run next.
+"""Tracks the progress of the kill matrix's trials in a state file, and decides which of their seeds run next.
 
-A trial's result is appended to the state file after each round, so an interrupted matrix resumes. A result counts only for
-the same source of the bug, in any file. An unfinished trial starts over if the harness has changed.
+A trial's result is appended to the state file after each round, so an interrupted matrix resumes. A result is reused while the
+bug's source is unchanged, even if its file has moved. An unfinished trial starts over if the harness has changed.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from harness.record import state_file
 from paxos_impl.mutants.registry import find, hash_of
 
 Progress = Callable[[Trial, int, int], None]
-"""(trial that was killed or survived the round, trials ended, trials in all)"""
+"""Called after each trial's round with that trial, the number of ended trials, and the total."""
 
 
 class Search:
-    """Each task's finished or partial trial."""
+    """The results so far of a list of tasks. A *part* is the range of a task's seeds that runs in one round."""
 
     def __init__(self, tasks: Sequence[Task], state: Path | None, progress: Progress | None) -> None:
         self.tasks = tuple(dict.fromkeys(tasks))
@@ -75,7 +75,7 @@ class Search:
 
 
 def bare(mutant: str) -> str:
-    """The ids without their files, which may have moved."""
+    """Remove the file names from a bug's ids: ``bugs.py:X1`` becomes ``X1``."""
     return "+".join(part.rpartition(":")[2] for part in mutant.split("+"))
 
 

@@ -23,32 +23,32 @@ class MatrixRow(msgspec.Struct, frozen=True, omit_defaults=True):
     schedules_mean: float
     """All schedules divided by kills: an estimate of the mean that includes surviving trials."""
     schedules_median: float | None
-    """None, here and below, if the trial at that quantile has no kill."""
+    """This and the following quantiles are None if the trial at that rank did not find the bug."""
     schedules_p95: float | None
     events_median: float | None
     events_p95: float | None
     rules: dict[str, int]
-    """Rule that fired first -> trials."""
+    """Rule id -> the number of trials in which that rule detected the bug."""
     seen_by_clients: int
-    """Kills that the client history alone also shows."""
+    """The number of kills that are visible in the client history alone."""
     most_schedules: int
     calls: tuple[MethodCalls, ...] = ()
-    """Counted in the trials that it survived."""
+    """The calls of the bug's methods in the trials that it survived."""
     unfinished: int = 0
-    """Trials that have neither killed it nor reached their budget."""
+    """Trials that have neither found the bug nor reached their budget."""
     codes: tuple[str, ...] = ()
-    """Versions of the code that the trials were run with."""
+    """The hashes of the harness versions that ran the trials."""
 
 
 class MatrixResult(msgspec.Struct, frozen=True):
     trials: tuple[Trial, ...]
-    """Those that ended with a kill or at their budget."""
+    """The trials that ended, either with a kill or at their budget."""
     rows: tuple[MatrixRow, ...]
     survivors: tuple[str, ...]
-    """One line for each real bug that survived a trial of the portfolio, or of the other strategies if it was not run."""
+    """One line for each trial that missed a real bug. If the default strategy was run, only its trials count."""
     killed_equivalents: tuple[str, ...]
     clean_violations: tuple[tuple[str, int, str], ...]
-    """(strategy, seed, rule) of the unmodified code."""
+    """(strategy, seed, rule) of each plan that failed on the unmodified code."""
     interrupted: bool = False
     planned: int = 0
     known: int = 0
@@ -60,7 +60,7 @@ class MatrixResult(msgspec.Struct, frozen=True):
 
     @property
     def exit_code(self) -> int:
-        """0: as expected. 1: a survivor, or a kill of correct code. 3: inconclusive. 130: interrupted."""
+        """1 if a bug survived or correct code failed, 130 if interrupted, 3 if inconclusive, otherwise 0."""
         if self.survivors or self.killed_equivalents or self.clean_violations:
             return 1
         if self.interrupted:
@@ -69,29 +69,31 @@ class MatrixResult(msgspec.Struct, frozen=True):
 
 
 def summarise(trials: Sequence[Trial], interrupted: bool = False, unfinished: Sequence[Trial] = ()) -> MatrixResult:
-    """``unfinished``: trials that have not reached their budget, and so do not count as survivors."""
+    """``unfinished`` trials have not reached their budget, so they do not count as survivors."""
     grouped: dict[tuple[str, str], list[Trial]] = defaultdict(list)
-    steady = [trial for trial in trials if not trial.unsteady]
-    for trial in (*steady, *unfinished):
+    repeatable = [trial for trial in trials if not trial.unsteady]
+    for trial in (*repeatable, *unfinished):
         if trial.mutant:
             grouped[trial.mutant, trial.strategy].append(trial)
-    judged = {trial.strategy for trial in (*trials, *unfinished)}
-    judged = {"portfolio"} if "portfolio" in judged else judged
+    deciding = {trial.strategy for trial in (*trials, *unfinished)}
+    deciding = {"portfolio"} if "portfolio" in deciding else deciding
     survivors, killed_equivalents = [], []
     harmless = {name: is_equivalent(find(name)) for name, _ in grouped}
-    for trial in steady:
+    for trial in repeatable:
         if trial.mutant and harmless[trial.mutant]:
             if trial.killed:
                 killed_equivalents.append(f"{trial.label}: {trial.rule} at seed {trial.seed}")
-        elif trial.mutant and not trial.killed and trial.strategy in judged:
+        elif trial.mutant and not trial.killed and trial.strategy in deciding:
             survivors.append(trial.label + (f": {sentence(trial.calls)}" if trial.calls else ""))
     so_far = [
         f"{one.label}: survived so far {sentence(one.calls) or f'{one.schedules} schedules'}" for one in unfinished
     ]
     clean = [(one.strategy, seed, rule) for one in (*trials, *unfinished) for seed, rule in one.clean_violations]
     clean += [(trial.strategy, trial.seed, trial.rule) for trial in trials if not trial.mutant and trial.killed]
-    short = Counter((trial.mutant, trial.strategy) for trial in unfinished)
-    rows = tuple(_row(name, strategy, many, short[name, strategy]) for (name, strategy), many in grouped.items())
+    unfinished_counts = Counter((trial.mutant, trial.strategy) for trial in unfinished)
+    rows = tuple(
+        _row(name, strategy, group, unfinished_counts[name, strategy]) for (name, strategy), group in grouped.items()
+    )
     return MatrixResult(
         tuple(trials), rows, tuple(survivors), tuple(killed_equivalents), tuple(dict.fromkeys(clean)), interrupted,
         unfinished=tuple(so_far), unsteady=tuple(f"{one.label}: {one.unsteady}" for one in trials if one.unsteady),

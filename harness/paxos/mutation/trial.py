@@ -1,12 +1,11 @@
-"""One trial: schedules of one strategy on the code with one planted bug, until one breaks a rule.
+"""Runs one trial: a strategy's plans against one planted bug, until a plan breaks a rule.
 
-Rules
-* A *kill* counts only if the same plan passes on the unmodified code. If it does not, the unmodified code has a problem: it
-  is reported with its seed, and the trial continues.
-* It also counts only if a second run of the plan breaks the same rule after the same number of events. Otherwise the bug
-  behaves differently each time, no figure can be repeated, and the trial ends without a kill.
-* A schedule that hangs is a kill by ``harness/hang``.
-* *Client view*: the killing plan is run to its end, and the history alone is checked, without traces and logs.
+* A failing plan is a *kill* only if it passes on the unmodified code. Otherwise the unmodified code has a bug, which is
+  reported with its seed, and the trial continues.
+* A second run of the plan must also break the same rule after the same number of events. Otherwise the planted bug is not
+  deterministic, and the trial ends without a kill.
+* A run that hangs is a kill by the rule ``harness/hang``.
+* After a kill, the plan is run to its end and only the client history is checked, to see whether clients would notice the bug.
 """
 
 from __future__ import annotations
@@ -38,14 +37,14 @@ SEEDS_APART = 1_000_000
 
 
 class Trial(msgspec.Struct, frozen=True):
-    """One search. ``base``: number of the trial; its seeds are ``base * SEEDS_APART`` and up."""
+    """The result of one search. ``base`` numbers the trial, and its seeds start at ``base * SEEDS_APART``."""
 
     mutant: str
     source_hash: str
     strategy: str
     base: int
     budget: int
-    """Schedules asked for. A survivor has run them all."""
+    """The maximum number of schedules (simulated runs)."""
     killed: bool
     schedules: int
     """Schedules that were run, the killing one included."""
@@ -62,7 +61,7 @@ class Trial(msgspec.Struct, frozen=True):
     code: str = ""
     """The shortened ``code_hash`` of the harness; empty if unknown."""
     calls: tuple[MethodCalls, ...] = ()
-    """Calls of the methods that the mutant overrides; empty: not counted."""
+    """The calls of the methods that the bug overrides, if they were counted."""
     unsteady: str = ""
     """How the two runs of the killing plan differed; empty if they did not."""
 
@@ -77,7 +76,7 @@ class Trial(msgspec.Struct, frozen=True):
 
 
 class Task(msgspec.Struct, frozen=True):
-    """A trial to run. ``mutant`` empty: the unmodified code."""
+    """A trial to run. If ``mutant`` is empty, it tests the unmodified code."""
 
     mutant: str
     strategy: str
@@ -102,40 +101,27 @@ def run_trial(task: Task) -> Trial:
     mutants = find(task.mutant) if task.mutant else []
     parts = plant(mutants)
     source_hash = hash_of(mutants) if mutants else ""
-    code = short_code()
-    events = 0
-    unclean: list[tuple[int, str]] = []
+    trial = Trial(task.mutant, source_hash, task.strategy, task.base, task.budget, False, 0, 0, code=short_code())
     first = task.base * SEEDS_APART + task.skip
     with counting(mutants) as counter:
         for seed in range(first, first + task.budget):
             plan = plan_for(task.strategy, seed, mutants)
             found, steps = first_violation(plan, parts)
             counter.end_schedule()
-            events += steps
+            trial = replace(trial, schedules=trial.schedules + 1, events=trial.events + steps)
             if found is None:
                 continue
-            if mutants:
-                same, _ = first_violation(plan, CORRECT)
-                if same is not None:
-                    unclean.append((seed, same.rule))
-                    continue
-            calls = counter.result()
-            unsteady = _second_run(plan, parts, found, steps) if mutants else ""
-            if unsteady:
-                return Trial(
-                    task.mutant, source_hash, task.strategy, task.base, task.budget, False, seed - first + 1, events,
-                    clean_violations=tuple(unclean), code=code, calls=calls, unsteady=unsteady,
-                )  # fmt: skip
-            # A schedule that hangs or raises would do so in the client view too.
-            client_rule = client_view(plan, parts) if mutants and not found.rule.startswith("harness/") else ""
-            return Trial(
-                task.mutant, source_hash, task.strategy, task.base, task.budget, True, seed - first + 1, events, found.rule,
-                found.sentence, seed, plan.strategy, client_rule, tuple(unclean), code, calls,
-            )  # fmt: skip
-        return Trial(
-            task.mutant, source_hash, task.strategy, task.base, task.budget, False, task.budget, events,
-            clean_violations=tuple(unclean), code=code, calls=counter.result(),
-        )  # fmt: skip
+            if mutants and (without_bug := first_violation(plan, CORRECT)[0]):
+                trial = replace(trial, clean_violations=(*trial.clean_violations, (seed, without_bug.rule)))
+                continue
+            trial = replace(trial, calls=counter.result())
+            if mutants and (difference := _second_run(plan, parts, found, steps)):
+                return replace(trial, unsteady=difference)
+            # A run that hangs or raises would do so in the client view too.
+            if mutants and not found.rule.startswith("harness/"):
+                trial = replace(trial, client_rule=client_view(plan, parts))
+            return replace(trial, killed=True, rule=found.rule, sentence=found.sentence, seed=seed, drawn=plan.strategy)
+        return replace(trial, calls=counter.result())
 
 
 def _second_run(plan: Plan, parts: Parts, found: Violation, steps: int) -> str:
@@ -164,7 +150,7 @@ def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
 
 
 def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> tuple[Violation | None, int]:
-    """The plan's first violation, and the events until then. ``as_recorded``: only violations that a record would show."""
+    """The plan's first violation, and the events until then. ``as_recorded`` omits the simulator's own checks."""
     from harness.paxos.backends.simulated.simulation import Simulation
 
     world = None
@@ -195,12 +181,12 @@ def client_view(plan: Plan, parts: Parts) -> str:
             world = Simulation(plan, parts=parts)
             run = world.run()
             calls, _ = pair(world.observer.history)
-            judged = [check(history, model, steps=200_000) for history, model in histories_of(calls.values())]
+            outcomes = [check(history, model, steps=200_000) for history, model in histories_of(calls.values())]
     except HarnessFault:
         raise
     except (Exception, SystemExit, Hang):
         return ""
-    for one in judged:
+    for one in outcomes:
         if one.legal is False:
             return f"linearizability/{one.rule or 'illegal'}"
     return next((one.rule for one in run.violations if one.rule == "liveness/no-progress"), "")
@@ -212,8 +198,8 @@ def is_equivalent(mutants: Sequence[Mutant]) -> bool:
 
 
 def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
-    """As ``run_trial``, with each schedule in its own process. If that dies, it is a kill, provided that the unmodified
-    code survives the same schedule; otherwise HarnessFault is raised."""
+    """Like ``run_trial``, but with each run in its own process. If that process dies, this counts as a kill, unless it also
+    dies on the unmodified code, which raises HarnessFault."""
     parts: list[Trial] = []
     for skip in range(task.skip, task.skip + task.budget):
         seed = task.base * SEEDS_APART + skip
@@ -238,7 +224,7 @@ def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
 
 
 def _survives_unmodified(plan: Plan, make: Callable[[int], Executor]) -> bool:
-    """Whether a process survives the plan without the bug, whatever it finds."""
+    """Whether a process can run the plan on the unmodified code without dying."""
     try:
         call_apart(partial(make, 1), _run_unmodified, plan)
     except WorkerDied:
@@ -251,11 +237,12 @@ def _run_unmodified(plan: Plan) -> None:
 
 
 def joined(parts: Sequence[Trial], budget: int) -> Trial:
+    """Combine the results for consecutive ranges of a trial's seeds."""
     return replace(
         parts[-1],
         budget=budget,
         schedules=sum(part.schedules for part in parts),
         events=sum(part.events for part in parts),
-        clean_violations=tuple(unclean for part in parts for unclean in part.clean_violations),
+        clean_violations=tuple(violation for part in parts for violation in part.clean_violations),
         calls=total(part.calls for part in parts),
     )

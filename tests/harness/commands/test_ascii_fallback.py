@@ -1,4 +1,4 @@
-"""Terminals that cannot write every sign."""
+"""Output on terminals whose encoding lacks some symbols."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def torture(encoding: str, *arguments: str) -> subprocess.CompletedProcess[bytes
 
 
 @pytest.mark.parametrize(("encoding", "sign"), [("latin-1", "+"), ("utf-8", "✔"), ("cp1252", "+")])
-def test_a_check_that_passes_says_so_on_every_terminal(encoding: str, sign: str, tmp_path: Path) -> None:
+def test_verdict_is_printed_in_any_terminal_encoding(encoding: str, sign: str, tmp_path: Path) -> None:
     history = tmp_path / "history.edn"
     history.write_text(
         "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}\n"
@@ -32,7 +32,7 @@ def test_a_check_that_passes_says_so_on_every_terminal(encoding: str, sign: str,
     assert ran.stdout.decode(encoding).startswith(f"{sign} ")
 
 
-def test_json_is_utf_8_and_names_that_are_no_text_can_be_printed(tmp_path: Path) -> None:
+def test_json_is_utf_8_and_undecodable_file_names_are_printable(tmp_path: Path) -> None:
     name = os.fsdecode(b"caf\xe9 \xe2\x9c\x94")  # a byte of Latin-1, and a sign in UTF-8
     told = torture("latin-1", "check", str(tmp_path / "✔.edn"), "--json")
     assert "✔.edn" in json.loads(told.stdout.decode("utf-8"))["error"]

@@ -1,4 +1,4 @@
-"""`torture check`, as its user meets it."""
+"""`torture check` with a model from a user's file."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ def files(folder: Path, value: str) -> list[str]:
     return [str(folder / "history.jsonl"), "--model", f"{folder / 'mine.py'}:Bank"]
 
 
-def test_a_model_of_ones_own(tmp_path: Path) -> None:
+def test_check_loads_a_model_from_a_users_file(tmp_path: Path) -> None:
     result = CliRunner().invoke(torture, ["check", *files(tmp_path, "value")], standalone_mode=False)
     assert result.return_value == 1
     assert "[0] client 0: deposit 5  from 1 to 2" in result.output
     assert gc.isenabled()
 
 
-def test_a_mistake_in_it_is_told_with_its_line(tmp_path: Path) -> None:
+def test_error_in_a_users_model_is_reported_with_its_line(tmp_path: Path) -> None:
     with pytest.raises(UserError, match=r"mine\.py, line 8: AttributeError: 'Op' object has no attribute 'amount'"):
         CliRunner().invoke(
             torture, ["check", *files(tmp_path, "amount")], standalone_mode=False, catch_exceptions=False

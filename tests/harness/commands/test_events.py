@@ -30,14 +30,14 @@ def events(*arguments: object) -> str:
     return result.output
 
 
-def test_all_parts_come_in_the_order_of_time(run: Path) -> None:
+def test_events_from_all_sources_are_sorted_by_time(run: Path) -> None:
     lines = events(run).splitlines()
     times = [float(line.split()[0]) for line in lines]
     assert times == sorted(times)
     assert {"faults", "client", "network", "r2"} <= {line.split()[1] for line in lines}
 
 
-def test_it_can_be_narrowed_down(run: Path) -> None:
+def test_events_can_be_filtered(run: Path) -> None:
     lines = events(run, "--who", "r2,faults", "--since", "1s", "--until", "1300ms").splitlines()
     assert lines and {line.split()[1] for line in lines} <= {"r2", "faults"}
     assert all(1 <= float(line.split()[0]) <= 1.3 for line in lines)

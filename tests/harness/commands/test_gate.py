@@ -1,4 +1,4 @@
-"""`torture gate` and `torture compare` from the command line: exit codes, files, mistakes of the user."""
+"""`torture gate` and `torture compare`: exit codes, files and usage errors."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def test_a_baseline_is_written_and_the_same_code_passes_it(torture: Torture, tmp
     }  # fmt: skip
 
 
-def test_code_that_waits_twice_as_long_for_a_leader_ends_with_4(torture: Torture, tmp_path: Path) -> None:
+def test_doubled_election_timeout_exits_with_4(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     assert torture(*GATE, "--mutant", "slow.py:SLOW", "--json") == 4
     told = torture.json
@@ -87,7 +87,7 @@ def test_code_that_waits_twice_as_long_for_a_leader_ends_with_4(torture: Torture
 
 
 @pytest.mark.slow
-def test_a_planted_bug_ends_with_1_and_makes_no_baseline(torture: Torture, tmp_path: Path) -> None:
+def test_planted_bug_exits_with_1_and_writes_no_baseline(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     before = (tmp_path / "b.json").read_bytes()
     assert torture(*GATE, "--mutant", "P01") == 1
@@ -97,7 +97,7 @@ def test_a_planted_bug_ends_with_1_and_makes_no_baseline(torture: Torture, tmp_p
     assert (tmp_path / "b.json").read_bytes() == before
 
 
-def test_a_baseline_of_other_plans_ends_with_3(torture: Torture, tmp_path: Path) -> None:
+def test_baseline_of_different_plans_exits_with_3(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     write_plans([kills(seed) for seed in range(50, 57)], tmp_path / "plans.jsonl")
     assert torture(*GATE, "--json") == 3
@@ -105,7 +105,7 @@ def test_a_baseline_of_other_plans_ends_with_3(torture: Torture, tmp_path: Path)
     assert "--write-baseline" in torture.json["sentence"]
 
 
-def test_plans_can_be_drawn_anew(torture: Torture, tmp_path: Path) -> None:
+def test_draw_plans_option_generates_new_plans(torture: Torture, tmp_path: Path) -> None:
     assert torture("gate", "--draw-plans", "--plans", "drawn.jsonl", "--json") == 0
     assert len((tmp_path / "drawn.jsonl").read_bytes().splitlines()) == torture.json["plans"] >= 200
 
@@ -126,23 +126,21 @@ def test_plans_can_be_drawn_anew(torture: Torture, tmp_path: Path) -> None:
         (("compare", "plans.jsonl", "plans.jsonl"), "not a baseline"),
     ],
 )
-def test_a_mistake_of_the_user_ends_with_2_and_says_what_to_do(
-    torture: Torture, arguments: tuple[str, ...], told: str
-) -> None:
+def test_usage_error_exits_with_2_and_suggests_a_fix(torture: Torture, arguments: tuple[str, ...], told: str) -> None:
     assert torture(*arguments) == 2
     assert told in torture.err
     assert "Traceback" not in torture.err
     assert torture.out == ""
 
 
-def test_reports_that_cannot_be_written_are_a_mistake_of_the_user(torture: Torture, tmp_path: Path) -> None:
+def test_unwritable_report_directory_is_a_user_error(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     (tmp_path / "file").write_text("")
     assert torture(*GATE, "--store", "file/store") == 2
     assert "choose another" in torture.err
 
 
-def test_a_violation_is_told_though_its_report_cannot_be_written(
+def test_violation_is_printed_even_if_its_report_cannot_be_written(
     torture: Torture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0

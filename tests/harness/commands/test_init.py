@@ -1,4 +1,4 @@
-"""`torture init` writes a file that can be used as it stands."""
+"""`torture init` writes a working system file."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from harness.systems.find import load, named
 from harness.systems.system import System
 
 
-def test_the_file_describes_a_system(tmp_path: Path) -> None:
+def test_generated_file_defines_a_system(tmp_path: Path) -> None:
     path = tmp_path / "our store.py"
     told = CliRunner().invoke(torture, ["init", str(path)], standalone_mode=False)
     assert told.exit_code == 0
@@ -20,7 +20,7 @@ def test_the_file_describes_a_system(tmp_path: Path) -> None:
     assert "our store.py" in path.read_text()
 
 
-def test_a_file_that_is_there_stays_as_it_is(tmp_path: Path) -> None:
+def test_existing_file_is_not_overwritten(tmp_path: Path) -> None:
     path = tmp_path / "mine.py"
     path.write_text("mine")
     told = CliRunner().invoke(torture, ["init", str(path)], standalone_mode=False)

@@ -1,4 +1,4 @@
-"""What `make torture` says at its end, and its exit code."""
+"""The summary and the exit code of `make torture`."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return store
 
 
-def test_a_pass_is_told_in_plain_words_with_the_pages_to_look_at(store: Path) -> None:
+def test_summary_of_a_pass_lists_both_reports(store: Path) -> None:
     title, real, simulated, where, *pages = summary_lines(store, 0, 0)
     assert title == "Summary"
     assert real.startswith("  PASS         Real processes: ") and "operations succeeded while 1 faults" not in real
@@ -42,7 +42,7 @@ def test_a_pass_is_told_in_plain_words_with_the_pages_to_look_at(store: Path) ->
     ]
 
 
-def test_what_is_no_pass_is_not_called_one(store: Path) -> None:
+def test_summary_does_not_call_a_failure_a_pass(store: Path) -> None:
     assert (
         "  INCONCLUSIVE Real processes: no violation was found, but the run did not pass."
         in summary_lines(store, 3, 0)[1]
@@ -51,14 +51,14 @@ def test_what_is_no_pass_is_not_called_one(store: Path) -> None:
     assert summary_lines(store, 2, 0)[1] == "  NOT DONE     Real processes: could not start; see the output above"
 
 
-def test_an_interrupt_ends_both_halves(store: Path) -> None:
+def test_interrupted_run_omits_the_simulator_line(store: Path) -> None:
     assert summary_lines(store, 130, 0)[1:3] == [
         "  NOT DONE     Real processes: was interrupted",
         "Reports",
     ]
 
 
-def test_nothing_is_made_up_where_a_half_left_no_results(tmp_path: Path) -> None:
+def test_summary_invents_nothing_if_results_are_missing(tmp_path: Path) -> None:
     assert summary_lines(tmp_path, 70, 70) == [
         "Summary",
         "  ERROR        Real processes: the harness failed; see the output above",
@@ -70,5 +70,5 @@ def test_nothing_is_made_up_where_a_half_left_no_results(tmp_path: Path) -> None
     ("codes", "both"),
     [((0, 0), 0), ((3, 0), 3), ((0, 1), 1), ((70, 1), 1), ((3, 70), 70), ((130, 0), 130), ((0, 9), 9)],
 )
-def test_the_exit_code_is_that_of_the_worse_half(codes: tuple[int, int], both: int) -> None:
+def test_exit_code_is_the_worse_of_run_and_simulate(codes: tuple[int, int], both: int) -> None:
     assert worst_exit_code(codes) == both

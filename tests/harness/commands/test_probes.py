@@ -1,4 +1,4 @@
-"""The doctor tries what the harness needs and says what is missing."""
+"""The probes of `torture doctor`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from harness.commands import probes as doctor
 
 
-def test_this_machine_can_run_the_tests_so_nothing_required_is_missing() -> None:
+def test_no_required_feature_is_missing_on_this_machine() -> None:
     before = psutil.Process().children()
     findings = {finding.name: finding for finding in doctor.examine()}
     assert [name for name, finding in findings.items() if finding.required and not finding.ok] == []
@@ -19,14 +19,14 @@ def test_this_machine_can_run_the_tests_so_nothing_required_is_missing() -> None
     assert psutil.Process().children() == before
 
 
-def test_a_missing_optional_thing_is_told_with_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_optional_program_is_reported_with_its_install_command(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
     finding = doctor._run_probe("etcd", False, doctor._etcd)
     assert not finding.ok
     assert "apt-get install etcd-server" in finding.what
 
 
-def test_a_place_that_cannot_be_written_is_found(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_unwritable_working_directory_is_detected(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(os, "access", lambda *_: False)
     finding = doctor._run_probe("disk", True, doctor._disk)

@@ -1,4 +1,4 @@
-"""Which load ``torture run`` gives to a strategy that is about the load."""
+"""The load that `torture run` uses with strategies that define their own."""
 
 import pytest
 
@@ -17,18 +17,18 @@ def workload_of(*arguments):
 
 
 @pytest.mark.parametrize("strategy", ["heavy", "sizes"])
-def test_a_strategy_of_real_sizes_brings_its_own_values(strategy):
+def test_large_values_strategy_sets_its_own_value_size(strategy):
     assert workload_of("--strategy", strategy).value_bytes > workload_of().value_bytes
 
 
-def test_the_strategy_of_malformed_requests_sends_them():
+def test_malformed_strategy_sends_malformed_requests():
     assert workload_of("--strategy", "malformed").malformed > 0
 
 
-def test_a_load_that_is_asked_for_is_taken():
+def test_explicit_load_options_override_the_strategy():
     assert workload_of("--strategy", "heavy", "--value-bytes", "33").value_bytes == 33
 
 
-def test_a_large_state_gets_no_tiny_pages():
+def test_large_state_is_not_given_tiny_snapshot_pages():
     assert plan_of("--strategy", "laggard").limits.page_bytes <= 4096
     assert plan_of("--strategy", "laggard", "--keys", "100000", "--value-bytes", "100").limits.page_bytes == 65_536

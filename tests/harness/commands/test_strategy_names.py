@@ -13,7 +13,7 @@ from nemesis.strategies import STRATEGIES, generate
 from nemesis.strategies.names import DESCRIPTIVE
 
 
-def test_both_names_generate_the_same_plan() -> None:
+def test_both_names_of_a_strategy_generate_the_same_plan() -> None:
     assert DESCRIPTIVE.keys() <= STRATEGIES.keys()
     assert len({*DESCRIPTIVE.values(), *STRATEGIES}) == len(DESCRIPTIVE) + len(STRATEGIES)
     assert generate("slow-everything", 3) == generate("molasses", 3)

@@ -1,4 +1,4 @@
-"""Comparing two versions: which runs are made in which order, and what comes of runs that fail."""
+"""Comparing two revisions: the order of the runs, and how failed runs are reported."""
 
 from __future__ import annotations
 
@@ -74,13 +74,13 @@ def compared(plans: Path, **options: Any) -> Any:
     return compare_revisions("old", "new", plans.parent, plans=plans, **({"salts": 1, "pairs": 6} | options))
 
 
-def test_the_load_that_is_timed_is_a_plan_without_faults() -> None:
+def test_timed_plan_has_no_faults() -> None:
     plan = wall_plan(2 * SECOND)
     assert decode_plan(encode_plan(plan)) == plan
     assert (plan.faults, plan.workload.rate, plan.duration_ns) == ((), 0.0, 2 * SECOND)
 
 
-def test_real_runs_take_turns_base_head_head_base(fake: Fake, plans: Path) -> None:
+def test_real_time_runs_alternate_base_head_head_base(fake: Fake, plans: Path) -> None:
     result = compared(plans, virtual=False)
     assert [name for name, _ in fake.asked[:8]] == ["old", "new", "new", "old", "old", "new", "new", "old"]
     assert [name for name, _ in fake.asked].count("old") == 6
@@ -96,7 +96,7 @@ def test_wall_time_is_advisory_by_default(fake: Fake, plans: Path) -> None:
     assert hard.exit_code == 4
 
 
-def test_virtual_time_is_hard_and_both_measure_the_same_plans(fake: Fake, plans: Path) -> None:
+def test_virtual_time_decides_the_exit_code_and_both_revisions_run_the_same_plans(fake: Fake, plans: Path) -> None:
     fake.head_figures = [msgspec.structs.replace(one, recovery_ns=2 * one.recovery_ns) for one in FIGURES]
     result = compared(plans, wall=False)
     assert fake.asked == [("old", "gate"), ("new", "gate")]
@@ -115,7 +115,7 @@ def test_violation_in_head_fails_and_in_base_is_inconclusive(fake: Fake, plans: 
     assert compared(plans, wall=False).exit_code == 3
 
 
-def test_a_base_that_knows_no_gate_cannot_be_compared_in_virtual_time(fake: Fake, plans: Path) -> None:
+def test_base_without_a_gate_command_cannot_be_compared_in_virtual_time(fake: Fake, plans: Path) -> None:
     fake.fails = {("old", "gate"): Answer(2, {}, "Error: No such command 'gate'.\n")}
     result = compared(plans)
     assert result.exit_code == 3
@@ -123,7 +123,7 @@ def test_a_base_that_knows_no_gate_cannot_be_compared_in_virtual_time(fake: Fake
     assert [one.kind for one in result.comparisons] == ["wall clock"]
 
 
-def test_a_violation_in_a_real_run_of_head_is_final(fake: Fake, plans: Path) -> None:
+def test_violation_in_a_real_time_run_of_head_is_not_retried(fake: Fake, plans: Path) -> None:
     violation = {"check": "agreement", "rule": "agreement/x", "sentence": "Two."}
     fake.fails = {("new", "run"): Answer(1, {"violations": [violation]}, "")}
     result = compared(plans, virtual=False)
@@ -181,7 +181,7 @@ def test_two_baselines_are_compared_plan_by_plan() -> None:
         compare_recorded("a", base, "b", Baseline(1, "y", 1, slow), hard_wall=False)
 
 
-def test_runs_are_compared_by_the_clock_and_one_run_never_decides(tmp_path: Path) -> None:
+def test_recorded_runs_are_compared_by_wall_time_and_one_run_is_inconclusive(tmp_path: Path) -> None:
     many = [
         recorded(written_run(tmp_path / f"{side}{n}", n, latency + n))
         for side, latency in (("a", 700_000), ("b", 1_400_000))
@@ -205,7 +205,7 @@ def _runs(found: object) -> list[Results]:
     return found
 
 
-def test_a_recorded_run_of_head_that_broke_a_rule_ends_with_1(tmp_path: Path) -> None:
+def test_violation_in_a_recorded_run_of_head_exits_with_1(tmp_path: Path) -> None:
     good, bad = written_run(tmp_path / "a", 0), written_run(tmp_path / "b", 0, rule="agreement/x")
     assert compare_recorded("a", _runs(recorded(good)), "b", _runs(recorded(bad)), hard_wall=False).exit_code == 1
     assert compare_recorded("b", _runs(recorded(bad)), "a", _runs(recorded(good)), hard_wall=False).exit_code == 3

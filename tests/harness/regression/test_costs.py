@@ -1,4 +1,4 @@
-"""What size costs a real agent, measured and fitted."""
+"""Measuring and fitting the processing costs of a real node."""
 
 from __future__ import annotations
 
@@ -26,18 +26,18 @@ def loads(prices: list[int]) -> list[Load]:
     ]
 
 
-def test_fit_recovers_the_true_prices() -> None:
+def test_fit_recovers_known_unit_costs() -> None:
     prices = [11_000, 1800, 33_000, 9700, 12_000]
     assert list(fit(loads(prices)).values()) == prices
 
 
-def test_no_price_is_negative() -> None:
+def test_fitted_costs_are_never_negative() -> None:
     found = fit(loads([11_000, -300, 33_000, 9700, 12_000]))
     assert found["coding_ns_per_kb"] == 0 and min(found.values()) == 0 and found["command_ns"] > 30_000
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="agents need Linux")
-def test_a_real_agent_is_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_costs_of_a_real_node_are_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(costs, "MANY_KEYS", 500)
     found = measure(tmp_path, 1)
     small, writes, large, _, snapshots = found.loads

@@ -1,4 +1,4 @@
-"""The gate's decisions, from figures alone: what must alarm, and what is near enough to nothing that it must not."""
+"""The gate's decisions on synthetic figures: which changes are regressions and which are not."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def with_more(field: str, factor: float) -> Change:
     return change
 
 
-def test_the_same_code_with_other_salts_is_no_regression(base: list[Figures], head: list[Figures]) -> None:
+def test_same_code_with_other_random_seeds_is_no_regression(base: list[Figures], head: list[Figures]) -> None:
     assert [one.decision for one in compare_virtual(base, head).findings] == ["same"] * 5
 
 
@@ -181,11 +181,11 @@ def test_wall_time_is_inconclusive_when_base_is_noisy() -> None:
     assert "base against base shows" in found.findings[0].sentence
 
 
-def test_a_loss_far_beyond_the_noise_is_found_all_the_same() -> None:
+def test_loss_far_beyond_the_noise_is_detected() -> None:
     assert len(compare_wall(runs(Random(4), 0.3), runs(Random(5), 0.3, 5.0)).having("worse")) == 3
 
 
-def test_one_run_on_a_side_never_decides() -> None:
+def test_single_run_per_revision_is_inconclusive() -> None:
     found = compare_wall(runs(Random(4), 0.01, count=1), runs(Random(5), 0.01, 9.0, count=1))
     assert found.having("unknown") == ["time per operation", "latency p50", "latency p99"]
 

@@ -17,8 +17,8 @@ from harness.regression.gate import (
     SALTS,
     Measurement,
     broken_runs,
-    draw_plans,
     gate,
+    generate_plans,
     hash_of_plans,
     measure_all,
     read_baseline,
@@ -69,7 +69,7 @@ def stored(plans: list[Plan], measured: Measurement, tmp_path: Path) -> tuple[Pa
 # What is stored.
 
 
-def test_the_stored_plans_can_be_run_and_are_enough() -> None:
+def test_stored_plans_are_valid_and_numerous_enough() -> None:
     plans = read_plans(PLANS)
     assert len(plans) == sum(count for _, count in FAMILIES) >= 200
     assert len({plan.seed for plan in plans}) >= 140
@@ -85,13 +85,13 @@ def test_baseline_matches_the_stored_plans() -> None:
 
 
 def test_plans_are_stored_without_loss_and_without_defaults(tmp_path: Path) -> None:
-    drawn = draw_plans()[::20]
+    drawn = generate_plans()[::20]
     write_plans(drawn, tmp_path / "plans.jsonl")
     assert read_plans(tmp_path / "plans.jsonl") == drawn
     assert b"timing" not in (tmp_path / "plans.jsonl").read_bytes()
 
 
-def test_a_salt_changes_the_random_streams_and_no_fault() -> None:
+def test_salt_changes_the_seed_but_not_the_faults() -> None:
     plan = kills(3)
     other = salted(plan, 2)
     assert replace(other, seed=plan.seed) == plan
@@ -132,17 +132,17 @@ def test_a_bad_baseline_says_how_to_write_one(tmp_path: Path, text: str | None, 
 # What it finds.
 
 
-def test_code_that_behaves_the_same_gives_the_very_same_figures(stored: tuple[Path, Path]) -> None:
+def test_unchanged_code_gives_identical_figures(stored: tuple[Path, Path]) -> None:
     result = gate(*stored)
     assert (result.exit_code, result.schedules) == (0, 2 * PLAN_COUNT)
     assert result.comparisons[0].notes == (f"{PLAN_COUNT} of {PLAN_COUNT} plans ran exactly as in the base",)
 
 
-def test_workers_measure_the_same(plans: list[Plan], measured: Measurement) -> None:
+def test_parallel_measurement_equals_sequential(plans: list[Plan], measured: Measurement) -> None:
     assert measure_all(plans[:4], range(2), jobs=2).runs == measured.runs[:4]
 
 
-def test_an_election_timeout_made_twice_as_long_is_found(plans: list[Plan], measured: Measurement) -> None:
+def test_doubled_election_timeout_is_a_regression(plans: list[Plan], measured: Measurement) -> None:
     slow = measure_all([with_election_timeout(plan, 2.0) for plan in plans], range(2, 4))
     found = compare_virtual(measured.figures, slow.figures)
     assert {RECOVERY, P99} & set(found.having("worse"))
@@ -155,7 +155,7 @@ def test_other_salts_of_the_same_code_raise_no_alarm(plans: list[Plan], measured
     assert found.notes == (f"0 of {PLAN_COUNT} plans ran exactly as in the base",)
 
 
-def test_a_broken_rule_ends_with_1_and_is_kept_to_be_replayed(stored: tuple[Path, Path], tmp_path: Path) -> None:
+def test_violation_exits_with_1_and_its_run_is_kept(stored: tuple[Path, Path], tmp_path: Path) -> None:
     result = gate(*stored, store=tmp_path / "store", mutant=Plant("P01", hash_of(find("P01"))))
     assert result.exit_code == 1
     kept = Path(result.broken[0].run_directory)
@@ -173,7 +173,7 @@ def test_baseline_of_other_plans_is_inconclusive(stored: tuple[Path, Path], plan
     assert "renew it with --write-baseline" in result.sentence
 
 
-def test_a_hang_is_kept_as_a_plan_alone(plans: list[Plan], tmp_path: Path) -> None:
+def test_only_the_plan_of_a_hanging_run_is_kept(plans: list[Plan], tmp_path: Path) -> None:
     from harness.record.figures import NOTHING
 
     hung = Measurement(((Measured(NOTHING, "harness/hang", "it did not end"),),))

@@ -1,4 +1,4 @@
-"""What is measured of a simulated run: the same each time, and what the words say."""
+"""The metrics of a simulated run."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_episodes_end_at_the_final_heal_and_omit_permanent_faults() -> None:
     assert episodes(rows, 100) == [(10, 15), (20, 100)]
 
 
-def test_a_calm_run_loses_nothing_and_needs_a_few_messages_for_each_decision() -> None:
+def test_fault_free_run_loses_no_operation_and_needs_few_messages() -> None:
     one = measure(CALM)
     assert one.rule == ""
     figures = one.figures

@@ -1,4 +1,4 @@
-"""Two versions side by side: each runs its own tree, and nothing stays behind."""
+"""Each git revision runs from its own worktree, which is removed afterwards."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_revision_runs_its_own_tree_and_leaves_nothing_behind(repository: Path
     assert len(git(repository, "worktree", "list").splitlines()) == 1
 
 
-def test_a_dot_is_the_working_tree_as_it_stands(repository: Path) -> None:
+def test_dot_means_the_working_tree(repository: Path) -> None:
     (repository / "harness" / "uncommitted.py").write_text("")
     with checked_out(".", repository / "harness") as revision:
         assert revision.tree == repository

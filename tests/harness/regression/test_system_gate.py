@@ -23,7 +23,7 @@ def recovers_as_fast_as_it_times_out(plan: Plan) -> Measured:
     return Measured(Figures(1, recovery_ns, 1, 0, 1000, 1, 0, 0, 100, 90))
 
 
-def test_the_current_file_is_compared_with_its_baseline(
+def test_current_system_file_is_compared_with_its_baseline(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def gate(*words: str) -> dict[str, Any]:

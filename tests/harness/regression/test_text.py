@@ -1,4 +1,4 @@
-"""What readers get of the gate: terminal, Markdown, JUnit, picture. Foreign text marks nothing up."""
+"""The gate's result for the terminal, and as Markdown, JUnit XML and a picture."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_the_terminal_reports_how_to_run_a_broken_plan_again(broken: GateResult)
     assert "\x1b" not in text
 
 
-def test_junit_fails_for_hard_losses_and_only_reports_advisory_ones(worse: GateResult) -> None:
+def test_junit_fails_for_regressions_unless_they_are_advisory(worse: GateResult) -> None:
     root = ET.fromstring(junit_xml(worse))
     assert root.get("failures") == "1"
     failed = [case.get("name") for case in root.iter("testcase") if case.find("failure") is not None]

@@ -1,4 +1,4 @@
-"""docs/ci.md: the commands that it tells a build server to run are commands that there are."""
+"""The commands and links in docs/ci.md exist."""
 
 from __future__ import annotations
 

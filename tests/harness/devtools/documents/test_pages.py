@@ -46,7 +46,7 @@ def test_links_resolve(page: Path) -> None:
             assert heading in anchors, f"{target}#{heading}"
 
 
-def test_every_page_is_found_from_the_readme() -> None:
+def test_every_page_is_reachable_from_the_readme() -> None:
     found, new = set[Path](), {DOCS.parent / "README.md"}
     while new:
         found |= new
@@ -78,7 +78,7 @@ def test_files_named_in_pages_exist(page: Path) -> None:
         assert name in made or (DOCS.parent / name).exists(), name
 
 
-def test_pages_that_the_program_names_exist() -> None:
+def test_pages_named_in_the_source_exist() -> None:
     packages = [DOCS.parent / name for name in ("harness", "nemesis", "paxos_impl", "reports")]
     sources = [path for package in packages for path in package.rglob("*") if path.suffix in (".py", ".j2")]
     named = {
@@ -87,7 +87,7 @@ def test_pages_that_the_program_names_exist() -> None:
     assert {name for name in named if not (DOCS.parent / name).exists()} == set()
 
 
-def test_the_architecture_has_every_folder_of_the_harness() -> None:
+def test_architecture_page_lists_every_package() -> None:
     text = (DOCS / "architecture.md").read_text(encoding="utf-8")
     folders = {path.parent.name for path in (DOCS.parent / "harness").glob("*/__init__.py")}
     assert {name for name in folders if f"`harness/{name}/`" not in text} == set()

@@ -1,4 +1,4 @@
-"""The committed sample: made by one command, the same each time, and silent about the machine that made it."""
+"""The committed sample report is reproducible and contains nothing about the machine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What killed in the simulator, shrunk and run on real processes."""
+"""Failures found in the simulator are shrunk and confirmed on real processes."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def seen_when_planted(plan: Plan) -> Try:
     return broken("decision/two-values") if plan.mutant is not None else NOTHING
 
 
-def test_the_plan_of_a_kill_kills_again(kill: Trial) -> None:
+def test_plan_of_a_recorded_kill_fails_again(kill: Trial) -> None:
     plan = killing_plan(kill)
     assert plan.mutant is not None and plan.mutant.id == "P28"
     assert simulated(plan).rule == kill.rule
@@ -55,7 +55,7 @@ def test_a_kill_is_shrunk_and_confirmed(kill: Trial) -> None:
     assert (done.free_tries, done.free_rule) == (1, "decision/two-values")
 
 
-def test_stalled_machine_does_not_confirm_a_safety_bug(kill: Trial) -> None:
+def test_liveness_failure_does_not_confirm_a_safety_bug(kill: Trial) -> None:
     def stuck(plan: Plan) -> Try:
         return broken("liveness/no-progress") if plan.mutant is not None else NOTHING
 
@@ -63,7 +63,7 @@ def test_stalled_machine_does_not_confirm_a_safety_bug(kill: Trial) -> None:
     assert (done.free_tries, done.free_rule) == (2, "")
 
 
-def test_another_digest_in_lockstep_confirms_nothing(kill: Trial) -> None:
+def test_different_digest_in_lockstep_is_no_confirmation(kill: Trial) -> None:
     def other(plan: Plan) -> Try:
         return msgspec.structs.replace(simulated(plan), digest="another")
 
@@ -150,7 +150,7 @@ def test_table_shows_the_confirmed_shares() -> None:
 
 
 @pytest.mark.slow
-def test_unrecordable_violation_is_confirmed_with_another_plan() -> None:
+def test_simulator_only_violation_is_confirmed_with_another_plan() -> None:
     """A promise that is not logged is seen as it is told; on free processes, when it is missing after a restart."""
     kill = run_trial(Task("A01", "portfolio", 0, 20))
     assert kill.rule.endswith("/not-durable")

@@ -1,4 +1,4 @@
-"""The kill matrix to read: what it says of its rows, and that the one of the project is made from its record."""
+"""The kill matrix as a Markdown page."""
 
 from __future__ import annotations
 
@@ -39,6 +39,6 @@ def test_trials_record_their_code_hash(tmp_path: Path) -> None:
     assert read_recorded(path).codes == (done.code,)
 
 
-def test_origin_omits_report_numbers() -> None:
+def test_source_of_a_bug_omits_issue_numbers() -> None:
     assert origin("etcd #741; tikv PR 6340") == "etcd; tikv"
     assert origin("Raft 5.3") == "Raft 5.3"

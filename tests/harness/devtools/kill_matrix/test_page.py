@@ -41,7 +41,7 @@ def test_survivor_row_shows_its_method_calls(tmp_path: Path) -> None:
     assert "survived 8 schedules; log_vote was never called" in html
 
 
-def test_the_page_says_what_the_document_says(tmp_path: Path) -> None:
+def test_html_and_markdown_pages_list_the_same_bugs(tmp_path: Path) -> None:
     recorded = read_recorded(DOCS / "kill-matrix.json")
     html = write_page(recorded.rows, tmp_path / "kill-matrix.html").read_text(encoding="utf-8")
     matrix = kill_matrix(recorded.rows)

@@ -1,4 +1,4 @@
-"""Power: what is compared, and how sure it is."""
+"""Comparing the default strategy with a Jepsen-style nemesis."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def trial(mutant: str, strategy: str, base: int, events: int, killed: bool = Tru
     return Trial(mutant, "", strategy, base, 100, killed, 1, events)
 
 
-def test_the_ratio_of_events_to_a_kill() -> None:
+def test_ratio_compares_events_needed_to_find_a_bug() -> None:
     trials = [trial("A02", "portfolio", base, 100) for base in range(5)]
     trials += [trial("A02", "jepsen", base, 1000) for base in range(5)]
     result = compare(trials, "jepsen", resamples=200)
@@ -21,7 +21,7 @@ def test_the_ratio_of_events_to_a_kill() -> None:
     assert not result.ratios[0].at_least
 
 
-def test_the_mean_of_ratios_is_geometric_and_mutants_make_the_interval() -> None:
+def test_mean_is_geometric_and_interval_reflects_variation_between_bugs() -> None:
     trials = [trial("A02", "portfolio", 0, 100), trial("A02", "jepsen", 0, 400)]
     trials += [trial("A05", "portfolio", 0, 100), trial("A05", "jepsen", 0, 10_000)]
     result = compare(trials, "jepsen", resamples=500)
@@ -29,7 +29,7 @@ def test_the_mean_of_ratios_is_geometric_and_mutants_make_the_interval() -> None
     assert result.low == pytest.approx(4) and result.high == pytest.approx(100)
 
 
-def test_a_rival_that_never_killed_gives_a_lower_bound() -> None:
+def test_ratio_is_a_lower_bound_if_the_other_strategy_never_found_the_bug() -> None:
     trials = [trial("A02", "portfolio", 0, 100), trial("A02", "jepsen", 0, 5000, killed=False)]
     result = compare(trials, "jepsen", resamples=50)
     assert result.bounds == 1 and result.ratios[0].ratio == 50
@@ -62,7 +62,7 @@ def test_omitted_bugs_are_listed() -> None:
     assert compare([*trials, unsteady], "jepsen") == result
 
 
-def test_each_rival_has_a_comparison_of_its_own_and_the_worst_decides() -> None:
+def test_worst_comparison_decides_the_exit_code() -> None:
     trials = [trial("A02", "portfolio", 0, 100), trial("A02", "jepsen", 0, 400), trial("A02", "jepsen_fixed", 0, 50)]
     by_rival = {result.rival: result for result in compare_all(trials)}
     assert by_rival["jepsen"].mean == pytest.approx(4) and by_rival["jepsen_fixed"].mean == pytest.approx(0.5)

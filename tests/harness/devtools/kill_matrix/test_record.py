@@ -1,4 +1,4 @@
-"""The recorded kill matrix: it is read as it was written, and rows that were not measured anew stay."""
+"""Reading and updating the recorded kill matrix."""
 
 from __future__ import annotations
 

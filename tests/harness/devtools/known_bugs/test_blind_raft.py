@@ -7,7 +7,7 @@ from tests.blind_bugs.raft import BUGS, source_with
 
 
 @pytest.mark.parametrize("bug", BUGS)
-def test_a_blind_bug_still_applies(bug):
+def test_raft_bug_patch_still_applies(bug):
     source = source_with(bug)
     assert source != SERVER.read_text()
     assert compile(source, bug, "exec")

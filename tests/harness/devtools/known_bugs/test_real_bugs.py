@@ -40,7 +40,7 @@ def cells(row: Row, *lines: Trial | Smallest) -> list[str]:
 
 
 @pytest.mark.parametrize("row", read_rows(), ids=lambda row: row.id)
-def test_a_row_fits_its_system_and_tells_its_source(row: Row) -> None:
+def test_row_has_a_supported_workload_and_a_source(row: Row) -> None:
     asked = row.asked(1)
     system = load(named(asked.system, asked.settings))
     assert set(find_workload(row.workload).needs) <= set(offers(system))
@@ -81,7 +81,7 @@ def measure(file: Path, trials: int = 2) -> matrix.Outcome:
     return matrix.measure([BUG, CONTROL], state, file, trials, lambda text: None)
 
 
-def test_an_interrupted_record_goes_on_where_it_stopped(results: dict[str, list[Any]], tmp_path: Path) -> None:
+def test_interrupted_measurement_resumes(results: dict[str, list[Any]], tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     results["control"] = [None, KeyboardInterrupt, None]
     assert measure(file).exit_code == 130
@@ -101,7 +101,7 @@ def smallest_apart(row: Row, seed: int, run: Path, progress: object, deadline: f
     return Smallest(row.id, row.command, "rule", "lost", (), True, 3, 3, True)
 
 
-def test_runs_side_by_side_are_each_done_once(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_parallel_trials_each_run_once(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(matrix, "installed_version", lambda row: "7.0")
     monkeypatch.setattr(matrix, "run_trial", found_apart)
     monkeypatch.setattr(matrix, "find_smallest", smallest_apart)
@@ -113,7 +113,7 @@ def test_runs_side_by_side_are_each_done_once(monkeypatch: pytest.MonkeyPatch, t
     assert len(read_lines(file)) == 6
 
 
-def test_an_alarm_of_a_control_is_a_failure_whose_run_is_kept(results, tmp_path, monkeypatch):
+def test_failing_control_exits_with_1_and_its_run_is_kept(results, tmp_path, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     results["control"] = [None, 2.0]
     assert measure(tmp_path / "state.jsonl").exit_code == 1
@@ -169,7 +169,7 @@ def test_options_are_used_only_if_the_defaults_miss(defaults_find, options_find,
     assert cells(row, trials.run_trial(row, 1, "7.0", tmp_path)[0])[3:5] == expected
 
 
-def test_what_is_not_installed_is_skipped_and_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_system_is_skipped_with_a_reason(monkeypatch: pytest.MonkeyPatch) -> None:
     def missing(row: Row) -> str:
         raise UserError("apt install it")
 
@@ -178,7 +178,7 @@ def test_what_is_not_installed_is_skipped_and_told(monkeypatch: pytest.MonkeyPat
     assert (outcome.exit_code, outcome.skipped) == (3, {"bug": "apt install it"})
 
 
-def test_a_row_that_has_changed_is_measured_anew(tmp_path: Path) -> None:
+def test_changed_row_is_measured_again(tmp_path: Path) -> None:
     old = trial(BUG, found_s=1.0)
     changed = Row(**{name: getattr(BUG, name) for name in BUG.__struct_fields__} | {"workload": "set"})
     assert State([BUG], [old]).trials["bug"] == [old]
@@ -198,12 +198,12 @@ def test_page_names_the_settings_that_a_row_needs() -> None:
     assert "Found: 1. Found with the defaults: 0." in document([row], State([row], [trial(row, found_s=1.0)]))
 
 
-def test_minutes_of_a_control_that_could_not_be_judged_do_not_count() -> None:
+def test_inconclusive_runs_of_a_control_do_not_count() -> None:
     lines = [trial(CONTROL, 1, load_s=120.0), trial(CONTROL, 2, load_s=600.0, verdict="INCONCLUSIVE")]
     assert re.search(r"\[control\].*\| 1 \| 2 \| 0 \|", document([CONTROL], State([CONTROL], lines)))
 
 
-def test_a_control_that_a_bug_broke_is_told_apart_and_not_run(results: dict[str, list[Any]], tmp_path: Path) -> None:
+def test_control_with_a_known_bug_is_not_run(results: dict[str, list[Any]], tmp_path: Path) -> None:
     rows = [replace(CONTROL, broken_by="bug")]
     state = State(rows, [trial(CONTROL, verdict="FAIL")])
     assert "| [control]" not in document(rows, state) and "[bug](#bug)" in document(rows, state)
@@ -225,7 +225,7 @@ def test_row_with_results_of_an_earlier_search_is_not_measured() -> None:
         (("#0 when 3rd synced: kill n1",), False, "a schedule"),
     ],
 )
-def test_what_a_bug_needs(faults: tuple[str, ...], last_cut: bool, needs: str) -> None:
+def test_shrunk_plan_is_classified_by_the_faults_it_needs(faults: tuple[str, ...], last_cut: bool, needs: str) -> None:
     assert Smallest("bug", "", "rule", "lost", faults, last_cut, 3, 3, True).needs == needs
 
 
@@ -252,7 +252,7 @@ def test_another_bug_of_the_same_system_does_not_count(fields: dict[str, Any], c
     assert bool(found(replace(BUG, **fields), results, tmp_path)) is counts
 
 
-def test_a_new_run_is_shrunk_if_the_old_seed_shows_nothing(
+def test_new_failure_is_shrunk_if_the_recorded_seed_no_longer_fails(
     results: dict[str, list[Any]], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(
@@ -265,6 +265,6 @@ def test_a_new_run_is_shrunk_if_the_old_seed_shows_nothing(
     assert "bug" in state.smallest
 
 
-def test_a_finding_that_is_doubted_does_not_count() -> None:
+def test_unconfirmed_finding_does_not_count_as_found() -> None:
     rows = [replace(BUG, why_not="a slow machine")]
     assert "Measured: 1 of 1. Found: 0." in document(rows, State(rows, [trial(BUG, found_s=1.0)]))

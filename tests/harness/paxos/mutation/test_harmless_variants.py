@@ -1,4 +1,4 @@
-"""Changes that break nothing, written blind, break no rule: no oracle asks that things are done just as this code does them."""
+"""Harmless changes to the protocol break no rule, so the oracles do not depend on implementation details."""
 
 from __future__ import annotations
 

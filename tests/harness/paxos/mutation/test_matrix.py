@@ -1,4 +1,4 @@
-"""The kill matrix: what counts as a kill, what survives, and how a result is judged."""
+"""The kill matrix: what counts as a kill, resuming, rounds and exit codes."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ EASY = ["A02", "P28", "P04", "L04"]
 
 
 @pytest.mark.parametrize("name", EASY)
-def test_easy_bugs_die_soon(name: str) -> None:
+def test_easy_bugs_are_found_in_few_runs(name: str) -> None:
     done = run_trial(Task(name, "portfolio", 0, 100))
     assert done.killed and done.rule and done.seed == done.schedules - 1
     assert not done.clean_violations
@@ -76,7 +76,7 @@ def test_a_damaged_state_file_is_refused(tmp_path: Path) -> None:
         read_trials(state)
 
 
-def test_a_torn_line_is_cut_off_before_more_is_added(tmp_path: Path) -> None:
+def test_incomplete_last_line_is_removed_before_appending(tmp_path: Path) -> None:
     state = tmp_path / "state.jsonl"
     for bases in (1, 2):
         with state.open("ab") as file:
@@ -164,7 +164,7 @@ def test_only_changed_bugs_of_a_file_are_measured_again(own: Own) -> None:
     assert own.measure()[1] == [], "what was undone was measured already"
 
 
-def test_a_file_that_moved_is_known_by_its_text(own: Own) -> None:
+def test_results_are_reused_after_the_bug_file_moves(own: Own) -> None:
     own.measure()
     own.file = own.file.rename(own.file.with_name("renamed.py"))
     result, ran = own.measure()
@@ -232,7 +232,7 @@ def late() -> Trial:
 
 @pytest.mark.parametrize("jobs", [1, 2])
 @pytest.mark.slow
-def test_trial_in_rounds_equals_the_trial_in_one_piece(jobs: int, late: Trial) -> None:
+def test_splitting_a_trial_into_rounds_does_not_change_its_result(jobs: int, late: Trial) -> None:
     """P28 dies in the first round, G03 in the last; of EQ3, which survives, all calls are counted."""
     last, before = late.schedules, late.schedules - 1
     tasks = [Task(late.mutant, "portfolio", late.base, last), Task("EQ3", "calm", 0, 2), Task("P28", "calm", 0, last)]
@@ -341,7 +341,7 @@ def test_unfinished_trial_is_no_survivor_but_its_findings_count(monkeypatch: pyt
     assert result.clean_violations == (("portfolio", 3, "vote/two-values"),) and result.exit_code == 1
 
 
-def test_survivors_of_other_strategies_do_not_count_while_the_portfolio_is_under_way() -> None:
+def test_misses_of_other_strategies_are_ignored_if_the_default_strategy_runs() -> None:
     other = matrix.msgspec.structs.replace(trial("A02", killed=False), strategy="calm")
     assert summarise([other]).survivors
     assert not summarise([other], True, [trial("A02", killed=False)]).survivors
@@ -370,7 +370,7 @@ class Dying(Executor):
         return future
 
 
-def test_worker_death_in_a_later_round_is_a_kill_by_its_schedule(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_worker_death_in_a_later_round_is_attributed_to_its_seed(monkeypatch: pytest.MonkeyPatch) -> None:
     schedules = Schedules(monkeypatch, broken=())
     (one,) = run_matrix(["A02"], budget=60, bases=1, make_executor=lambda jobs: Dying()).trials
     assert (one.rule, one.schedules, one.seed, one.budget) == ("harness/worker", 24, 23, 60)
@@ -378,14 +378,14 @@ def test_worker_death_in_a_later_round_is_a_kill_by_its_schedule(monkeypatch: py
     assert one == run_trial_apart(Task("A02", "portfolio", 0, 60), lambda jobs: Dying())
 
 
-def test_trials_run_in_processes_too() -> None:
+def test_trials_can_run_in_worker_processes() -> None:
     done = run_matrix(["P28", "P04"], ("portfolio",), 50, bases=1, jobs=2)
     assert {one.mutant for one in done.trials} == {"P28", "P04"}
     alone = run_matrix(["P28", "P04"], ("portfolio",), 50, bases=1)
     assert sorted(done.trials, key=lambda one: one.mutant) == sorted(alone.trials, key=lambda one: one.mutant)
 
 
-def test_the_summary_counts_survivors_into_the_mean() -> None:
+def test_mean_includes_trials_that_missed_the_bug() -> None:
     trials = [trial("A02", 0, 2), trial("A02", 1, 4), trial("A02", 2, 10, killed=False)]
     (one,) = summarise(trials).rows
     assert (one.trials, one.killed, one.schedules_mean) == (3, 2, 8.0)
@@ -404,7 +404,7 @@ def test_empty_matrix_is_inconclusive() -> None:
     assert summarise([]).exit_code == 3
 
 
-def test_no_budget_is_larger_than_what_was_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_trial_exceeds_the_requested_budget(monkeypatch: pytest.MonkeyPatch) -> None:
     Schedules(monkeypatch, broken=())
     budgets = [run_matrix(["EQ1", "A02"], budget=budget, bases=1).trials[0].schedules for budget in (3, 300)]
     assert budgets == [3, 200]
@@ -530,7 +530,7 @@ def test_nondeterministic_failure_is_not_a_kill(tmp_path: Path, monkeypatch: pyt
     assert judged.exit_code == 3 and "not deterministic: P28/portfolio" in judged.unknown[0]
 
 
-def test_hanging_run_gets_no_client_view(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hanging_run_is_not_repeated_to_check_its_history(monkeypatch: pytest.MonkeyPatch) -> None:
     def hang(plan: object, parts: object) -> tuple[Violation | None, int]:
         return (None if parts is CORRECT else Violation("harness/hang", "for ever")), 7
 

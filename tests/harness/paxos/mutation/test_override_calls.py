@@ -1,4 +1,4 @@
-"""How often a planted bug's own code is called: counted for whatever a class may hold, and without any effect on the run."""
+"""Counting the calls of a planted bug's methods, without affecting the run."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def test_any_method_is_counted_and_restored(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["A08", "P04", "L04", "C07", "S20", "T20", "N03", "E14+P03", "AQ2+EQ4"])
-def test_counting_changes_nothing(name: str) -> None:
+def test_counting_calls_does_not_change_the_run(name: str) -> None:
     mutants = find(name)
     plan = plan_of("portfolio", 3, common_deployments(mutants))
     plain = Simulation(plan, parts=plant(mutants)).run()
@@ -116,7 +116,7 @@ def test_every_planted_bug_has_a_counted_method(name: str) -> None:
     assert [dict(vars(class_)) for class_ in classes] == before
 
 
-def test_a_bug_that_is_killed_by_a_crash_is_restored_too(tmp_path: Path) -> None:
+def test_wrapped_methods_are_restored_after_a_crash(tmp_path: Path) -> None:
     text = (
         HEAD + '@mutant("X", "-", rule="-", breaks="P")\nclass X(Acceptor):\n    def may_promise(self, ballot): 1 / 0\n'
     )
@@ -149,7 +149,7 @@ def test_method_that_is_never_called_is_reported(tmp_path: Path) -> None:
         "def recover_vote(self, record): super().recover_vote(record)",
     ],
 )
-def test_calls_in_trial_restarts_are_not_counted(tmp_path: Path, override: str) -> None:
+def test_calls_during_rehearsed_restarts_are_not_counted(tmp_path: Path, override: str) -> None:
     power = Fault("power", "it", trigger="first would_forget", duration_ns=50 * MILLISECOND)
     plan = Plan(seed=7, duration_ns=400 * MILLISECOND, settle_ns=600 * MILLISECOND, faults=(power,))
     text = HEAD + f'@mutant("X", "-", rule="-", breaks="P")\nclass X(Acceptor):\n    {override}\n'
@@ -185,7 +185,7 @@ def test_sentence_lists_called_and_uncalled_methods() -> None:
         ("ballot < 5", None),
     ],
 )
-def test_answers_are_compared_with_those_of_the_rule(tmp_path: Path, answer: str, otherwise: int | None) -> None:
+def test_return_values_are_compared_with_the_correct_method(tmp_path: Path, answer: str, otherwise: int | None) -> None:
     text = HEAD + (
         '@mutant("X", "-", rule="-", breaks="P")\nclass X(Acceptor):\n'
         f"    def may_promise(self, ballot): return {answer}\n"
@@ -213,7 +213,7 @@ def test_exception_in_the_correct_rule_counts_as_a_difference(tmp_path: Path) ->
     assert counter.result()[0].otherwise == 1
 
 
-def test_trials_add_up() -> None:
+def test_call_counts_of_several_trials_are_summed() -> None:
     one = MethodCalls("cut", 3, 2, 10)
     compared = MethodCalls("cut", 3, 2, 10, 1)
     assert total([(one,), (), (one,)]) == (MethodCalls("cut", 6, 4, 20),)

@@ -1,4 +1,4 @@
-"""A rule is asked a second time only if that surely has no effect."""
+"""The correct method is called for comparison only if it has no side effects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is built from this checkout works where the checkout is not: from a wheel, a source archive and a git repository."""
+"""The project works outside its checkout: installed from a wheel, a source archive or a git repository."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ NOT_COPIED = shutil.ignore_patterns(
     ".git", ".venv*", ".*_cache", "__pycache__", "build", "store", "*.egg-info", "tests"
 )
 VERSIONS = ("3.11", "3.12", "3.13")
-"""Of Python: all that are supported."""
+"""All supported Python versions."""
 
 
 def call(*words: str | Path, cwd: Path, **environment: str) -> str:
-    """Standard output of a command that must end well, started without what leads to the checkout."""
+    """Run a command that must succeed, with no path to the checkout in its environment, and return its output."""
     inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "VIRTUAL_ENV")}
     run = subprocess.run(words, cwd=cwd, env=inherited | environment, capture_output=True, text=True)
     assert run.returncode == 0, f"{' '.join(map(str, words))}\n{run.stdout}\n{run.stderr}"
@@ -30,7 +30,7 @@ def call(*words: str | Path, cwd: Path, **environment: str) -> str:
 
 
 def built(kind: str, folder: Path) -> Path:
-    """A wheel or an sdist, made of a copy: what lies about in a checkout that is worked in must not get into it."""
+    """A wheel or an sdist, built from a copy of the checkout so that stray files do not get into it."""
     source = folder / "source"
     shutil.copytree(ROOT, source, ignore=NOT_COPIED)
     code = f"import setuptools.build_meta as builder; builder.build_{kind}({str(folder)!r})"
@@ -40,7 +40,7 @@ def built(kind: str, folder: Path) -> Path:
 
 
 def passes(folder: Path, seconds: int, runs: int, *torture: str | Path, **environment: str) -> None:
-    """Both worlds, outside the checkout."""
+    """Check that `torture run` and `torture simulate` pass."""
 
     def result(*words: str) -> dict[str, Any]:
         found: dict[str, Any] = json.loads(call(*torture, *words, "--json", cwd=folder, **environment))
@@ -54,7 +54,7 @@ def passes(folder: Path, seconds: int, runs: int, *torture: str | Path, **enviro
 
 
 @pytest.mark.slow
-def test_a_wheel_holds_all_that_is_needed(tmp_path: Path) -> None:
+def test_wheel_works_outside_the_checkout(tmp_path: Path) -> None:
     """With the libraries of this environment."""
     with zipfile.ZipFile(built("wheel", tmp_path)) as wheel:
         wheel.extractall(tmp_path / "installed")
@@ -64,6 +64,9 @@ def test_a_wheel_holds_all_that_is_needed(tmp_path: Path) -> None:
     found = call(sys.executable, "-P", "-c", "import harness; print(harness.__file__)", cwd=away, **where)
     assert found.startswith(str(tmp_path))
     passes(away, 2, 10, sys.executable, "-P", "-m", "harness", **where)
+    shutil.copytree(ROOT / "docs", away / "docs")
+    (away / "docs" / "reference" / "real-bugs.md").unlink()
+    assert "reference/real-bugs.md" in call(sys.executable, "-P", "-m", "harness.documents", cwd=away, **where)
 
 
 def python(version: str) -> str:
@@ -81,7 +84,7 @@ def python(version: str) -> str:
 @pytest.mark.nightly
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("source", ["wheel", "sdist", "git"])
-def test_installed_into_a_fresh_environment_both_worlds_pass(source: str, version: str, tmp_path: Path) -> None:
+def test_run_and_simulate_pass_in_a_fresh_installation(source: str, version: str, tmp_path: Path) -> None:
     """With the newest libraries that there are."""
     what = f"git+file://{ROOT}" if source == "git" else str(built(source, tmp_path))
     call(python(version), "-m", "venv", "fresh", cwd=tmp_path)

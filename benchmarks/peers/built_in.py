@@ -1,4 +1,4 @@
-"""Our own cluster, as ``torture run`` runs it without faults: real processes, switchboard, client process, full record."""
+"""The built-in Paxos as ``torture run`` runs it, without faults: real processes, a client process and full recording."""
 
 from __future__ import annotations
 
@@ -18,24 +18,24 @@ TIMING = Timing(
     client_retry_ns=500 * MILLISECOND,
     operation_timeout_ns=5 * SECOND,
 )
-"""As patient as the peers are by default (PySyncObj 0.4 to 1.4 s, etcd 1 s)."""
+"""Timeouts similar to the defaults of the other systems (PySyncObj 0.4 to 1.4 s, etcd 1 s)."""
 FIRST_ELECTION_S = 1.5
 SNAPSHOT_EVERY = 5000
 
 
-class Ours:
-    """``batch``: commands a slot may carry."""
+class BuiltInPaxos:
+    """``batch`` is the maximum number of commands in one log slot."""
 
     def __init__(self, deployment: Deployment = "collapsed", batch: int = Limits().batch_commands) -> None:
         self.deployment: Deployment = deployment
         self.batch = batch
-        self.name = "ours" if deployment == "collapsed" else f"ours, classic, batch {batch}"
+        self.name = "built-in" if deployment == "collapsed" else f"built-in, separate roles, batch {batch}"
 
     def missing(self) -> str:
         return ""
 
     def remark(self, load: Load) -> str:
-        return "ours: clients in a process of their own; every operation and every protocol step is recorded"
+        return "built-in: clients in a separate process; every operation and every protocol step is recorded"
 
     def plan(self, place: Place, outstanding: int, seconds: float) -> Plan:
         return Plan(
@@ -53,13 +53,13 @@ class Ours:
         ran = record_run(self.plan(load.place, load.outstanding, load.seconds), directory)
         if ran.errors or ran.interrupted:
             raise PeerFailed(
-                f"our cluster: {'; '.join(ran.errors) or 'interrupted'}; its logs: {ran.directory / 'logs'}"
+                f"the built-in Paxos: {'; '.join(ran.errors) or 'interrupted'}; its logs: {ran.directory / 'logs'}"
             )
         return outcome_of(RecordedRun(ran.directory).history(), load.seconds)
 
 
 def outcome_of(history: Iterable[Operation], seconds: float) -> Outcome:
-    """Of the ``seconds`` that follow the warm-up after the first answer."""
+    """Summarize the ``seconds`` after the warm-up, which starts with the first reply."""
     asked: dict[tuple[int, int], int] = {}
     latencies: list[int] = []
     begin_ns = end_ns = 0
