@@ -272,7 +272,7 @@ def import_rows(table: Table, size: int) -> None:
         write_native(lines, history)
         write_edn(edn, history, keyed=False)
         row(table, "import native JSON lines", size, best(partial(read_history, lines), 2))
-        text = edn.read_text().replace(', :key "k"')
+        text = edn.read_text().replace(', :key "k"', "")
         edn.write_text(text)
         row(table, "import EDN", size, best(partial(read_history, edn), 2))
 
@@ -283,7 +283,9 @@ def cold_start_rows(table: Table, size: int) -> None:
         edn, transactions = Path(folder) / "h.edn", Path(folder) / "transactions.edn"
         write_edn(edn, events(size, 100))
         write_edn(transactions, appends(size // 10), keyed=False)
-        as_jepsen = transactions.read_text().replace('":append"', ":append").replace('":r"', ":r").replace(', :key ""')
+        as_jepsen = (
+            transactions.read_text().replace('":append"', ":append").replace('":r"', ":r").replace(', :key ""', "")
+        )
         transactions.write_text(as_jepsen)
         row(table, "check EDN, cold start", size, command_time(edn))
         row(table, "check transactions of appends (EDN), cold start", size // 10, command_time(transactions))

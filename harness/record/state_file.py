@@ -42,7 +42,8 @@ def read(state: Path, row_type: Any, what: str) -> list[Any]:
             if line:
                 rows.append(msgspec.json.decode(line, type=row_type))
         except msgspec.DecodeError as error:
-            if number < len(lines):
+            incomplete = number == len(lines) and line[:1] == b"{" and not isinstance(error, msgspec.ValidationError)
+            if not incomplete:
                 raise UserError(
                     f"{state}, line {number} is not {what} ({error}); remove the line, or the file"
                 ) from error

@@ -220,9 +220,10 @@ def test_calibration_runs_are_stored_and_resumed(fake: Fake, tmp_path: Path) -> 
     again = repeated_runs(tmp_path, 5, SECOND, lambda text: None, kept)
     assert (len(fake.asked), again[:3]) == (5, first)
     assert isinstance(again[4], WallFigures)
-    kept.write_text("nothing\n")
-    with pytest.raises(UserError, match="file of runs"):
-        repeated_runs(tmp_path, 5, SECOND, lambda text: None, kept)
+    for other_file in ("nothing\n", "nothing", '{"other": 1}'):
+        kept.write_text(other_file)
+        with pytest.raises(UserError, match="line 1 is not a calibration run"):
+            repeated_runs(tmp_path, 5, SECOND, lambda text: None, kept)
     fake.fails = {(".", "run"): Answer(3, {"sentence": "No evidence."}, "")}
     with pytest.raises(HarnessFault, match="No evidence"):
         repeated_runs(tmp_path, 1, SECOND, lambda text: None)
