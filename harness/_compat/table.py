@@ -23,12 +23,13 @@ def _client_members(owner: str) -> dict[str, str]:
 MODULES = {
     **_into("harness", "harness.paxos", "confirm hypothesis_machine mutation simulated_run"),
     **_into("harness", "harness.paxos.mutation", "matrix override_calls pure_rules"),
-    **_into("harness", "harness.devtools", "documents known_bugs"),
+    **_into("harness", "harness.devtools", "compare documents known_bugs revisions"),
     **_into("harness", "harness.devtools.kill_matrix", "power"),
     **_into("harness.mutation", "harness.devtools.kill_matrix", "confirmation document gate page power record"),
     **_into("harness.paxos.mutation", "harness.devtools.kill_matrix", "confirmation document gate page power record"),
     **_into("harness", "harness.record", "availability figures results state_file store"),
-    **_into("harness", "harness.regression", "compare gate measure revisions"),
+    **_into("harness", "harness.regression", "gate measure"),
+    **_into("harness.regression", "harness.devtools", "compare costs revisions"),
     **_into("harness", "harness.search", "campaign dask_cluster interrupt replay shrink shrunk time_limit"),
     **_into("harness.checkers", "harness.checkers.recorded", "availability evidence linearizable"),
     **_into(
@@ -107,7 +108,7 @@ MODULES = {
     "harness.memory": "harness.backends.memory",
     "harness.mutants_document": "harness.devtools.documents.planted_bugs",
     "harness.mutation.real_bugs": "harness.devtools.known_bugs",
-    "harness.regression.costs": "harness.paxos.costs",
+    "harness.paxos.costs": "harness.devtools.costs",
     "harness.rules_document": "harness.devtools.documents.rules",
     "harness.run": "harness.runs.run",
     "harness.runs.simulated_run": "harness.paxos.simulated_run",
@@ -289,6 +290,7 @@ NAMES = {
     | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST")
     | _now_in("harness.commands.progress", "PLAIN_EVERY_S"),
     "harness.devtools.calibration": {"Figured": "Slowdown", "SLOWER": "REAL_SLOWDOWNS"},
+    "harness.devtools.costs": {"ANSWER_S": "TIMEOUT_S", "PRICES": "COST_FIELDS"},
     "harness.devtools.documents.rules": {"judges": "checkers_with_rules"},
     "harness.devtools.documents.tables": {"markdown": "markdown_table"},
     "harness.devtools.kill_matrix.confirmation": {
@@ -414,7 +416,7 @@ NAMES = {
     "harness.record.merged": {"Say": "Formatter"},
     "harness.record.own_commit": {"ANSWER_S": "GIT_TIMEOUT_S"},
     "harness.record.rows": _now_in("nemesis.evidence", "NOT_LANDED landed"),
-    "harness.regression.compare": {"RUN_ENDS_S": "RUN_TIMEOUT_S", "VIRTUAL_ENDS_S": "VIRTUAL_TIMEOUT_S"},
+    "harness.devtools.compare": {"RUN_ENDS_S": "RUN_TIMEOUT_S", "VIRTUAL_ENDS_S": "VIRTUAL_TIMEOUT_S"},
     "harness.regression.decision": {"VirtualMetric": "Metric", "WallMetric": "Metric", "TO_SEE": "MUST_DETECT"},
     "harness.regression.gate": {
         "draw_plans": "generate_plans",
@@ -423,7 +425,7 @@ NAMES = {
         "HERE": "FOLDER",
     },
     "harness.regression.plot": {"VERDICT_WORDS_OF_A_GATE": "HEADLINES", "PAIRS_AT_MOST": "MAX_DOTS"},
-    "harness.regression.revisions": {"ANSWER_S": "PROBE_TIMEOUT_S"},
+    "harness.devtools.revisions": {"ANSWER_S": "PROBE_TIMEOUT_S"},
     "harness.regression.text": {"BROKEN_AT_MOST": "MAX_VIOLATIONS"},
     "harness.runs.black_box": _now_in("harness._compat.runs", "SystemRun"),
     "harness.runs.checking": {"judge_run": "check_run"},

@@ -83,7 +83,7 @@ def command(
     gate`.
     """
     from harness.devtools.calibration import calibrate_wall, table
-    from harness.regression.compare import compare_recorded, compare_revisions, recorded, repeated_runs
+    from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
     from harness.regression.gate import PLANS
 
     progress, duration_ns = progress_printer(quiet=as_json, indent="  "), options.pop("duration")

@@ -28,7 +28,7 @@ def command(rounds: int, directory: Path, as_json: bool) -> int:
 
     Copy the result into a plan as "costs", and the simulator charges these times; see docs/paxos.md.
     """
-    from harness.paxos.costs import measure
+    from harness.devtools.costs import measure
 
     counter = Counter("rounds")
     found = measure(directory, rounds, lambda done: None if as_json else counter.show(done, rounds))

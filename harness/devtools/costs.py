@@ -1,8 +1,8 @@
-"""Measures the prices for ``plan.costs`` on an agent in its own process.
+"""Measures the unit costs for ``plan.costs``, which the Paxos simulator charges for messages, commands, snapshots and syncs.
 
-A one-node cluster gets loads that each vary one thing: the number of messages, their size, whether commands are executed
-and logged, and whether snapshots are taken. The prices are fitted to its processor time. Syncs are timed with few and with
-many bytes. Link rates are not measured, because they depend on the network.
+A one-node cluster gets several loads that each vary one thing: the number of messages, their size, whether commands are
+executed and logged, and whether snapshots are taken. The unit costs are fitted to the node's processor time. Syncs are timed
+with a small and a large write. Link rates are not measured, because they depend on the network.
 """
 
 from __future__ import annotations
@@ -44,8 +44,8 @@ from paxos_impl.process.panel import PANEL_BYTES
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 IN_FLIGHT = 32
-"""Requests that wait at the agent at the same time."""
-ANSWER_S = 30.0
+"""The number of concurrent requests."""
+TIMEOUT_S = 30.0
 SMALL_BYTES, LARGE_BYTES = 16, 16_000
 KEYS = 100
 MANY_KEYS, MANY_BYTES = 2_000, 100
@@ -53,11 +53,11 @@ MANY_KEYS, MANY_BYTES = 2_000, 100
 SNAPSHOT_SLOTS = 20
 SYNC_BYTES = (4096, 16 << 20)
 SYNCS = 9
-PRICES = ("message_ns", "coding_ns_per_kb", "command_ns", "log_ns_per_kb", "state_ns_per_kb")
+COST_FIELDS = ("message_ns", "coding_ns_per_kb", "command_ns", "log_ns_per_kb", "state_ns_per_kb")
 
 
 class Load(msgspec.Struct, frozen=True):
-    """What the agent did for one load, and the processor time it took."""
+    """The work that the node did for one load, and the processor time that it took."""
 
     name: str
     messages: int
@@ -68,8 +68,8 @@ class Load(msgspec.Struct, frozen=True):
     cpu_ns: int
 
 
-class _Agent:
-    """The only replica of a cluster, and the client that talks to it."""
+class _Node:
+    """A client of the node of a one-node cluster, which also reads that node's resource use."""
 
     def __init__(self, pid: int, queue: SeqQueue, directory: Path) -> None:
         self.pid = pid
@@ -80,14 +80,14 @@ class _Agent:
         self.messages = 0
         self.bytes = 0
         self.session = 0
-        patience = time.monotonic() + ANSWER_S
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             (reply,) = self.ask([Request(Command(CLIENT, 0, 0, "open", ""))])
             assert isinstance(reply, Reply)
             if reply.status != NOT_LEADER:
                 break
-            if time.monotonic() > patience:
-                raise HarnessFault(f"the measured node did not become leader within {ANSWER_S:g} s")
+            if time.monotonic() > deadline:
+                raise HarnessFault(f"the measured node did not become leader within {TIMEOUT_S:g} s")
             time.sleep(0.02)
         self.session = reply.result
 
@@ -99,10 +99,10 @@ class _Agent:
         while len(answers) < len(requests):
             while in_flight < most_in_flight and (request := next(waiting, None)) is not None:
                 (frame,) = encode_frames(FIRST_CLIENT_ADDRESS, 1, (0,), (request,))
-                self.queue.put(frame, timeout=ANSWER_S)
+                self.queue.put(frame, timeout=TIMEOUT_S)
                 self._count(frame, 1)
                 in_flight += 1
-            frame = self.queue.get(timeout=ANSWER_S)
+            frame = self.queue.get(timeout=TIMEOUT_S)
             if is_order(frame[12:]):
                 continue  # a report to the supervisor
             found = decode_frame(frame)[2]
@@ -131,12 +131,12 @@ class _Agent:
         return sum(row.kind == "snapshot" for row in rows)
 
     def stored_bytes(self) -> int:
-        """Without the zeros that pad the log."""
+        """The size of the node's files, without the zeros that pad the log."""
         return sum(len(path.read_bytes().rstrip(b"\0")) for path in self.data.iterdir() if path.is_file())
 
 
 @contextmanager
-def _agent(snapshot_every: int) -> Iterator[_Agent]:
+def _start_node(snapshot_every: int) -> Iterator[_Node]:
     plan = Plan(cluster=Cluster(nodes=1), limits=Limits(snapshot_every=snapshot_every))
     with tempfile.TemporaryDirectory(prefix="torture-costs-") as name:
         directory = Path(name)
@@ -159,7 +159,7 @@ def _agent(snapshot_every: int) -> Iterator[_Agent]:
                 os._exit(code)
         far.close()
         try:
-            yield _Agent(pid, near, directory)
+            yield _Node(pid, near, directory)
         except EOFError:
             raise HarnessFault("the measured node exited; see its output above") from None
         finally:
@@ -167,17 +167,17 @@ def _agent(snapshot_every: int) -> Iterator[_Agent]:
             os.waitpid(pid, 0)
 
 
-def _measured(agent: _Agent, name: str, requests: list[AnyMessage], in_flight: int = IN_FLIGHT) -> Load:
-    messages, size, stored, taken = agent.messages, agent.bytes, agent.stored_bytes(), agent.snapshots()
-    cpu_ns = agent.cpu_ns()
-    agent.ask(requests, in_flight)
-    spent_ns, taken = agent.cpu_ns() - cpu_ns, agent.snapshots() - taken
+def _measure_load(node: _Node, name: str, requests: list[AnyMessage], in_flight: int = IN_FLIGHT) -> Load:
+    messages, size, stored, taken = node.messages, node.bytes, node.stored_bytes(), node.snapshots()
+    cpu_ns = node.cpu_ns()
+    node.ask(requests, in_flight)
+    spent_ns, taken = node.cpu_ns() - cpu_ns, node.snapshots() - taken
     # A snapshot encodes the state twice, for its checksum and for the disk, and is also logged.
-    logged = taken * stored if taken else agent.stored_bytes() - stored
+    logged = taken * stored if taken else node.stored_bytes() - stored
     return Load(
         name,
-        agent.messages - messages,
-        (agent.bytes - size) / 1000,
+        node.messages - messages,
+        (node.bytes - size) / 1000,
         sum(isinstance(one, Request) for one in requests),
         logged / 1000,
         2 * taken * stored / 1000,
@@ -191,32 +191,32 @@ def _reads(count: int) -> list[AnyMessage]:
 
 def measure_loads() -> list[Load]:
     found = []
-    with _agent(0) as agent:
-        agent.ask(agent.writes(KEYS, SMALL_BYTES))
-        found.append(_measured(agent, "small reads", _reads(3000)))
-        found.append(_measured(agent, "small writes", agent.writes(3000, SMALL_BYTES)))
-        found.append(_measured(agent, "large writes", agent.writes(600, LARGE_BYTES)))
-        found.append(_measured(agent, "large reads", _reads(1500)))
-    with _agent(SNAPSHOT_SLOTS) as agent:
-        agent.ask(agent.writes(MANY_KEYS, MANY_BYTES, MANY_KEYS))
-        found.append(_measured(agent, "snapshots", agent.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), 1))
+    with _start_node(0) as node:
+        node.ask(node.writes(KEYS, SMALL_BYTES))
+        found.append(_measure_load(node, "small reads", _reads(3000)))
+        found.append(_measure_load(node, "small writes", node.writes(3000, SMALL_BYTES)))
+        found.append(_measure_load(node, "large writes", node.writes(600, LARGE_BYTES)))
+        found.append(_measure_load(node, "large reads", _reads(1500)))
+    with _start_node(SNAPSHOT_SLOTS) as node:
+        node.ask(node.writes(MANY_KEYS, MANY_BYTES, MANY_KEYS))
+        found.append(_measure_load(node, "snapshots", node.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), 1))
     return found
 
 
 def fit(loads: Sequence[Load]) -> dict[str, int]:
-    """The non-negative prices that best fit the loads, by relative error."""
+    """The non-negative unit costs that best fit the loads, by relative error."""
     done = np.array([[load.messages, load.coded_kb, load.commands, load.logged_kb, load.state_kb] for load in loads])
     taken = np.array([load.cpu_ns for load in loads], dtype=float)
     scaled = done / taken[:, None]
-    used = list(range(len(PRICES)))
+    used = list(range(len(COST_FIELDS)))
     while True:
         found = np.linalg.lstsq(scaled[:, used], np.ones(len(loads)), rcond=None)[0]
         if found.min() >= 0:
             break
         del used[int(found.argmin())]
-    prices = dict.fromkeys(PRICES, 0)
-    prices.update((PRICES[place], round(float(price))) for place, price in zip(used, found, strict=True))
-    return prices
+    costs = dict.fromkeys(COST_FIELDS, 0)
+    costs.update((COST_FIELDS[index], round(float(price))) for index, price in zip(used, found, strict=True))
+    return costs
 
 
 def sync_ns_per_kb(directory: Path) -> int:
@@ -236,7 +236,7 @@ def sync_ns_per_kb(directory: Path) -> int:
 
 
 class Measured(msgspec.Struct, frozen=True):
-    """``loads``: the measurements of all rounds, to which the prices were fitted."""
+    """The fitted costs, and the measurements of all rounds."""
 
     costs: Costs
     loads: list[Load]

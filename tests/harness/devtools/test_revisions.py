@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from harness.devtools.revisions import ask, checked_out
 from harness.errors import HarnessFault, UserError
-from harness.regression.revisions import ask, checked_out
 
 ROOT = Path(__file__).parents[3]
 CLI = """import json, pathlib, sys
@@ -91,7 +91,7 @@ def test_comparison_in_a_git_hook_leaves_the_commit_untouched(repository: Path) 
     hook = repository / ".git" / "hooks" / "pre-commit"
     compare = (
         "from pathlib import Path\n"
-        "from harness.regression.revisions import ask, checked_out\n"
+        "from harness.devtools.revisions import ask, checked_out\n"
         "with checked_out('HEAD~1', Path()) as revision:\n"
         "    assert ask(revision, [], 30).exit_code == 4\n"
     )

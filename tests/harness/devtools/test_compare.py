@@ -10,13 +10,13 @@ from typing import Any
 import msgspec
 import pytest
 
+from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs, wall_plan
+from harness.devtools.revisions import Answer, Revision
 from harness.errors import HarnessFault, UserError
 from harness.record.figures import Figures, WallFigures
 from harness.record.results import SCHEMA_VERSION, CheckResult, Results, Verdict, Violation, write_results
-from harness.regression.compare import compare_recorded, compare_revisions, recorded, repeated_runs, wall_plan
 from harness.regression.decision import P99, RECOVERY
 from harness.regression.gate import Baseline, write_baseline, write_plans
-from harness.regression.revisions import Answer, Revision
 from nemesis.plan import SECOND, decode_plan, encode_plan
 from tests.harness.regression.test_gate import kills
 
@@ -59,8 +59,8 @@ class Fake:
 @pytest.fixture
 def fake(monkeypatch: pytest.MonkeyPatch) -> Fake:
     fake = Fake()
-    monkeypatch.setattr("harness.regression.compare.checked_out", fake.checked_out)
-    monkeypatch.setattr("harness.regression.compare.ask", fake.ask)
+    monkeypatch.setattr("harness.devtools.compare.checked_out", fake.checked_out)
+    monkeypatch.setattr("harness.devtools.compare.ask", fake.ask)
     return fake
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.paxos import costs
-from harness.paxos.costs import PRICES, Load, fit, measure
+from harness.devtools import costs
+from harness.devtools.costs import COST_FIELDS, Load, fit, measure
 
 
 def load(messages: int, coded: float, commands: int, logged: float, state: float, prices: list[int]) -> Load:
@@ -43,4 +43,4 @@ def test_costs_of_a_real_node_are_measured(tmp_path: Path, monkeypatch: pytest.M
     small, writes, large, _, snapshots = found.loads
     assert small.commands == 0 and writes.commands == 3000 and snapshots.state_kb > 2 * 500 * 100 / 1000
     assert large.logged_kb > 600 * 16
-    assert all(getattr(found.costs, price) >= 0 for price in PRICES) and found.costs.command_ns > 0
+    assert all(getattr(found.costs, price) >= 0 for price in COST_FIELDS) and found.costs.command_ns > 0

@@ -17,13 +17,13 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from harness.devtools.revisions import WORKING_TREE, Answer, Revision, ask, checked_out
 from harness.errors import HarnessFault, UserError
 from harness.record import state_file
 from harness.record.figures import WallFigures
 from harness.record.results import Results, read_results
 from harness.regression.decision import Broken, GateResult, compare_virtual, compare_wall
 from harness.regression.gate import PLANS, SALTS, Baseline, read_baseline, read_plans
-from harness.regression.revisions import WORKING_TREE, Answer, Revision, ask, checked_out
 from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
 
@@ -88,6 +88,7 @@ class _Comparer:
         self.result = GateResult(f"{base.name} ({base.commit})", f"{head.name} ({head.commit})", 0, (), ())
 
     def _add(self, field: str, *items: object) -> None:
+        """Append to one of the result's tuples."""
         self.result = replace(self.result, **{field: (*getattr(self.result, field), *items)})
 
     def in_virtual_time(self, plans: Path, salts: int, jobs: int) -> None:
@@ -241,5 +242,4 @@ def repeated_runs(
 
 
 def read_runs(kept: Path) -> list[WallFigures]:
-
     return state_file.read(kept, WallFigures, "a calibration run")
