@@ -72,7 +72,11 @@ MODULES = {
     ),
     "harness.calibrate": "harness.devtools.calibration",
     "harness.checkers.blackbox.whole": "harness.checkers.blackbox.complete_record",
-    "harness.checkers.linearizability.models.own_check": "harness.checkers.linearizability.models.invariant",
+    **_into(
+        "harness.checkers.linearizability.models",
+        "harness.checkers.linearizability.models",
+        "fenced_lock=locks own_check=invariant owned_lock=locks reentrant_lock=locks",
+    ),
     "harness.maelstrom.beginners": "harness.maelstrom.command_line",
     "harness.regression.calibrate": "harness.devtools.calibration",
     "reports.kill_matrix": "harness.devtools.kill_matrix.page",
@@ -340,7 +344,7 @@ NAMES = {
         "strange_transaction": "harness.checkers.linearizability.choice:malformed_transaction",
     }
     | _now_in("harness.checkers.linearizability.choice", "ANY guess_model init_of make_model"),
-    "harness.histories.jepsen_edn": {"event_of": "to_event", "of_file": "read_blocks"},
+    "harness.histories.jepsen_edn": {"event_of": "to_event", "of_file": "read_blocks", "quick_vector": "parse_vector"},
     "harness.histories.jepsen_log": {"tells": "matches"},
     "harness.histories.keys": {
         "LOOK_AT": "SAMPLE_EVENTS",
@@ -508,34 +512,26 @@ NAMES = {
 """Current module -> old name -> ``module:name``, or just ``name`` if it is in the same module."""
 
 MEMBERS = {
-    "harness.checkers.case": {
-        "Case.places": "clients",
-        "Case.floors_before_cut": "compacted_before_cut",
-        "Case.misled": "excused",
-    },
-    "harness.checkers.linearizability.backtracking": {
-        "Alternatives.come_back": "backtrack",
-        "Alternatives.wait": "postpone",
-    },
-    "harness.checkers.linearizability.frontier": {
-        "Frontier.is_quiet": "is_idle",
-        "Frontier.alone": "apply_isolated",
-        "Frontier.structure": "snapshot",
-    },
+    "harness.checkers.case": _renamed(
+        "Case.floors_before_cut=compacted_before_cut Case.misled=excused Case.places=clients"
+    ),
+    "harness.checkers.linearizability.backtracking": _renamed(
+        "Alternatives.come_back=backtrack Alternatives.wait=postpone"
+    ),
+    "harness.checkers.linearizability.frontier": _renamed(
+        "Frontier.alone=apply_isolated Frontier.is_quiet=is_idle Frontier.structure=snapshot"
+    ),
     "harness.checkers.linearizability.models.bank": {"Bank.may_owe": "allows_negative"},
-    "harness.checkers.linearizability.sequential": {
-        "Model.judge": "check_history",
-        "Model.takes_any_first": "allows_unknown_init",
-        "Model.asks_who": "uses_process",
-    },
+    "harness.checkers.linearizability.sequential": _renamed(
+        "Model.asks_who=uses_process Model.judge=check_history Model.takes_any_first=allows_unknown_init"
+    ),
     "harness.checkers.linearizability.transitions": {"Transitions.no_hope": "is_hopeless"},
     "harness.backends.boxes.backend": _client_members("BoxesBackend"),
     "harness.backends.maelstrom.backend": _client_members("MaelstromBackend"),
     "harness.checkers.roster": {"Roster.learner_majority": "harness._compat.retired:learner_majority"},
-    "harness.histories.order": {
-        "OrderTracker.lines_hold": "line_order_wins",
-        "OrderTracker.told_for_lines": "line_order_note",
-    },
+    "harness.histories.order": _renamed(
+        "OrderTracker.lines_hold=line_order_wins OrderTracker.told_for_lines=line_order_note"
+    ),
     "harness.histories.pairing": {"Block.lined": "numbered_events"},
     "harness.paxos.backends.lockstep.simulation": {
         "LockstepSimulation.__getattr__": "harness._compat.simulator:in_parts"

@@ -208,8 +208,8 @@ class Case:
             if name not in seen:
                 yield f"decided/: there is no log of learner {name}"
         for (name, incarnation), rows in decided.items():
-            begun = any(row.kind == "started" or _refused_to_start(row) for row in rows)
-            if name in self.roster.learner_names and not begun:
+            has_start = any(row.kind == "started" or _refused_to_start(row) for row in rows)
+            if name in self.roster.learner_names and not has_start:
                 yield f"decided/{name}.{incarnation}.rows: no `started` row, so its first slot is unknown"
 
     @cached_property

@@ -96,7 +96,7 @@ def _parse_number(token: str) -> Any:
 
 
 def parse(tokens: list[str], at: int) -> tuple[Any, int]:
-    """(form, index of the next token). The form is frozen unless it is a map. Raises _Incomplete or _Bad."""
+    """(form, index of the next token). The form is frozen unless it is a map. Raises Incomplete or ParseError."""
     if at >= len(tokens):
         raise Incomplete
     token = tokens[at]
@@ -255,7 +255,7 @@ class _LineCounter:
 
 
 def _maps(tokens: list[str], wanted: Container[str]) -> Iterator[tuple[int, dict[Any, Any]]]:
-    """Every top-level map, with its first token. Raises _Incomplete with the first token of an unfinished form."""
+    """Every top-level map, with its first token. Raises Incomplete with the first token of an unfinished form."""
     at = 0
     while at < len(tokens):
         start, token = at, tokens[at]

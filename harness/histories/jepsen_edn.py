@@ -219,7 +219,7 @@ _KEYWORD = re.compile(r":[\w.+*/<>=!?-]+")
 _vector = msgspec.json.Decoder(Frozen)
 
 
-def quick_vector(token: str) -> Any:
+def parse_vector(token: str) -> Any:
     """Parse a vector of numbers and keywords quickly by rewriting it as JSON, and any other vector as EDN."""
     if '"' not in token:
         text = _KEYWORD.sub(r'"\g<0>"', token).replace(",", " ").replace("nil", "null")
@@ -239,7 +239,7 @@ class _Values(dict[str, Any]):
         if token[0] != "[":
             value = edn.parse_atom(token)
         elif "[" in token[1:] or '"' in token:
-            value = quick_vector(token)
+            value = parse_vector(token)
         else:
             value = tuple(map(self.__getitem__, token[1:-1].replace(",", " ").split()))
         if len(self) < 10_000 and len(token) < 40:
@@ -254,7 +254,7 @@ class _LineReader:
         other = rf"(?::(?!(?:{'|'.join(re.escape(name[1:]) for name in fields)})[ \t]){_WORD}[ \t]+{_PLAIN}[ \t,]*+)*+"
         wanted = "".join(rf"{re.escape(name)}[ \t]++({_PLAIN})[ \t,]*+{other}" for name in fields)
         self.pattern = re.compile(rf"^{_OPENING}{other}{wanted}{_CLOSING}$|^(.+)$", re.MULTILINE)
-        self.places = {name: fields.index(name) for name in fields}
+        self.column_of = {name: fields.index(name) for name in fields}
         self.values = _Values()
         self.task = task
         self.key = next((name for name in fields if name not in FIELDS), "")
@@ -282,7 +282,7 @@ class _LineReader:
                 return Block(events), b""
         rows = self.pattern.findall(text)
         columns = list(zip(*rows, strict=True))
-        if columns and not set(map(_type, set(columns[self.places[":type"]]) - {""})) <= set(TYPES):
+        if columns and not set(map(_type, set(columns[self.column_of[":type"]]) - {""})) <= set(TYPES):
             return Block([]), data  # the full parser reports the error
         if len(rows) == text.count("\n") + (not text.endswith("\n")) and not any(columns[-1]):
             return Block(self.events(columns), line), b""
@@ -331,14 +331,18 @@ class _LineReader:
         count = len(columns[0])
 
         def column(name: str, function: Callable[[str], Any]) -> Iterable[Any]:
-            return map(function, columns[self.places[name]]) if name in self.places else itertools.repeat(None, count)
+            return (
+                map(function, columns[self.column_of[name]])
+                if name in self.column_of
+                else itertools.repeat(None, count)
+            )
 
         def numbers(name: str) -> Iterable[int | None]:
-            return (name in self.places and _numbers(columns[self.places[name]])) or column(name, _to_int)
+            return (name in self.column_of and _numbers(columns[self.column_of[name]])) or column(name, _to_int)
 
         value_of = self.values.__getitem__
-        types = {token: _type(token) for token in set(columns[self.places[":type"]])}
-        processes = {token: _process(value_of(token)) for token in set(columns[self.places[":process"]])}
+        types = {token: _type(token) for token in set(columns[self.column_of[":type"]])}
+        processes = {token: _process(value_of(token)) for token in set(columns[self.column_of[":process"]])}
         found = map(
             Event,
             column(":type", types.__getitem__),

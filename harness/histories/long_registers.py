@@ -94,7 +94,7 @@ class _Paired(NamedTuple):
     outcome: Ints
     writes: Ints
     keys: Ints
-    moments: Ints
+    event_times: Ints
 
 
 class _Table:
@@ -134,7 +134,7 @@ class _Table:
         _concatenate(self.indices)
         if self.by_time and times is None:
             raise _Unsupported
-        moments = times if self.by_time and times is not None else np.arange(len(kinds))
+        event_times = times if self.by_time and times is not None else np.arange(len(kinds))
         invoked, ended = _pairs(kinds, processes)
         values, value_of = _numbered(self.values)
         if not {type(value) for value in value_of} <= {int, str, type(None)} or "" in value_of:
@@ -156,17 +156,17 @@ class _Table:
         happened = outcome != _FAIL
         kept = happened & (writes | (outcome == _OK))
         keys, key_of = _numbered([self.keys[at] for at in invoked.tolist()])
-        self.paired = _Paired(invoked, ended, outcome, writes, keys, moments)
+        self.paired = _Paired(invoked, ended, outcome, writes, keys, event_times)
         value = np.where(writes, requested, returned)[kept]
         cluster, key_of_cluster, initial = _clusters(keys[kept], value, len(key_of), len(value_of), initial_value)
-        call = moments[invoked][kept]
+        call = event_times[invoked][kept]
         base = int(call.min())
         columns = Columns(
             kind=np.where(writes[kept], WRITE, READ).astype(np.int8),
             cluster=cluster,
             source=np.full(len(cluster), -1, np.int64),
             call=call - base,
-            ret=np.where(outcome[kept] == _OK, moments[ended][kept] - base, NEVER),
+            ret=np.where(outcome[kept] == _OK, event_times[ended][kept] - base, NEVER),
             key_of=key_of_cluster,
             initial=initial,
         )
@@ -187,9 +187,9 @@ class _Table:
         rows = (column[at].tolist() for column in (paired.invoked, paired.ended, paired.outcome, paired.writes))
         for begin, end, outcome, writes in zip(*rows, strict=True):
             result = UNKNOWN if outcome != _OK else None if writes else self.values[end]
-            ret = PENDING if outcome == _INFO else int(paired.moments[end])
+            ret = PENDING if outcome == _INFO else int(paired.event_times[end])
             value = self.values[begin] if writes else None
-            process, call = int(processes[begin]), int(paired.moments[begin])
+            process, call = int(processes[begin]), int(paired.event_times[begin])
             op = Op(begin, process, "write" if writes else "read", self.keys[begin], value, result, call, ret)
             (history.failed if outcome == _FAIL else history.ops).append(op)
         return history

@@ -249,8 +249,8 @@ class Pairing:
                 "the value of an acquire or release is taken as the lock's name; each lock is checked separately"
             )
         if history.failed:
-            gone = {id(op) for op in history.failed}
-            history.ops = [op for op in history.ops if id(op) not in gone]
+            failed = {id(op) for op in history.failed}
+            history.ops = [op for op in history.ops if id(op) not in failed]
         if self.reading.clock != "place":
             history.ops.sort(key=lambda op: op.call)
         return history

@@ -11,8 +11,8 @@ from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.containers import Counter
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
 from harness.checkers.linearizability.models import MODELS, Model
-from harness.checkers.linearizability.models.fenced_lock import fence
 from harness.checkers.linearizability.models.fields import field, is_map, plain
+from harness.checkers.linearizability.models.locks import fence
 from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import is_transaction
 from harness.checkers.linearizability.result import Result

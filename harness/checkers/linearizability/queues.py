@@ -84,7 +84,7 @@ def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
             urgent.append((soonest[at], op.value))
     urgent.sort(key=lambda one: one[0])
     dequeues = sorted((op for op in ops if op.f == "dequeue" and op.pending), key=lambda op: op.call)
-    end = max((moment for op in ops for moment in (op.call, op.ret) if moment < NEVER), default=0) + 1
+    end = max((instant for op in ops for instant in (op.call, op.ret) if instant < NEVER), default=0) + 1
     taken = [replace(op, result=value, ret=end) for op, (_, value) in zip(dequeues, urgent, strict=False)]
     return [*(op for op in ops if op.f != "dequeue" or not op.pending), *taken]
 

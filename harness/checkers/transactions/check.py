@@ -49,24 +49,24 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
 def _check_by_dependencies(history: History, model: MultiRegister, initial: dict[Any, Any], steps: int) -> Result:
     weakest = model.level == READ_UNCOMMITTED
     level = Level.READ_COMMITTED if weakest else Level(model.level)
-    judgement = check_levels(history.ops, history.failed, initial, wanted=level, steps=steps)
-    stats = {"levels": {one.value: judgement.holds[one] for one in reversed(LEVELS)}}
-    holds, unsuitable = judgement.holds[level], judgement.found.unsuitable
+    levels = check_levels(history.ops, history.failed, initial, wanted=level, steps=steps)
+    stats = {"levels": {one.value: levels.holds[one] for one in reversed(LEVELS)}}
+    holds, unsuitable = levels.holds[level], levels.found.unsuitable
     if weakest and not holds:
-        reason = uncommitted.violation(judgement.found)
+        reason = uncommitted.violation(levels.found)
         holds = False if reason is not None else None if unsuitable else True
         if reason is not None:
-            judgement.broken_by[level] = reason
+            levels.broken_by[level] = reason
     if weakest:
         stats["levels"][READ_UNCOMMITTED] = holds
     count, name = len(history.ops), model.level.replace("-", " ")
     if holds is False:
-        result = _violation(judgement, history, stats)
+        result = _violation(levels, history, stats)
         if weakest:
             result.sentence = f"not read uncommitted: {result.sentence.partition(': ')[2]}"
         return result
     if holds:
-        violated = describe_violated(judgement)
+        violated = describe_violated(levels)
         return Result(
             True, f"{count} transactions satisfy {name}{violated and f', but are {violated}'}", NAME, stats=stats
         )
@@ -100,10 +100,10 @@ def _is_transaction(op: Op) -> bool:
     )
 
 
-def _violation(judgement: LevelResults, history: History, stats: dict[str, Any]) -> Result:
+def _violation(levels: LevelResults, history: History, stats: dict[str, Any]) -> Result:
     """Report the anomaly of the weakest violated level, which is the most serious one."""
-    level = judgement.weakest_broken
+    level = levels.weakest_broken
     assert level is not None
-    ops, because = tuple(operations(judgement, level)), tuple(reasons(judgement, level, history.times_are_ns))
-    rule = judgement.broken_by[level].name
-    return Result(False, sentence(judgement, level), NAME, rule, None, ops, because, stats=stats)
+    ops, because = tuple(operations(levels, level)), tuple(reasons(levels, level, history.times_are_ns))
+    rule = levels.broken_by[level].name
+    return Result(False, sentence(levels, level), NAME, rule, None, ops, because, stats=stats)

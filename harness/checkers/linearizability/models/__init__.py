@@ -21,11 +21,9 @@ from __future__ import annotations
 from harness.checkers.linearizability.containers import AppendList, Counter, FifoQueue, Mutex, SetModel, UnorderedQueue
 from harness.checkers.linearizability.models.bank import Bank, CurrentBank, SolventBank
 from harness.checkers.linearizability.models.echo import Echo
-from harness.checkers.linearizability.models.fenced_lock import FencedLock
 from harness.checkers.linearizability.models.leader import Leader
+from harness.checkers.linearizability.models.locks import FencedLock, OwnedLock, ReentrantLock
 from harness.checkers.linearizability.models.log import Log
-from harness.checkers.linearizability.models.owned_lock import OwnedLock
-from harness.checkers.linearizability.models.reentrant_lock import ReentrantLock
 from harness.checkers.linearizability.models.semaphore import Semaphore
 from harness.checkers.linearizability.models.stale_counter import StaleCounter
 from harness.checkers.linearizability.models.stale_set import StaleSet

@@ -10,7 +10,7 @@ import pytest
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, Op
 from harness.checkers.linearizability.models import Illegal, Model
-from harness.checkers.linearizability.models.owned_lock import owner
+from harness.checkers.linearizability.models.locks import owner
 
 
 def brute_force(ops: list[Op], model: Model) -> bool:

@@ -1,0 +1,103 @@
+"""Locks that only their holder may release: plain, reentrant, and with fencing tokens."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.checkers.linearizability.history import Op, show_value
+from harness.checkers.linearizability.models.fields import field, number
+from harness.checkers.linearizability.sequential import Illegal, Model
+
+
+def owner(op: Op) -> Any:
+    """The client named in the value, or else the process."""
+    named = field(op.value, "client", "owner")
+    return op.process if named is None else named
+
+
+def held_by(holder: Any) -> str:
+    return "free" if holder is None else f"held by {show_value(holder)}"
+
+
+class OwnedLock(Model):
+    name = "owned-lock"
+    about = "a lock: acquire, release; only the holder may release it"
+    queries = frozenset()
+    functions = frozenset({"acquire", "release"})
+    keyed = True
+
+    def __init__(self, init: Any = None) -> None:
+        self.init = None
+
+    def describe(self, state: Any) -> str:
+        return held_by(state)
+
+    def step(self, state: Any, op: Op) -> Any:
+        who = owner(op)
+        if op.f == "acquire":
+            return who if state is None else Illegal(f"{show_value(who)} cannot acquire a lock {held_by(state)}")
+        if op.f != "release":
+            return Illegal(f"a lock does not support the function {op.f!r}")
+        if state == who:
+            return None
+        return Illegal(f"{show_value(who)} cannot release a lock that is {held_by(state)}")
+
+
+class ReentrantLock(OwnedLock):
+    """The holder may acquire the lock again, up to ``--init`` times, and must release it as often."""
+
+    name = "reentrant-lock"
+    about = "like owned-lock; the holder may acquire it again, at most --init times"
+
+    def __init__(self, init: Any = None) -> None:
+        self.init = None
+        self.max_depth = None if init is None else int(init)
+
+    def describe(self, state: Any) -> str:
+        return "free" if state is None else f"held by {show_value(state[0])}, {state[1]} times"
+
+    def step(self, state: Any, op: Op) -> Any:
+        who = owner(op)
+        if op.f == "acquire":
+            if state is None:
+                return who, 1
+            if state[0] == who and (self.max_depth is None or state[1] < self.max_depth):
+                return who, state[1] + 1
+            return Illegal(f"{show_value(who)} cannot acquire a lock {self.describe(state)}")
+        if op.f != "release":
+            return Illegal(f"a lock does not support the function {op.f!r}")
+        if state is None or state[0] != who:
+            return Illegal(f"{show_value(who)} cannot release a lock that is {self.describe(state)}")
+        return (who, state[1] - 1) if state[1] > 1 else None
+
+
+def fence(op: Op) -> Any:
+    """The token that an acquire returned, or None."""
+    token = number(op.result) if isinstance(op.result, (int, str)) else number(field(op.result, "fence", "token"))
+    return token if isinstance(token, (int, float)) else None
+
+
+class FencedLock(OwnedLock):
+    """Each holder gets a higher token, so that late requests of earlier holders can be recognised."""
+
+    name = "fenced-lock"
+    about = "like owned-lock; acquire returns an increasing token (a number or {fence …})"
+
+    def __init__(self, init: Any = None) -> None:
+        self.init = (None, None if init is None else int(init))
+
+    def describe(self, state: Any) -> str:
+        last = "" if state[1] is None else f", the last fence was {state[1]}"
+        return f"{held_by(state[0])}{last}"
+
+    def step(self, state: Any, op: Op) -> Any:
+        holder, last = state
+        after = super().step(holder, op)
+        if isinstance(after, Illegal):
+            return after
+        token = fence(op) if op.f == "acquire" else None
+        if token is None:
+            return after, last
+        if last is not None and token <= last:
+            return Illegal(f"{show_value(after)} cannot be given the fence {token}: an earlier holder had {last}")
+        return after, token
