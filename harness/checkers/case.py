@@ -543,7 +543,7 @@ def brief(value: Any) -> str:
         return "nothing"
     if not value:
         return "a no-op"
-    words = [_command(one) for one in value[:2]]
+    words = [_command(item) for item in value[:2]]
     more = f" and {len(value) - 2} more" if len(value) > 2 else ""
     return ", ".join(words) + more
 

@@ -108,7 +108,7 @@ def shown(value: Any) -> str:
     if isinstance(value, str):
         return repr(value if len(value) <= LONGEST_TEXT else value[: LONGEST_TEXT - 1] + "…")
     if isinstance(value, list | tuple):
-        items = [shown(one) for one in value]
+        items = [shown(item) for item in value]
         if len(items) > LONGEST_LIST:
             half = LONGEST_LIST // 2
             items = [*items[:half], f"… {len(items) - 2 * half} more …", *items[-half:]]

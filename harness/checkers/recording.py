@@ -207,7 +207,7 @@ class Recording:
             everywhere = len(self.nodes) > 1 and set(begin.targets) >= set(self.nodes)
             times = begin.time_ns - zero_ns, end_ns - zero_ns
             planned = self._case.plan.faults[begin.fault : begin.fault + 1] if begin.kind == "action" else ()
-            action = "".join(str(one.params.get("name", "")) for one in planned)
+            action = "".join(str(fault.params.get("name", "")) for fault in planned)
             found.append(InjectedFault(begin.kind, begin.targets, *times, begin.fault, groups, everywhere, action))
         return found
 
@@ -258,16 +258,16 @@ class Recording:
         them. ``rule``: campaigns and the shrinker group failures by it; by default the checker's name. ``anomaly``: a short
         name such as "Split brain" to put in front of the message.
         """
-        for one in evidence:
-            if not isinstance(one, Evidence):
+        for item in evidence:
+            if not isinstance(item, Evidence):
                 raise TypeError(
-                    f"evidence must be an operation, a log line, a fault or an exit, not {type(one).__name__}"
+                    f"evidence must be an operation, a log line, a fault or an exit, not {type(item).__name__}"
                 )
-        events = [event_of(one) for one in evidence]
+        events = [event_of(item) for item in evidence]
         return Violation(
             rule,
             f"{anomaly}: {message}" if anomaly else message,
-            max(one.time_ns for one in evidence) + self._case.started_ns if evidence else 0,
+            max(item.time_ns for item in evidence) + self._case.started_ns if evidence else 0,
             agents=tuple(dict.fromkeys(event["node"] for event in events if event["node"])),
             anomaly=anomaly,
             events=tuple(sorted(events, key=lambda event: event["time_ns"])),

@@ -103,6 +103,8 @@ Request = tuple[str, str, Any, Any, dict[str, Any]]
 
 
 class _Translator:
+    """Translates etcd's requests into operations on single keys."""
+
     def __init__(self, rows: list[Mapping[str, Any]]) -> None:
         self.values = _values_by_revision(rows)
         self.leased: dict[Any, dict[str, None]] = {}

@@ -98,6 +98,8 @@ class _Paired(NamedTuple):
 
 
 class _Table:
+    """The events of a history as columns. Raises _Unsupported for anything that needs the general path."""
+
     def __init__(self, in_values: bool, by_time: bool) -> None:
         self.in_values, self.by_time = in_values, by_time
         self.kinds: list[Ints] = []

@@ -136,6 +136,8 @@ _STATED: dict[str, Outcome] = {"fail": "fail", "info": "info"}
 
 
 class _Reader:
+    """Turns records into events, given the roles of their fields, and collects the successful operations."""
+
     def __init__(self, fields: Fields, task: ReadTask, rows: list[Row]) -> None:
         self.fields, self.task = fields, task
         self.get = fields.get
@@ -147,7 +149,7 @@ class _Reader:
         returned = (self.get(row, "result") for row, f in functions if f == "write")
         self.replies = ReplyParser(fields, task, written - {None}, returned)
         results = (frozen(self.get(row, "result")) for row, f in functions if f == "read")
-        self.reads_have_results = any(self.replies.is_value(one) for one in results)
+        self.reads_have_results = any(self.replies.is_value(result) for result in results)
 
     def completes(self, row: Mapping[str, Any]) -> bool:
         return not self.fields.whole_operations and EVENT_TYPES.get(normalize_name(self.get(row, "type"))) != "invoke"

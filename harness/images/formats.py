@@ -74,6 +74,8 @@ def _open_member(archive: tarfile.TarFile, members: dict[str, tarfile.TarInfo], 
 
 
 class _Manifests:
+    """Reads Docker's manifest.json or an OCI index, through a function that opens the image's files."""
+
     def __init__(self, open_file: Callable[[str], IO[bytes]], size: int) -> None:
         self._open, self._size = open_file, size
 
@@ -112,7 +114,7 @@ class _Manifests:
                 break
             entries = manifest["manifests"] or []
             for_this_machine = [
-                one for one in entries if one.get("platform", {}).get("architecture") in (None, ARCHITECTURE)
+                entry for entry in entries if entry.get("platform", {}).get("architecture") in (None, ARCHITECTURE)
             ]
             tagged = [
                 ([one.get("annotations", {}).get("org.opencontainers.image.ref.name", "")], one)
@@ -148,7 +150,7 @@ def _choose(images: list[tuple[list[str], Any]], tag: str) -> Any:
     found = [
         one for names, one in images if not tag or any(f"/{name}".endswith((f"/{tag}", f":{tag}")) for name in names)
     ]
-    if found and all(one.get("digest", one) == found[0].get("digest", found[0]) for one in found):
+    if found and all(item.get("digest", item) == found[0].get("digest", found[0]) for item in found):
         return found[0]
     if not images:
         raise ImageError(f"it holds no image for linux/{ARCHITECTURE}")

@@ -124,6 +124,8 @@ class _Hashing:
 
 
 class _Writer:
+    """Applies the entries of one layer below ``root``."""
+
     def __init__(self, root: Path) -> None:
         self._root = root
         self._added = {root}

@@ -140,7 +140,7 @@ def _assemble(key: str, name: str, found: list[Routine], elf: ELFFile, image: by
         for offset in line_offsets:
             lines_at[offset].append(index)
     entries = {offset: functions[one.name] for one in found if one.is_entry for offset in offsets(one.address)}
-    outline = Outline(name, list(files), [Function(one, sizes[one]) for one in functions], lines)
+    outline = Outline(name, list(files), [Function(function, sizes[function]) for function in functions], lines)
     return LineTable(key, outline, dict(lines_at), entries, {offset: image[offset] for offset in (*lines_at, *entries)})
 
 
@@ -154,9 +154,9 @@ def _enclosing_functions(found: list[Routine]) -> dict[tuple[str, int], str]:
     for routine in found:
         for line in routine.lines:
             containers[line].add(routine.name)
-    starts = {one.name: next(iter(one.lines)) for one in found if one.is_entry}
+    starts = {item.name: next(iter(item.lines)) for item in found if item.is_entry}
     enclosing: dict[tuple[str, int], str] = {}
-    for routine in sorted((one for one in found if one.name in starts), key=lambda one: starts[one.name]):
+    for routine in sorted((item for item in found if item.name in starts), key=lambda one: starts[one.name]):
         source_file, first = starts[routine.name]
         body = sorted(line for line in routine.lines if line[0] == source_file and line[1] >= first > 0)
         inliners = {routine.name}.union(*(containers[line] for line in body[:2]))

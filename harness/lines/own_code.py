@@ -83,7 +83,7 @@ def own_go_packages(packages: dict[str, int], main: list[str]) -> set[str]:
     """``packages``: each with its number of functions. ``main``: the import paths of the main package and its module."""
     roots = tuple(f"{_repository(path)}/" for path in (*main, "main"))
     project = {package for package in packages if f"{package}/".startswith(roots)}
-    libraries = {one for one in packages if "." in one.partition("/")[0] and not is_generic(one)}
+    libraries = {package for package in packages if "." in package.partition("/")[0] and not is_generic(package)}
     if sum(packages[package] for package in project) < SMALL_GO_PROJECT:
         return project | libraries
     return project | set(filter(CORE.search, libraries))

@@ -7,7 +7,7 @@ from typing import Any
 
 def campaign_verdict(campaign: Any) -> str:
     """``campaign`` has the fields of campaign.json."""
-    undecided = {one.rule: one.count for one in campaign.undecided}
+    undecided = {group.rule: group.count for group in campaign.undecided}
     if campaign.failures:
         return "FAIL"
     if campaign.trouble or "ERROR" in undecided:
@@ -19,7 +19,7 @@ def campaign_verdict(campaign: Any) -> str:
 def campaign_sentence(campaign: Any) -> str:
     runs = "1 run" if campaign.runs == 1 else f"{campaign.runs:,} runs"
     words = {"ERROR": "ended in an error", "INCONCLUSIVE": "inconclusive"}
-    others = "".join(f"; {one.count:,} {words[one.rule]}" for one in campaign.undecided)
+    others = "".join(f"; {group.count:,} {words[group.rule]}" for group in campaign.undecided)
     others += "; some faults could not be tested" if campaign.untested else ""
     prefix = "interrupted: " if campaign.interrupted else ""
     if campaign.failures:

@@ -33,7 +33,7 @@ NOTHING = Figures(0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 def pooled(many: Sequence[Figures]) -> Figures:
     if not many:
         return NOTHING
-    columns = zip(*(msgspec.structs.astuple(one) for one in many), strict=True)
+    columns = zip(*(msgspec.structs.astuple(figures) for figures in many), strict=True)
     return Figures(*(sum(column) for column in columns))
 
 

@@ -76,7 +76,7 @@ def choose_workload(asked: str, offered: Collection[str], system: str, checks_it
     name, at, options = asked.partition("@")
     methods = ", ".join(sorted(offered)) or "no method"
     if name:
-        if missing := [one for one in find_workload(asked).needs if one not in offered]:
+        if missing := [method for method in find_workload(asked).needs if method not in offered]:
             raise UserError(
                 f"workload {name} needs {', '.join(missing)}, and the clients of {system} offer {methods} only; "
                 "`torture list workloads` shows what each needs"

@@ -47,7 +47,7 @@ def describe(
 
 
 def _describe_each(faults: Sequence[InjectedFault], limit: int) -> str:
-    parts = [_with_times(one) for one in faults[:limit]]
+    parts = [_with_times(fault) for fault in faults[:limit]]
     return "; ".join([*parts, f"{'also ' * bool(parts)}{_count_by_kind(faults[limit:])}"] if faults[limit:] else parts)
 
 

@@ -74,14 +74,14 @@ class KeyHistory:
 
     def __init__(self, found: Iterable[Access]) -> None:
         found = list(found)
-        writes = [one for one in found if one.writes]
-        self.writes = {one.value: one for one in writes}
-        self.is_container = any(one.f in GROWS for one in writes)
-        self.reads = [one for one in found if not one.writes]
-        self.usable = len(self.writes) == len(writes) and all(one.f in _KNOWN for one in writes)
+        writes = [item for item in found if item.writes]
+        self.writes = {write.value: write for write in writes}
+        self.is_container = any(write.f in GROWS for write in writes)
+        self.reads = [item for item in found if not item.writes]
+        self.usable = len(self.writes) == len(writes) and all(write.f in _KNOWN for write in writes)
         if self.is_container:
-            self.usable &= all(isinstance(one.value, tuple | frozenset | None) for one in self.reads)
-        self._answered = [one for one in found if one.op.type == "ok"]
+            self.usable &= all(isinstance(read.value, tuple | frozenset | None) for read in self.reads)
+        self._answered = [item for item in found if item.op.type == "ok"]
 
     def shows(self, read: Access, value: Any) -> bool:
         return value in (read.value or ()) if self.is_container else bool(read.value == value)
@@ -89,16 +89,16 @@ class KeyHistory:
     def miss(self, read: Access, write: Op | None = None) -> Miss | None:
         """Find the write that the read missed: the given one, or else the most recent."""
         missed = self._missed_by(read)
-        acknowledged = [one for one in missed if one.writes and (write is None or one.op == write)]
+        acknowledged = [access for access in missed if access.writes and (write is None or access.op == write)]
         if not (acknowledged or missed):
             return None
         newer = max(acknowledged or missed, key=lambda one: one.op.time_ns)
         value = newer.value
         if self.is_container and not newer.writes:
-            value = next(one for one in newer.value if not self.shows(read, one))
-        values = {value} if self.is_container else {one.value for one in missed}
+            value = next(item for item in newer.value if not self.shows(read, item))
+        values = {value} if self.is_container else {access.value for access in missed}
         sightings = (
-            one for one in self.reads if (self.shows(one, value) if self.is_container else one.value in values)
+            read for read in self.reads if (self.shows(read, value) if self.is_container else read.value in values)
         )
         last_seen = max(sightings, key=lambda one: one.op.time_ns, default=None)
         return Miss(read, newer, value, self.writes.get(value), last_seen)
@@ -106,7 +106,7 @@ class KeyHistory:
     def caught_up(self, miss: Miss) -> bool:
         """Whether the node that missed the value returned it later."""
         missed = miss.read.op
-        later = (one for one in self.reads if one.op.node == missed.node and one.op.start_ns > missed.start_ns)
+        later = (read for read in self.reads if read.op.node == missed.node and read.op.start_ns > missed.start_ns)
         return any(self.shows(one, miss.value) or not self._missed_by(one) for one in later)
 
     def later_misses(self, miss: Miss) -> Iterator[Miss]:
@@ -118,20 +118,20 @@ class KeyHistory:
                 yield msgspec.structs.replace(miss, read=read)
 
     def _missed_by(self, read: Access) -> list[Access]:
-        before = [one for one in self._answered if one.op.time_ns < read.op.start_ns]
+        before = [access for access in self._answered if access.op.time_ns < read.op.start_ns]
         if self.is_container:
             contents = frozenset(read.value or ())
-            writes = [one for one in before if one.writes and one.value not in contents]
+            writes = [access for access in before if access.writes and access.value not in contents]
             return writes or [one for one in before if not one.writes and not contents.issuperset(one.value or ())]
-        others = [one for one in before if one.value is not None and one.value != read.value]
+        others = [access for access in before if access.value is not None and access.value != read.value]
         if read.value is None:
             return others
         established_ns = min(
-            (one.op.time_ns for one in self._answered if one.value == read.value), default=read.op.time_ns
+            (access.op.time_ns for access in self._answered if access.value == read.value), default=read.op.time_ns
         )
         return [
-            one
-            for one in others
-            if one.op.start_ns > established_ns
-            or (one.writes and one.op.f == "cas" and freeze(one.op.value[0]) == read.value)
+            other
+            for other in others
+            if other.op.start_ns > established_ns
+            or (other.writes and other.op.f == "cas" and freeze(other.op.value[0]) == read.value)
         ]

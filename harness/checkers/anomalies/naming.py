@@ -136,11 +136,11 @@ class Explainer:
         verified_ns = max((time_ns for time_ns in passed if time_ns <= since_ns), default=0)
         reruns = self._reruns if self._reruns and self._reruns.rule == violation.rule else None
         needed, shown, cause = causes.describe(self._run, since_ns, until_ns, reruns, verified_ns)
-        faults = [one for one in self._run.faults if one in needed or one.index in cited]
-        events = events + [event_of(one) | {"suspect": True} for one in faults]
-        between = [one for one in self._run.faults if one.start_ns <= until_ns and one.end_ns >= since_ns]
-        events += [event_of(one) for one in shown if one not in faults]
-        context = [event_of(one) for one in between if one not in faults and one not in shown]
+        faults = [fault for fault in self._run.faults if fault in needed or fault.index in cited]
+        events = events + [event_of(fault) | {"suspect": True} for fault in faults]
+        between = [fault for fault in self._run.faults if fault.start_ns <= until_ns and fault.end_ns >= since_ns]
+        events += [event_of(fault) for fault in shown if fault not in faults]
+        context = [event_of(fault) for fault in between if fault not in faults and fault not in shown]
         first_ns = min((event["time_ns"] for event in events), default=until_ns)
         context += [
             {"time_ns": time_ns, "kind": "leader", "node": node, "text": "is reported as the leader"}
@@ -208,7 +208,7 @@ class Explainer:
     def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:
         """Whether the system built on the older value, or still returned it when it had had time to catch up."""
         run, newer_ns = self._run, miss.newer.op.start_ns
-        changes_ns = [one.end_ns for one in run.faults if one.kind in (*causes.CRASHES, *causes.ISOLATING)]
+        changes_ns = [fault.end_ns for fault in run.faults if fault.kind in (*causes.CRASHES, *causes.ISOLATING)]
         changes_ns += [time_ns for time_ns, _ in run.leaders]
         for read in (one.read.op for one in key.later_misses(miss)):
             since_ns = max([newer_ns, *(time_ns for time_ns in changes_ns if time_ns <= read.start_ns)])
@@ -226,9 +226,9 @@ class Explainer:
         if _builds_on(read):
             return True
         old, new = run.leader_at(newer.start_ns), run.leader_at(read.time_ns + _FAILOVER_NOTICED_NS)
-        between = [one for one in run.faults if one.start_ns <= read.time_ns and one.end_ns >= newer.start_ns]
-        crashes = [one for one in between if one.kind in causes.CRASHES and one.start_ns >= newer.start_ns]
-        if any(one.hit(newer.node) or (old and one.hit(old)) for one in crashes):
+        between = [fault for fault in run.faults if fault.start_ns <= read.time_ns and fault.end_ns >= newer.start_ns]
+        crashes = [fault for fault in between if fault.kind in causes.CRASHES and fault.start_ns >= newer.start_ns]
+        if any(crash.hit(newer.node) or (old and crash.hit(old)) for crash in crashes):
             return True
         if run.leaders:
             return old != new and (read.node != old or newer.node == old)

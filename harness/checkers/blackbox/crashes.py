@@ -43,9 +43,9 @@ def check(case: Case) -> CheckResult:
     expected = re.compile(pattern, re.MULTILINE) if pattern else None
     reported = list(_reports(case, run, expected))
     violations, excused = [], []
-    for node in dict.fromkeys(one.node for one in run.exits):
-        exits = [one for one in run.exits if one.node == node and one.time_ns >= 0]
-        unexplained = [one for one in exits if not _excused(case, one, expected)]
+    for node in dict.fromkeys(ended.node for ended in run.exits):
+        exits = [ended for ended in run.exits if ended.node == node and ended.time_ns >= 0]
+        unexplained = [ended for ended in exits if not _excused(case, ended, expected)]
         found = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
         violations += [found] if found else []
         excused += [node] if exits and not found else []
@@ -64,7 +64,7 @@ def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> It
             line = file.lines[position]
             # Rust prints the message on the next line.
             lines = file.lines[position : position + (2 if line.text.endswith(":") else 1)]
-            text = " ".join(one.text.strip() for one in lines)
+            text = " ".join(line.text.strip() for line in lines)
             if line.time_ns > until_ns or (expected and expected.search(text)):
                 continue
             if kind != runtime_errors.SANITIZER and may_stop(case, line.node, line.time_ns + case.started_ns):

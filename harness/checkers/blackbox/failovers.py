@@ -58,7 +58,7 @@ def _without_leader(case: Case) -> CheckResult:
     stalls_ns = [_stall_ns(run, fault, writes) for fault in outages]
     times_ns = [stall_ns for stall_ns in stalls_ns if stall_ns]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
-    longest_s = max((one.end_ns - one.start_ns for one in outages), default=0) / 1e9
+    longest_s = max((outage.end_ns - outage.start_ns for outage in outages), default=0) / 1e9
     if median_ns is not None:
         summary = (
             f"{_counted(len(times_ns))}: writes resumed during an outage, after a median of {median_ns / 1e9:.2g} s"
@@ -97,7 +97,7 @@ def _stall_ns(run: Recording, fault: InjectedFault, writes: list[Op]) -> int | N
 
 def mention(checks: Sequence[CheckResult]) -> str:
     """The clause about failovers that the sentence of a PASS includes."""
-    found = next((one for one in checks if one.name == NAME and "failovers" in one.stats), None)
+    found = next((check for check in checks if check.name == NAME and "failovers" in check.stats), None)
     if found is None:
         return ""
     return f" and {_counted(found.stats['failovers'])}" if found.stats["failovers"] else f", but {found.summary}"

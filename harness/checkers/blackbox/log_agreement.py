@@ -130,7 +130,7 @@ def _decreases(run: Recording, name: str, found: Iterable[Claim], across_restart
             continue
         restarted = line.incarnation != before.incarnation
         if restarted and any(
-            one.hit(line.node) and before.time_ns <= one.end_ns and one.start_ns <= line.time_ns for one in losses
+            loss.hit(line.node) and before.time_ns <= loss.end_ns and loss.start_ns <= line.time_ns for loss in losses
         ):
             continue
         text = (

@@ -94,5 +94,5 @@ def reason(lines: Sequence[str]) -> str:
     for pattern in _REASONS:
         for position in reversed(range(len(lines))):
             if pattern.search(lines[position]):
-                return " ".join(one.strip() for one in lines[position : position + 1 + lines[position].endswith(":")])
+                return " ".join(line.strip() for line in lines[position : position + 1 + lines[position].endswith(":")])
     return ""

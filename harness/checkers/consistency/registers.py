@@ -79,7 +79,7 @@ class RegisterHistory:
         With ``fresh``, the source must have begun before the read ended, and not have been replaced when the read began.
         """
         ops = self.ops
-        done = sorted((ops[one] for one in self._writes[1:] if not ops[one].pending), key=lambda op: op.ret)
+        done = sorted((ops[write] for write in self._writes[1:] if not ops[write].pending), key=lambda op: op.ret)
         returns = [op.ret for op in done]
         newest = list(accumulate(((op.call, position) for position, op in enumerate(done)), max))
         impossible: set[int] = set()  # pending compare-and-sets that cannot have found the expected value
@@ -149,16 +149,16 @@ class RegisterHistory:
 
     def _choices(self, sources: Sources, read: int) -> Iterator[Sources]:
         """The sources with each choice for this read. The write that its client saw or wrote last comes first."""
-        session = next(one for one in self.sessions if read in one)
+        session = next(session for session in self.sessions if read in session)
         seen = (one if one in self.wrote else sources.get(one) for one in reversed(session[: session.index(read)]))
-        last = next((one for one in seen if one is not None), INITIAL)
+        last = next((item for item in seen if item is not None), INITIAL)
         return (sources | {read: write} for write in sorted(self.sources(read), key=lambda one: one != last))
 
     def _sessions(self, sources: Sources) -> list[list[int]]:
         """The sessions without the reads that have no source yet, and without the writes that need not have happened."""
-        writes = {one for one in self._writes[1:] if not self.ops[one].pending}
+        writes = {write for write in self._writes[1:] if not self.ops[write].pending}
         kept = writes.union(sources, sources.values())
-        return [[one for one in session if one in kept] for session in self.sessions]
+        return [[position for position in session if position in kept] for session in self.sessions]
 
     def _regression(self, earlier: int, later: int) -> RuleViolation:
         first, second = self.ops[earlier], self.ops[later]
@@ -221,8 +221,8 @@ class RegisterHistory:
 
         A write that was still in flight may take effect between them.
         """
-        writes, began = [self.ops[one] for one in self._writes[1:]], min(read.call for read in final)
-        open_values = {self.wrote[one] for one in self._writes[1:] if self.ops[one].ret >= began}
+        writes, began = [self.ops[write] for write in self._writes[1:]], min(read.call for read in final)
+        open_values = {self.wrote[write] for write in self._writes[1:] if self.ops[write].ret >= began}
         reads = {self.read[self.ops.index(read)]: read for read in final}
         done = [write for write in writes if write.ret < began]
         if done and self.init in reads and self._writers[self.init] == [INITIAL]:

@@ -70,7 +70,7 @@ class SetHistory:
         causes: dict[int, list[tuple[int, Op]]] = {}
         """Element -> each of its adds, with what that add's session had seen or added before."""
         newly_seen: list[tuple[Op, int]] = []
-        for session in ([self.ops[position] for position in one] for one in self.sessions):
+        for session in ([self.ops[position] for position in session] for session in self.sessions):
             known = self._init
             for position, op in enumerate(session):
                 if op.f == "add":

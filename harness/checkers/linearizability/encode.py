@@ -62,6 +62,8 @@ class _Violation(Exception):
 
 
 class _Encoder:
+    """Collects the rows of the columns key by key. A *cluster* is the number of a (key, value) pair."""
+
     def __init__(self, init: Any, lists: bool, texts: bool, list_bound: int) -> None:
         self.init = init
         self.texts = texts

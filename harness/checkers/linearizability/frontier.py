@@ -193,9 +193,9 @@ class Frontier:
 
     def _find(self, position: int) -> tuple[list[InFlight], InFlight]:
         for group in (self.queries, self.overwrites, self.changes):
-            for one in group:
-                if one.position == position:
-                    return group, one
+            for op in group:
+                if op.position == position:
+                    return group, op
         raise AssertionError("an operation returned that was not in flight")
 
     def _took_effect(self, path: Path, target: InFlight, group: list[InFlight]) -> bool:
@@ -213,8 +213,8 @@ class Frontier:
     ) -> list[Path]:
         """Apply other operations until the target has taken effect. Returns the paths postponed because enough succeeded."""
         after = self.transitions.after
-        hiding = sum(one.bit for one in self.overwrites)  # the next overwrite hides all those in flight
-        overwrites = [(one, after(one.kind, fresh[0][0])) for one in self.overwrites]
+        hiding = sum(overwrite.bit for overwrite in self.overwrites)  # the next overwrite hides all those in flight
+        overwrites = [(overwrite, after(overwrite.kind, fresh[0][0])) for overwrite in self.overwrites]
         pending = [
             (kind, bits, self.transitions.kinds[kind].f in self.model.overwrites) for kind, bits in self.pending.items()
         ]
@@ -236,17 +236,17 @@ class Frontier:
                     new_debts = debts & ~hiding | 2 * one.bit
                     if one.kind == target.kind or self._is_useful(new_state, done, debts):
                         moves.append((new_state, done, new_debts))
-                for one in self.changes:
-                    if done & one.bit or one.kind in tried:
+                for change in self.changes:
+                    if done & change.bit or change.kind in tried:
                         continue
-                    tried.add(one.kind)
-                    new_state = after(one.kind, state)
+                    tried.add(change.kind)
+                    new_state = after(change.kind, state)
                     if new_state != ILLEGAL:
-                        moves.append((new_state, done | one.bit, debts))
-                for one in revealing:
-                    new_state = after(one.kind, state)
-                    if debts & one.bit and new_state not in (ILLEGAL, state):
-                        moves.append((new_state, done, debts & ~one.bit))
+                        moves.append((new_state, done | change.bit, debts))
+                for query in revealing:
+                    new_state = after(query.kind, state)
+                    if debts & query.bit and new_state not in (ILLEGAL, state):
+                        moves.append((new_state, done, debts & ~query.bit))
                 for kind, bits, overwrites_all in pending:
                     new_state = after(kind, state)
                     hides = overwrites_all and debts & hiding
@@ -284,15 +284,15 @@ class Frontier:
             return enabled
         after = self.transitions.after
         fitting_queries = hides = fitting_changes = 0
-        for one in self.queries:
-            if after(one.kind, state) == state:
-                fitting_queries |= one.bit
-        for one in self.overwrites:
-            if after(one.kind, state) == state:
-                hides |= one.bit
-        for one in self.changes:
-            if after(one.kind, state) != ILLEGAL:
-                fitting_changes |= one.bit
+        for query in self.queries:
+            if after(query.kind, state) == state:
+                fitting_queries |= query.bit
+        for overwrite in self.overwrites:
+            if after(overwrite.kind, state) == state:
+                hides |= overwrite.bit
+        for change in self.changes:
+            if after(change.kind, state) != ILLEGAL:
+                fitting_changes |= change.bit
         pending_can_change = False
         if self.init_unknown:
             for one in self.queries:
@@ -305,6 +305,6 @@ class Frontier:
     def _is_dead_end(self, state: int, done: int, debts: int) -> bool:
         """Whether an operation in flight that has not taken effect never can."""
         is_hopeless = self.transitions.is_hopeless
-        return any(not done & one.bit and is_hopeless(one.kind, state) for one in self.changes) or any(
-            debts & one.bit and is_hopeless(one.kind, state) for one in self.queries
+        return any(not done & change.bit and is_hopeless(change.kind, state) for change in self.changes) or any(
+            debts & query.bit and is_hopeless(query.kind, state) for query in self.queries
         )

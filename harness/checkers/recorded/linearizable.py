@@ -59,7 +59,7 @@ def histories_of(calls: Iterable[Call]) -> list[tuple[History, Model]]:
     models: list[Model] = [MultiRegister(), Bank(0), Counter(0), UniqueIds(), UnorderedQueue(), FifoQueue(), Guarded()]
     multi_key = _multi_key_histories(call for call in calls if call.f == "multi")
     found += [(multi_key[model.name], model) for model in models if model.name in multi_key]
-    return [one for one in found if one[0].ops] or found[:1]
+    return [item for item in found if item[0].ops] or found[:1]
 
 
 def _multi_key_histories(calls: Iterable[Call]) -> dict[str, History]:

@@ -19,7 +19,7 @@ from harness.checkers.transactions.observed import Anomaly, Key, Observed
 
 def violation(found: Dependencies, *, list_order: bool = True) -> Cycle | Anomaly | None:
     """What violates read uncommitted, if anything. Without ``list_order``, lists may disagree, as Elle allows."""
-    garbage = next((one for one in found.oddities if one.name in ("phantom", "duplicate-elements")), None)
+    garbage = next((anomaly for anomaly in found.oddities if anomaly.name in ("phantom", "duplicate-elements")), None)
     if garbage is not None:
         return garbage
     observed = found.observed

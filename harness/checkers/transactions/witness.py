@@ -145,7 +145,7 @@ class _Search:
     def _unlikeliness(self, choice: _Choice) -> tuple[bool, int]:
         """Try the order of real time first; of concurrent writes, the one that was read later probably came later."""
         seen = (choice.first, *self.readers.get((choice.key, choice.first), ()))
-        return self.ops[choice.second].ret < self.ops[choice.first].call, max(self.ops[one].call for one in seen)
+        return self.ops[choice.second].ret < self.ops[choice.first].call, max(self.ops[item].call for item in seen)
 
     def _decide(self, choices: list[_Choice]) -> bool | Anomaly | None:
         """Make one of the choices, or else revise an earlier decision."""

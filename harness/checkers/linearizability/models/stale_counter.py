@@ -54,8 +54,8 @@ def sums(total: Any, pending: list[Any]) -> Container[Any]:
     """The possible values after any subset of the pending changes."""
     found = {total}
     for change in pending:
-        found |= {one + change for one in found}
+        found |= {item + change for item in found}
         if len(found) > MAX_SUMS:  # nearly every number in the range is then possible
-            least = total + sum(one for one in pending if one < 0)
-            return range(least, total + sum(one for one in pending if one > 0) + 1)
+            least = total + sum(change for change in pending if change < 0)
+            return range(least, total + sum(change for change in pending if change > 0) + 1)
     return found

@@ -70,7 +70,7 @@ class _WatchedKey:
     def _values(self, watch: Op) -> list[Any]:
         """The values in the order seen, without their revisions if they have any."""
         seen = watch.result
-        if not all(isinstance(one, tuple) and len(one) == 2 and isinstance(one[0], int) for one in seen):
+        if not all(isinstance(item, tuple) and len(item) == 2 and isinstance(item[0], int) for item in seen):
             return list(seen)
         for (revision, _), (later, value) in pairwise(seen):
             if later <= revision:
