@@ -237,7 +237,7 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     disk_mb: int = 4096
     """The size of each node's disk."""
     lazy_leader: bool = False
-    """The system's `leader` is called once a second, when an event has ended a fault, after a verification, and up to 20 times
+    """The system's `leader` is called every 2 s, when an event has ended a fault, after a verification, and up to 20 times
     a second while a fault waits for a new leader. Unless this is set, it is also called that often before each fault.
     """
 

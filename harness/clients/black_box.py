@@ -17,6 +17,7 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any, Literal
 
 from harness.clients.declining import Declining
@@ -65,6 +66,22 @@ OBSERVING = frozenset({"read", "poll"})
 Role = Literal["roaming", "pinned", "reader", "surge", "probe"]
 
 
+@dataclass
+class Surge:
+    """Extra load on one node. It gets another client only when all its clients are busy, because connections are expensive."""
+
+    key: str
+    place: int
+    most_clients: int
+    rate: float
+    reads: float
+    """The share of reads."""
+    due_ns: int
+    """Of the latest operation that a client has taken."""
+    clients: int = 0
+    idle: int = 0
+
+
 class Client:
     def __init__(self, index: int, process: int, role: Role = "roaming") -> None:
         self.index = index
@@ -79,10 +96,10 @@ class Client:
         self.began_ns = 0
         """The start time of the operation in flight; 0: none."""
         self.request: Request | None = None
-        self.surge = ""
-        """The key of the surge that it belongs to."""
+        self.surge: Surge | None = None
         self.rate = 0.0
-        """The operations per second of a reader or of a surge's client."""
+        """The operations per second of a reader."""
+        self.has_waited = False
         self.refusals = 0
         """The number of consecutive failures."""
         self.declined = False
@@ -141,7 +158,7 @@ class BlackBoxClients:
         """Node -> the end of the pause of its clients."""
         self._surges: dict[str, int] = {}
         """Key of a surge -> its operations so far."""
-        self._surge_reads: dict[str, float] = {}
+        self._surging: dict[tuple[str, int], Surge] = {}
         self.paused = 0
         """How often a client was paused."""
         self.service = Service(len(self.numbers))
@@ -193,13 +210,23 @@ class BlackBoxClients:
         """Add clients that send changes to that node, or to another if it serves no clients."""
         place = next((place for place, one in enumerate(self.nodes) if one.number == node), node)
         self._surges.setdefault(key, 0)
-        self._surge_reads[key] = reads
-        for number in range(clients) if self.workload.stateless_clients else ():
-            self._add_client(len(self.ok_counts) + 2 * len(self.nodes) + number, place, "surge", rate / clients, key)
+        if self.workload.stateless_clients:
+            self._surging[key, place] = surge = Surge(key, place, clients, rate, reads, time.monotonic_ns())
+            self._add_surge_client(surge)
 
     def end_surge(self, key: str) -> None:
+        for ended in [one for one in self._surging if one[0] == key]:
+            self._surging.pop(ended).most_clients = 0
         for client in self._clients:
-            client.relieved |= client.surge == key
+            client.relieved |= client.surge is not None and client.surge.key == key
+
+    def _add_surge_client(self, surge: Surge) -> None:
+        with self.lock:
+            if surge.idle or surge.clients >= surge.most_clients:
+                return
+            surge.clients, surge.idle = surge.clients + 1, 1
+        index = len(self.ok_counts) + 2 * len(self.nodes) + surge.clients - 1
+        self._add_client(index, surge.place, "surge", surge=surge)
 
     def look(self) -> None:
         """Replace the clients that are overdue. Call it every ``LOOK_S``."""
@@ -247,7 +274,7 @@ class BlackBoxClients:
 
     # -- one client ---------------------------------------------------------------------------------------------------
 
-    def _add_client(self, index: int, turn: int, role: Role, rate: float = 0.0, surge: str = "") -> None:
+    def _add_client(self, index: int, turn: int, role: Role, rate: float = 0.0, surge: Surge | None = None) -> None:
         with self.lock:
             client = Client(index, self._new_process(), role)
         client.turn, client.rate, client.surge = turn, rate, surge
@@ -289,10 +316,9 @@ class BlackBoxClients:
     def _next_request(self, client: Client, node: int) -> Request | None:
         if client.role == "reader":
             return self.workload.probe(node)
-        if client.role == "surge":
-            self._surges[client.surge] += 1
-            reads = self._surge_reads[client.surge]
-            if reads and self._draw() < reads and (probe := self.workload.probe(node)) is not None:
+        if (surge := client.surge) is not None:
+            self._surges[surge.key] += 1
+            if surge.reads and self._draw() < surge.reads and (probe := self.workload.probe(node)) is not None:
                 return probe
         request = self.workload.next(client.index)
         if client.role == "surge":
@@ -316,9 +342,11 @@ class BlackBoxClients:
 
     def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
         """Sleeps until the client's next operation is due, and returns that time."""
+        if (surge := client.surge) is not None:
+            return self._wait_for_surge(client, surge, draw)
         if client.rate:
             # After trouble a reader asks at once: a node's first answers matter most.
-            if client.role == "surge" or (client.seq and not retry):
+            if client.seq and not retry:
                 time.sleep(-math.log(1 - draw()) / client.rate)
             return time.monotonic_ns()
         intended_ns = self._take_time()
@@ -328,6 +356,18 @@ class BlackBoxClients:
         elif wait_ns > 0:
             time.sleep(wait_ns / 1e9)
         return intended_ns
+
+    def _wait_for_surge(self, client: Client, surge: Surge, draw: Draw) -> int:
+        with self.lock:
+            surge.idle += client.has_waited
+            client.has_waited, now_ns = True, time.monotonic_ns()
+            surge.due_ns = due_ns = max(surge.due_ns, now_ns) - int(math.log(1 - draw()) / surge.rate * 1e9)
+        time.sleep((due_ns - now_ns) / 1e9)
+        with self.lock:
+            surge.idle -= 1
+        client.relieved |= not surge.most_clients
+        self._add_surge_client(surge)
+        return time.monotonic_ns()
 
     def _take_time(self) -> int:
         """Claim the next scheduled operation, and return its due time."""

@@ -13,8 +13,8 @@ from harness.clients.black_box import plain, told
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 
-FIRST_POLL_S = 0.03
-LONGEST_POLL_S = 0.5
+SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.1, 0.5
+"""Between rounds. In virtual time, a round costs as much as a pause of several hundred milliseconds."""
 ANSWER_S = 5.0
 """How long to wait for one call, and for a node that gives no digest while the others agree."""
 LONGEST = 80
@@ -26,6 +26,8 @@ class Comparison:
         self._system, self._cluster = system, cluster
         self._silent: set[str] = set()
         """Nodes that gave no digest last time, and are not waited for again."""
+        self._lags = False
+        """The digests have differed at first, so later comparisons start with a pause."""
 
     def rounds(self, required: Collection[int]) -> Iterator[tuple[bool, dict[str, Any]]]:
         """Polls the nodes, and yields whether they agree, with the evidence. ``stable``: no digest changed in the second
@@ -33,6 +35,7 @@ class Comparison:
         nodes = [node for node in self._cluster.nodes if node.number in required]
         began_s = changed_s = time.monotonic()
         last: dict[str, str] = {}
+        time.sleep(SHORTEST_PAUSE_S * self._lags)
         while True:
             digests, errors = _ask_all(self._system, self._cluster, nodes)
             now_s = time.monotonic()
@@ -45,7 +48,8 @@ class Comparison:
                 self._silent = set(errors)
             stable = now_s - changed_s >= waited_s / 2
             yield agreed, {"digests": digests, "errors": errors, "stable": stable, "waited_s": round(waited_s, 3)}
-            time.sleep(min(max(FIRST_POLL_S, waited_s / 2), LONGEST_POLL_S))
+            self._lags = True
+            time.sleep(min(max(SHORTEST_PAUSE_S, 1.5 * waited_s), LONGEST_PAUSE_S))
 
 
 def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[str, str], dict[str, str]]:

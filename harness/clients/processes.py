@@ -47,7 +47,7 @@ NO_LEADER_S = 0.05
 PRECISION = 0.1
 """While nobody leads, the interval grows to this share of the time since the last change."""
 UNSETTLED_S = 0.5
-LAZY_S = 1.0
+LAZY_S = 2.0
 """The interval if the run says when it needs the leader. In virtual time, frequent polls are a third of the cost."""
 IDLE_S = 5.0
 """Interval between reports when nothing changes. They fail if the harness is gone."""

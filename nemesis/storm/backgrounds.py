@@ -16,8 +16,6 @@ from nemesis.storm.parameters import Parameters
 from nemesis.storm.strikes import ERRORS
 
 CALM, LAGGING, ISOLATED = "no background", "lagging minority", "isolated leader"
-FREE = ("wrong clock", "slow disks")
-"""They rarely keep the rest of an episode from working, so they are preferred as a second background."""
 DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "starve", "hold", "clock_drift")
 
 
@@ -81,7 +79,9 @@ def slow_disks(episode: Episode) -> None:
 
 
 def wrong_clock(episode: Episode) -> None:
-    episode.add("clock_jump", episode.subject or episode.node(), UNTIL_CLOSED, at_ns=-episode.beats(0.005, 0.2))
+    """One node's wall clock jumps, or that of each node by another amount."""
+    for node in episode.nodes if episode.chance(0.5) else [episode.subject or episode.node()]:
+        episode.add("clock_jump", node, UNTIL_CLOSED, at_ns=-episode.beats(0.005, 0.2))
 
 
 def failing_disk(episode: Episode) -> None:
@@ -106,20 +106,22 @@ class Background(msgspec.Struct, frozen=True):
     needs: tuple[str, ...]
     nodes: int = 2
     takes_minority: bool = False
-    disrupts: bool = True
-    """It may cause elections or errors by itself."""
 
 
 BACKGROUNDS = {
-    CALM: Background(lambda _: None, 3.0, (), nodes=1, disrupts=False),
+    CALM: Background(lambda _: None, 5.0, (), nodes=1),
     LAGGING: Background(lagging_minority, 2.0, OUTAGES, nodes=3, takes_minority=True),
-    ISOLATED: Background(isolated_leader, 1.0, ("partition",), nodes=3, takes_minority=True),
-    "cut links": Background(cut_links, 1.0, ("partition", "drop"), nodes=3),
-    "slow links": Background(slow_links, 1.5, ("delay",), disrupts=False),
-    "late links": Background(late_links, 1.5, ("delay",)),
-    "slow disks": Background(slow_disks, 1.0, ("slow_sync",), nodes=1, disrupts=False),
-    "wrong clock": Background(wrong_clock, 0.7, ("clock_jump",), nodes=1, disrupts=False),
+    ISOLATED: Background(isolated_leader, 1.2, ("partition",), nodes=3, takes_minority=True),
+    "cut links": Background(cut_links, 1.2, ("partition", "drop"), nodes=3),
+    "late links": Background(late_links, 1.8, ("delay",)),
     "failing disk": Background(failing_disk, 1.0, ERRORS, nodes=1),
     "degraded": Background(degraded, 0.5, DEGRADING, nodes=1),
-    "busy clients": Background(busy_clients, 0.7, ("surge",), nodes=1, disrupts=False),
 }
+"""They may cause elections or errors by themselves, so an episode has one, and rarely a second."""
+CONDITIONS = {
+    "slow links": Background(slow_links, 0.2, ("delay",)),
+    "slow disks": Background(slow_disks, 0.2, ("slow_sync",), nodes=1),
+    "wrong clock": Background(wrong_clock, 0.35, ("clock_jump",), nodes=1),
+    "busy clients": Background(busy_clients, 0.08, ("surge",), nodes=1),
+}
+"""They rarely keep the rest of an episode from working, so each is added independently. The weight is its share of episodes."""

@@ -8,7 +8,7 @@ import math
 from nemesis.aliases import LEADER
 from nemesis.draws import weighted
 from nemesis.storm import stimuli
-from nemesis.storm.backgrounds import BACKGROUNDS, CALM, FREE, ISOLATED, LAGGING
+from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS, ISOLATED, LAGGING
 from nemesis.storm.episode import BACKGROUND, FOLLOW_UP, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
 from nemesis.storm.memory import LINES_KNOWN, QUIET, STEADY, SURGE
@@ -23,7 +23,7 @@ NEVER_STRUCK = 4.0
 """Factor for a fault kind that the campaign has not used as a strike."""
 UNDOING_NOTHING = 0.1
 """Factor for an action that undoes another, when there is nothing to undo."""
-SECOND_BACKGROUND = 0.4
+SECOND_BACKGROUND = 0.15
 WITH_LINES = 5.0
 """Factor for stalls if the program's source lines are known."""
 
@@ -41,15 +41,16 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     follow_up = _choose_follow_up(episode)
     backgrounds = _choose_backgrounds(episode, stimulus, follow_up) if surveyed or episode.strike else []
     episode.lagging = LAGGING in backgrounds
-    episode.context = " with ".join([name, *[one for one in backgrounds if BACKGROUNDS[one].disrupts][:1]])
+    episode.context = " with ".join([name, *[one for one in backgrounds if one != CALM][:1]])
     if name.startswith(ACTION):
         episode.subject = action[1] if action else _choose_subject(episode, backgrounds)
 
     episode.part = STIMULUS
     stimulus.write(episode)
     episode.part = BACKGROUND
+    backgrounds += _choose_conditions(episode) if backgrounds else []
     for background in backgrounds:
-        BACKGROUNDS[background].write(episode)
+        (BACKGROUNDS | CONDITIONS)[background].write(episode)
     episode.part = STRIKE
     if episode.strike and not (episode.strike == STALL and stall_at_lines(episode, follow_up == RESTART)):
         strike(episode, brief=follow_up != NOTHING)
@@ -146,13 +147,22 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
         weights = {name: weight for name, weight in weights.items() if name in (CALM, LAGGING)}
     if LAGGING in weights:
         weights[LAGGING] *= FOLLOW_UPS[follow_up].lagging
-    weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1 if episode.strike else 0.5
+    weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1 if episode.strike else 0.4
     chosen = [episode.choose(f"background of {episode.stimulus} with {follow_up}", weights)]
     rest = {name: weight for name, weight in weights.items() if not BACKGROUNDS[name].takes_minority}
-    rest = {name: weight * (4 if name in FREE else 1) for name, weight in rest.items() if name not in (CALM, *chosen)}
+    rest = {name: weight for name, weight in rest.items() if name not in (CALM, *chosen)}
     if rest and episode.chance(SECOND_BACKGROUND):
         chosen.append(episode.choose(f"second background with {chosen[0]}", rest))
     return chosen
+
+
+def _choose_conditions(episode: Episode) -> list[str]:
+    return [
+        name
+        for name, one in CONDITIONS.items()
+        if _possible(episode, one.needs, one.nodes)
+        and episode.choose(f"{name} in {episode.stimulus}", {"yes": one.weight, "no": 1 - one.weight}) == "yes"
+    ]
 
 
 def _choose_subject(episode: Episode, backgrounds: list[str]) -> str:

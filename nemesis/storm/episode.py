@@ -214,14 +214,20 @@ class Episode:
         """Enough writes that a short time holds several."""
         self.surge(target, length_ns, params={"clients": 2, "per_second": 30}, **when)
 
-    def pile_up(self, target: str) -> None:
-        """Leave a node that is cut off with unfinished writes, perhaps more than fit into one of its batches."""
-        clients = self.pick((16, 24, 24, 32, 80))
-        self.add("surge", target, 100 * MILLISECOND, params={"clients": clients, "per_second": 25 * clients})
+    def pile_up(self, target: str, *, early: bool) -> None:
+        """Leave a node that is cut off with unfinished writes, perhaps more than fit into one of its batches.
+
+        ``early``: they begin just before, while it hears no replies, so the others hold some that are not committed."""
+        clients, at_ns = self.pick((16, 24, 24, 32, 80)), -40 * MILLISECOND * early
+        self.add(
+            "surge", target, 100 * MILLISECOND, at_ns=at_ns, params={"clients": clients, "per_second": 25 * clients}
+        )
+        if early:
+            self.add("delay", target, -at_ns, at_ns=at_ns, params={"delay_ns": -at_ns, "jitter_ns": 0, "way": "in"})
 
     def burst(self, length_ns: int, **when: Any) -> None:
-        """Every node gets reads and writes, so that a short window holds some although the usual load is light. Most requests
-        come from a fresh client, because the earlier ones may be blocked."""
+        """Every node gets reads and writes, so that a short window holds some although the usual load is light. A fresh
+        client takes over whenever the earlier ones are blocked."""
         self.add("surge", "all", length_ns, params={"clients": 8, "per_second": 30, "reads": 0.5}, **when)
 
     def link(self, kind: str, source: str, target: str, length_ns: int, at_ns: int = 0, **params: Parameter) -> None:

@@ -162,6 +162,8 @@ class StormScheduler(LivePlan):
         running.restarts += len(targets) * (fault.kind in CRASHES)
         if fault.name == STRIKE and running.struck is None:
             running.struck = it if it in targets or not targets else targets[0]
+            if not site.startswith(CODE):  # the other sites were alternatives
+                self.cut_off(one for one in sorted(self.waiting()) if self.plan.faults[one].name == STRIKE)
         if fault.name in (STRIKE, FOLLOW_UP) and site and not site.startswith(FAULT):
             label = running.episode.strike_label if site.startswith(CODE) else fault.kind
             self._knowledge.add(Memory(strikes={site: {label: 1}}))

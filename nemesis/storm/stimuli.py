@@ -13,7 +13,7 @@ from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
 from nemesis.storm.memory import QUIET, STEADY, SURGE
-from nemesis.storm.parameters import log_uniform
+from nemesis.storm.parameters import Parameters, log_uniform
 from nemesis.storm.strikes import STALL
 from nemesis.triggers import ordinal
 
@@ -51,8 +51,8 @@ def election(episode: Episode) -> None:
         episode.replace(LEADER, linger_ns // 2, "pause")
         kind, linger_ns = episode.kind("partition"), linger_ns // 2 + episode.beats(0.3, 0.8)
     episode.replace(LEADER, linger_ns, kind)
-    if kind == "partition" and episode.chance(0.3):
-        episode.pile_up(LEADER)
+    if episode.chance(0.3):
+        episode.pile_up(LEADER, early=kind != "partition" or episode.chance(0.4))
     if episode.chance(0.7) and (event := episode.election()):
         episode.burst(linger_ns + episode.beat_ns // 4, on=event)
 
@@ -73,15 +73,36 @@ def leader_churn(episode: Episode) -> None:
         episode.add("delay", "all", UNTIL_CLOSED, params={"delay_ns": hop_ns, "jitter_ns": 0, "way": "in"})
     episode.take_away(LEADER, 3 * unit_ns, kind, until=event)
     if episode.chance(0.8):
-        episode.pile_up(LEADER)
-    at_once, voters_restart = episode.chance(0.85), episode.chance(0.3)
+        episode.pile_up(LEADER, early=episode.chance(0.3))
+    at_once, voters_restart, operator_acts = episode.chance(0.85), episode.chance(0.3), episode.chance(0.25)
+    if operator_acts:
+        episode.add("action", episode.pick(episode.nodes), episode.beat_ns)
     for number in range(1, between(episode.draw, 3, 5)):
         after_ns = 0 if at_once else int(hop_ns * (1 + 6 * episode.draw())) or episode.instant()
         when: dict[str, Any] = {"on": f"{ordinal(number)} {event}", "after_ns": after_ns}
         episode.take_away("it", 3 * unit_ns, kind, until=event, **when)
         if voters_restart:
             episode.crash("others", episode.beats(0.005, 0.1), **when)
+        if operator_acts:
+            episode.add("action", episode.pick(episode.nodes), episode.beat_ns, on=when["on"])
         at_once = episode.chance(0.1 if at_once else 0.6)
+
+
+def congestion(episode: Episode) -> None:
+    """Links clog and clear in random order, each for about a timeout. Nodes suspect each other although all are up, and
+    requests and replies arrive in later rounds."""
+    episode.window_ns = between(episode.draw, 2, 4) * episode.unit_ns
+    restarts = episode.chance(0.3)
+    for number in range(len(episode.nodes) * episode.window_ns // episode.unit_ns // 2):
+        at_ns = number and int(episode.draw() * episode.window_ns)
+        node = episode.pick(episode.nodes) if number else LEADER
+        peer = episode.pick(["", "", *(one for one in episode.nodes if one != node)]) if number else ""
+        way = episode.pick(("in", "in", "out")) if number else "out"
+        delay_ns = min(episode.span(0.5, 2), LONGEST_NS)
+        late: Parameters = {"delay_ns": delay_ns, "jitter_ns": 0, "way": way, "peer": peer}
+        episode.add("delay", node, episode.span(0.7, 2), at_ns=at_ns, params=late)
+        if restarts and number % 2:
+            episode.crash(episode.pick(episode.nodes), 0, at_ns=int(episode.draw() * episode.window_ns))
 
 
 def split(episode: Episode) -> None:
@@ -173,6 +194,7 @@ STIMULI = {
     SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
     ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.2),
     CHURN: Stimulus(leader_churn, 3.6, OUTAGES, alone=0.8, takes_minority=True),
+    "congestion": Stimulus(congestion, 2.0, ("delay",), alone=0.6, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
     "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),
@@ -180,5 +202,5 @@ STIMULI = {
     "late delivery": Stimulus(late_delivery, 0.7, ("delay", "hold"), alone=0.6),
     LONG_OUTAGE: Stimulus(long_outage, 0.04, OUTAGES, alone=0.7, takes_minority=True),
 }
-ACTIONS_WEIGHT = 5.0
+ACTIONS_WEIGHT = 6.5
 """Shared by all actions of a system."""

@@ -14,7 +14,7 @@ from typing import Any
 from nemesis.aliases import LEADER
 from nemesis.draws import below, weighted
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
-from nemesis.sites import CODE, LOG
+from nemesis.sites import CODE, FILE, LOG
 from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRUCK, Episode
 from nemesis.storm.memory import LEADING, OTHER, STEADY, SUBJECT, SUCCESSOR, WITHOUT_FAULTS
 from nemesis.storm.parameters import log_uniform
@@ -32,9 +32,13 @@ printed all the time."""
 LANDMARKS = 0.4
 """The share of strikes that go to the system's ``log_events`` or to the sign of a new leader, if the context reaches one."""
 LATEST_OCCURRENCE = 30
+ALTERNATIVES = 5
+"""A strike at a site that is rarely reached may wait for this many sites at once."""
 LINES_SAMPLED = 12
 LINES_BEFORE_CRASH, LINES_ALONE = 4, 12
 """Stalls in one episode: on each node that then crashes, or in all. Most lines are harmless, and a stall costs little."""
+
+_WRITES = f"{FILE}write "
 
 Roles = Mapping[str, tuple[int, int]]
 
@@ -52,16 +56,31 @@ def aftermath(kind: str) -> str:
 
 def trigger_for(episode: Episode, kind: str, context: str, node: str = "") -> str | None:
     """A trigger at a file or log site of that context, on ``node`` or on one that tends to reach it; None if none is known."""
+    return next(iter(_triggers(episode, kind, context, node)), None)
+
+
+def _triggers(episode: Episode, kind: str, context: str, node: str = "", most: int = 1) -> list[str]:
+    """Alternatives, of which the first to occur wins. Another is added only while all so far may well be missed."""
     known = episode.knowledge.known.sites.get(context, {})
     sites: dict[str, Roles] = {
         site: roles for site, roles in known.items() if not site.startswith(CODE) and (not node or SUBJECT in roles)
     }
     if not sites:
-        return None
+        return []
     sites |= {moment: {OTHER: (1, 12), LEADING: (1, 12)} for moment in episode.offer.moments}
-    site = weighted(episode.draw, _weights(episode, kind, context, sites))
-    episode.knowledge.note(f"{kind} in {context}: {site}")
-    roles = sites[site]
+    weights, triggers = _weights(episode, kind, context, sites), []
+    rare = {site for site in weights if site in known and episode.knowledge.reach(context, site) < 1}
+    while weights and len(triggers) < most:
+        site = weighted(episode.draw, weights)
+        if not triggers:
+            episode.knowledge.note(f"{kind} in {context}: {site}")
+        triggers.append(_trigger(episode, site, sites[site], node))
+        least = weights.pop(site) / 4
+        weights = {one: weight for one, weight in weights.items() if {site, one} <= rare and weight >= least}
+    return triggers
+
+
+def _trigger(episode: Episode, site: str, roles: Roles, node: str) -> str:
     role = SUBJECT if node and SUBJECT in roles else weighted(episode.draw, {role: roles[role][0] for role in roles})
     nodes, times = roles[role]
     nth = math.floor(log_uniform(episode.draw, 1, min(times / nodes, LATEST_OCCURRENCE) + 1))
@@ -115,10 +134,13 @@ def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
         role = SUBJECT if node == episode.subject else LEADING if leads else OTHER
         # Work must be under way already. A stalled leader leaves the followers without any, so theirs comes first.
         at_ns = episode.open_ns + steady * episode.beat_ns * (2 if leads and len(nodes) > 1 else 1) // 3
-        for line in _lines(episode, LINES_BEFORE_CRASH if before_crash else LINES_ALONE // len(nodes) or 1, role):
+        lines = _lines(episode, LINES_BEFORE_CRASH if before_crash else LINES_ALONE // len(nodes) or 1, role)
+        for number, line in enumerate(lines):
+            # One after the other: a stall early in a pipeline would keep the work from all later lines.
+            armed_ns = at_ns + steady * number * episode.beat_ns // 12
             until: dict[str, Any] = {"until": f"agent {node} {FAULT}{FOLLOW_UP}"} if before_crash else {}
             length_ns = episode.beat_ns if before_crash else episode.beats(0.02, 1)
-            episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=at_ns, **until)
+            episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=armed_ns, **until)
             episode.struck += [] if node in episode.struck else [node]
     if episode.struck:
         episode.burst(episode.beats(0.6, 0.9), at_ns=episode.open_ns)
@@ -159,7 +181,9 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
     free = not episode.enumerating
     combined = free and episode.context in episode.knowledge.known.sites and episode.chance(0.3)
     at_site &= not free or episode.chance(0.9)
-    trigger = trigger_for(episode, kind, episode.context if combined else episode.stimulus) if at_site else None
+    context = episode.context if combined else episode.stimulus
+    triggers = _triggers(episode, kind, context, most=ALTERNATIVES) if at_site else []
+    trigger = next(iter(triggers), None)
     if trigger is None and kind == STALL:  # it needs a thread, which only an event has
         trigger = episode.pick(episode.offer.moments) if episode.offer.moments else None
     target = "it" if trigger else episode.subject if episode.subject and episode.chance(0.6) else episode.node()
@@ -183,7 +207,12 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
         target = target if everywhere else f"agent:{node}"
     if kind == "partition" and (brief or episode.chance(0.9)):
         when["params"] = {"shape": episode.pick(("isolate", "isolate", "one_way"))}
-    episode.add(kind, target, _length(episode, kind, brief), **when)
+    length_ns = _length(episode, kind, brief)
+    for one in triggers or [trigger]:
+        params = when.get("params")
+        if kind == "power" and (site := event_of(one)).startswith(_WRITES):  # only then is there much to tear
+            params = {"unsynced": episode.choose(f"unsynced at {site}", {"lost": 1.0, "torn": 1.0})}
+        episode.add(kind, target, length_ns, **when | {"on": one, "params": params})
     if class_of(kind) in (ERROR, STALL, DISTURBANCE) and at_site and episode.chance(0.8):
         episode.burst(episode.beats(0.4, 0.8), on=STRUCK)
 

@@ -11,7 +11,7 @@ from nemesis.strategies import fixed_scenarios
 from nemesis.strategies.frame import Frame
 
 RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
-VIRTUAL_RATES, LIGHT_RATES = (30.0, 50.0, 50.0, 80.0, 150.0), (12.0, 16.0, 16.0, 24.0, 40.0)
+VIRTUAL_RATES, LIGHT_RATES = (30.0, 50.0, 50.0, 80.0, 150.0), (4.0, 6.0, 10.0, 16.0, 30.0)
 """In virtual time, a run's cost depends on its operations. The load can be light if bursts are added at critical moments."""
 CLIENTS, FEW_CLIENTS = (4, 8, 8, 16), (2, 3, 4, 8)
 """Many clients leave many requests unfinished on a node that is cut off, but each of them retries during an outage."""

@@ -13,7 +13,7 @@ from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, PlanError, Storm, SystemUsed, validate
 from nemesis.port import AgentView, LinkRule
 from nemesis.sites import SiteWatcher
-from nemesis.storm.backgrounds import BACKGROUNDS, CALM
+from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS
 from nemesis.storm.episode import Offer
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING
 from nemesis.storm.memory import Memory
@@ -206,7 +206,11 @@ def test_a_campaign_uses_every_part_and_every_harmless_kind(campaign):
     faults = [fault for plan in campaign[2] for fault in plan.faults]
     assert {fault.kind for fault in faults if fault.name == "strike"} == set(OFFERED) - {"corrupt", "wipe"}
     parts = {part for fault in faults for part in fault.scenario.split(" + ")}
-    assert parts >= {*BACKGROUNDS, *STIMULI, *FOLLOW_UPS, "action compact"} - {CALM, NOTHING, "long outage"}
+    assert parts >= {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, "action compact"} - {
+        CALM,
+        NOTHING,
+        "long outage",
+    }
 
 
 def test_a_rare_site_is_struck_about_as_often_as_a_frequent_one(campaign):
