@@ -4,13 +4,15 @@ An agent handles one event at a time (a message or a timer) and collects the eff
 to append to the log, timers and trace events. It never reads a clock, and takes random numbers only from the stream it is
 given.
 
+The proposer and the learner are made of parts, which share the context of their role.
+
 Rules that all roles share live here: the order of ballots, what counts as a quorum, and which messages are outdated.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from typing import Any, Protocol
+from collections.abc import Callable, Collection, Mapping
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 import msgspec
 
@@ -98,6 +100,9 @@ class Context:
         self.marker: Marker | None = None
         self.votes_from = 0
         """This node votes from this slot on. Earlier slots precede its readmission."""
+        self.local = LocalRoles()
+        self.planted: Mapping[Any, Any] = {}
+        """Class of a part -> the class to use in its place (``parts.py``)."""
         self.now_ns = 0
         self.timers: dict[str, int] = {}
         self.timer_handlers: dict[str, Callable[[], None]] = {}
@@ -185,20 +190,8 @@ class LocalRoles:
         return True
 
 
-Handler = Callable[[int, Any], None]
-
-
-class Agent:
-    """Base of every role. A role that shares its process with others shares its context with them."""
-
-    role = "agent"
-
-    # Python is slower with objects that have 30 attributes or more outside ``__slots__``. So the largest classes name theirs,
-    # only for speed: any other attribute may be set too.
-    __slots__ = (
-        "__dict__", "__weakref__", "config", "context", "handlers", "incarnations", "local", "node", "quorum_size", "send",
-        "trace",
-    )  # fmt: skip
+class Component:
+    """Base of the roles and their parts: access to the context."""
 
     def __init__(self, context: Context) -> None:
         self.context = context
@@ -206,10 +199,48 @@ class Agent:
         self.node = context.config.node
         self.send = context.gate.send
         self.trace = context.trace
+
+    @property
+    def local(self) -> LocalRoles:
+        return self.context.local
+
+    def set_timer(self, name: str, delay_ns: int) -> None:
+        self.context.timers[name] = self.context.now_ns + delay_ns
+
+    def clear_timer(self, name: str) -> None:
+        self.context.timers.pop(name, None)
+
+    def on_timer(self, name: str, handler: Callable[[], None]) -> None:
+        self.context.timer_handlers[name] = handler
+
+    def randomised_ns(self, lowest_ns: int) -> int:
+        """Uniform in [lowest, 2 × lowest). With equal timeouts two candidates could disturb each other forever."""
+        return lowest_ns + int(self.context.draw() * lowest_ns)
+
+
+Handler = Callable[[int, Any], None]
+Arguments = ParamSpec("Arguments")
+Part = TypeVar("Part", bound=Component)
+
+
+class Agent(Component):
+    """Base of every role. The roles of one process share one context."""
+
+    role = "agent"
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context)
         self.quorum_size = context.config.quorum
         self.handlers: dict[type, Handler] = {}
         self.incarnations: dict[int, int] = {}
-        self.local = LocalRoles()
+        """Sender -> its latest incarnation."""
+
+    def make(
+        self, part: Callable[Concatenate[Context, Arguments], Part], *args: Arguments.args, **kwargs: Arguments.kwargs
+    ) -> Part:
+        """Make a part of this role, or the planted bug that replaces it."""
+        part = self.context.planted.get(part, part)
+        return part(self.context, *args, **kwargs)
 
     # -- events -------------------------------------------------------------------------------------------------------
 
@@ -218,6 +249,7 @@ class Agent:
         if self.is_stale(source, incarnation):
             self.trace("stale", None, 0, None, source)
             return
+        self.incarnations[source] = incarnation
         handler = self.handlers.get(type(message))
         if handler is not None:
             handler(source, message)
@@ -249,7 +281,7 @@ class Agent:
     def on_clock_set_back(self, by_ns: int) -> None:
         """The clock was set back by ``by_ns``: move all times that were noted. (Timers have been moved already.)"""
 
-    # -- what can be seen from outside -------------------------------------------------------------------------------
+    # -- what a host can observe --------------------------------------------------------------------------------------
 
     def applied_slot(self) -> int:
         """Every slot up to this was applied here; 0 for roles without state."""
@@ -258,21 +290,6 @@ class Agent:
     def state_digest(self) -> int | None:
         """Checksum of state and sessions after ``applied_slot``; None for roles without state."""
         return None
-
-    # -- effects ------------------------------------------------------------------------------------------------------
-
-    def set_timer(self, name: str, delay_ns: int) -> None:
-        self.context.timers[name] = self.context.now_ns + delay_ns
-
-    def clear_timer(self, name: str) -> None:
-        self.context.timers.pop(name, None)
-
-    def on_timer(self, name: str, handler: Callable[[], None]) -> None:
-        self.context.timer_handlers[name] = handler
-
-    def randomised_ns(self, lowest_ns: int) -> int:
-        """Uniform in [lowest, 2 × lowest). With equal timeouts two candidates could disturb each other for ever."""
-        return lowest_ns + int(self.context.draw() * lowest_ns)
 
     # -- rules --------------------------------------------------------------------------------------------------------
 
@@ -286,7 +303,4 @@ class Agent:
 
     def is_stale(self, source: int, incarnation: int) -> bool:
         """A message from before its sender's restart is dropped, because the sender may have forgotten it."""
-        known = self.incarnations.get(source, 0)
-        if incarnation > known:
-            self.incarnations[source] = incarnation
-        return incarnation < known
+        return incarnation < self.incarnations.get(source, 0)

@@ -12,11 +12,33 @@ from paxos_impl.files import Files
 from paxos_impl.gate import Gate
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.learner import Learner
+from paxos_impl.learning.applier import Applier
+from paxos_impl.learning.catch_up import CatchUpClient
+from paxos_impl.learning.checksums import Checksums
+from paxos_impl.learning.chosen import ChosenValues
+from paxos_impl.learning.fetcher import SnapshotFetcher
+from paxos_impl.learning.scans import Scans
+from paxos_impl.learning.schedule import SnapshotSchedule
+from paxos_impl.learning.server import CatchUpServer
+from paxos_impl.learning.snapshots import Snapshots
 from paxos_impl.log import Log
 from paxos_impl.marker import Marker
 from paxos_impl.members import Members
 from paxos_impl.promises import PromiseBook
 from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.changes import Changes
+from paxos_impl.proposing.collector import PromiseCollector
+from paxos_impl.proposing.election import Election
+from paxos_impl.proposing.followers import Followers
+from paxos_impl.proposing.leadership import Leadership
+from paxos_impl.proposing.learner_watch import LearnerWatch
+from paxos_impl.proposing.leases import Leases
+from paxos_impl.proposing.own_decrees import OwnDecrees
+from paxos_impl.proposing.phases import Phases
+from paxos_impl.proposing.quorums import Quorums
+from paxos_impl.proposing.reads import Reads
+from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.slots import Slots
 from paxos_impl.replica import Replica
 from paxos_impl.sessions import StateMachine
 from paxos_impl.tally import Tally
@@ -37,6 +59,29 @@ class Parts:
     client: type[ClientSession] = ClientSession
     marker: type[Marker] = Marker
     members: type[Members] = Members
+    # The parts of a proposer and of a learner, named like the fields that hold them.
+    leadership: type[Leadership] = Leadership
+    slots: type[Slots] = Slots
+    collector: type[PromiseCollector] = PromiseCollector
+    quorums: type[Quorums] = Quorums
+    election: type[Election] = Election
+    followers: type[Followers] = Followers
+    learners: type[LearnerWatch] = LearnerWatch
+    requests: type[Requests] = Requests
+    decrees: type[OwnDecrees] = OwnDecrees
+    phases: type[Phases] = Phases
+    leases: type[Leases] = Leases
+    read_only: type[Reads] = Reads
+    changes: type[Changes] = Changes
+    chosen: type[ChosenValues] = ChosenValues
+    applier: type[Applier] = Applier
+    scans: type[Scans] = Scans
+    checksums: type[Checksums] = Checksums
+    snapshots: type[Snapshots] = Snapshots
+    schedule: type[SnapshotSchedule] = SnapshotSchedule
+    server: type[CatchUpServer] = CatchUpServer
+    fetcher: type[SnapshotFetcher] = SnapshotFetcher
+    catch_up: type[CatchUpClient] = CatchUpClient
 
     def make_learner(self, context: Context) -> Learner:
         machine = self.state_machine(self.store(), context.config.max_sessions)
@@ -65,7 +110,9 @@ class Parts:
     ) -> Context:
         log = self.log(files)
         log.on_failed_checkpoint = lambda slot, problem: trace("checkpoint_failed", None, slot, None, problem)
-        return Context(config, log, self.gate(config.node, log), draw, trace, incarnation)
+        context = Context(config, log, self.gate(config.node, log), draw, trace, incarnation)
+        context.planted = dict(zip(vars(CORRECT).values(), vars(self).values(), strict=True))
+        return context
 
 
 CORRECT = Parts()

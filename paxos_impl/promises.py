@@ -15,7 +15,7 @@ import msgspec
 
 from paxos_impl.messages import Ballot, PastVote, Promise
 
-BEHIND_ALL = 1 << 62
+AFTER_ALL_SLOTS = 1 << 62
 """The end of a last page, which covers all further slots."""
 
 
@@ -28,7 +28,7 @@ class PromiseBook:
         self.pages: dict[int, dict[int, int]] = {}
         """Sender -> first slot of a page -> first slot after it."""
         self.last_page: dict[int, int] = {}
-        self.whole: set[int] = set()
+        self.completed: set[int] = set()
         """Senders whose promise is complete: a cache for ``complete``."""
         self.votes: dict[int, list[PastVote]] = {}
         self.floors: dict[int, int] = {}
@@ -36,10 +36,10 @@ class PromiseBook:
     def add(self, source: int, message: Promise) -> None:
         """Add a page of an acceptor's promise. The same page again adds nothing."""
         pages = self.pages.setdefault(source, {})
-        behind = BEHIND_ALL if message.last else message.votes[-1].slot + 1
-        if pages.get(message.start, 0) >= behind:
+        end = AFTER_ALL_SLOTS if message.last else message.votes[-1].slot + 1
+        if pages.get(message.start, 0) >= end:
             return
-        pages[message.start] = behind
+        pages[message.start] = end
         if message.last:
             self.last_page[source] = message.start
         self.floors[source] = max(self.floors.get(source, 0), message.floor)
@@ -50,37 +50,39 @@ class PromiseBook:
         """Drop an acceptor's pages, so that it must report everything again. The votes that it reported are kept."""
         for known in (self.pages, self.last_page, self.floors):
             known.pop(source, None)
-        self.whole.discard(source)
+        self.completed.discard(source)
 
     def complete(self) -> list[int]:
         """Senders whose pages cover every slot that was asked for."""
-        self.whole.update(one for one in self.last_page if one not in self.whole and self.told(one) == BEHIND_ALL)
-        return [source for source in self.last_page if source in self.whole]
+        self.completed.update(
+            one for one in self.last_page.keys() - self.completed if self.first_uncovered(one) == AFTER_ALL_SLOTS
+        )
+        return [source for source in self.last_page if source in self.completed]
 
-    def told(self, source: int) -> int:
+    def first_uncovered(self, source: int) -> int:
         """The first slot that the sender's pages do not cover."""
-        told = self.first_slot
-        for start, behind in sorted(self.pages[source].items()):
-            if start <= told:
-                told = max(told, behind)
-        return told
+        slot = self.first_slot
+        for start, end in sorted(self.pages[source].items()):
+            if start <= slot:
+                slot = max(slot, end)
+        return slot
 
 
-class Answers:
+class ReceivedPages:
     """One acceptor's pages for the current ballot."""
 
-    __slots__ = ("asked", "came", "came_ns", "pages")
+    __slots__ = ("asked", "count", "last_ns", "pages")
 
     def __init__(self) -> None:
         self.pages: list[Promise] = []
-        self.came = 0
+        self.count = 0
         """The number of pages received at this ballot. The others are from earlier ballots."""
-        self.came_ns = 0
+        self.last_ns = 0
         self.asked: Counter[int] = Counter()
         """Slot -> how often an arriving page made the candidate request the pages from that slot on."""
 
 
-class ToldBefore:
+class EarlierPages:
     """An acceptor's pages from a ballot that failed."""
 
     __slots__ = ("ballot", "pages", "told")
@@ -97,10 +99,10 @@ class ToldBefore:
         return [msgspec.structs.replace(page, ballot=ballot, last=False) for page in held]
 
 
-def told_up_to(pages: list[Promise], first_slot: int) -> int:
+def first_unreported(pages: list[Promise], first_slot: int) -> int:
     """The first slot from ``first_slot`` on that no page covers. Slots after the last reported vote may have votes by now."""
-    told = first_slot
+    slot = first_slot
     for page in sorted(pages, key=lambda one: one.start):
-        if page.start <= told and page.votes:
-            told = max(told, page.votes[-1].slot + 1)
-    return told
+        if page.start <= slot and page.votes:
+            slot = max(slot, page.votes[-1].slot + 1)
+    return slot

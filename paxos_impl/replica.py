@@ -17,7 +17,6 @@ from typing import Any
 
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.agent import Agent, Context, LocalRoles, slots_above
-from paxos_impl.election import LEADING
 from paxos_impl.learner import Learner
 from paxos_impl.log import AnyRecord, Checkpoint, CommitRecord
 from paxos_impl.members import Members
@@ -34,6 +33,7 @@ from paxos_impl.messages import (
     Value,
 )
 from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.leadership import LEADING
 from paxos_impl.sessions import Outcome
 
 
@@ -45,16 +45,16 @@ class Replica(Agent, LocalRoles):
         self.acceptor = acceptor
         self.proposer = proposer
         self.learner = learner
-        self.noted: dict[tuple[int, Ballot], int] = {}
+        self.pending_commits: dict[tuple[int, Ballot], int] = {}
         """(leader, ballot) -> commit index of its last Accept, not used yet."""
-        acceptor.local = proposer.local = learner.local = self
-        learner.votes = acceptor.votes
-        acceptor.decided = learner.decided
+        context.local = self
+        learner.chosen.votes = acceptor.votes
+        acceptor.decided = learner.chosen.decided
         self.handlers = {**acceptor.handlers, **learner.handlers, **proposer.handlers}
         self.handlers[Accept] = self.on_accept
         self.handlers[Heartbeat] = self.on_heartbeat
-        self.told_members = frozenset(self.config.acceptors)
-        """The latest members, as last recorded."""
+        self.traced_members = frozenset(self.config.acceptors)
+        """The latest members, as last traced."""
         self.logged_change = 0
         """The log says that every slot before this change of members is chosen."""
         if self.config.by_decree:
@@ -68,7 +68,7 @@ class Replica(Agent, LocalRoles):
             self.on_join_due()
 
     def applied_slot(self) -> int:
-        return self.learner.applied
+        return self.learner.applier.applied
 
     def state_digest(self) -> int | None:
         return self.learner.state_digest()
@@ -78,22 +78,22 @@ class Replica(Agent, LocalRoles):
     def on_accept(self, source: int, message: Accept) -> None:
         self.acceptor.on_accept(source, message)
         if self.acceptor.promised == message.ballot:
-            self.proposer.follow(message.ballot)
+            self.proposer.election.follow(message.ballot)
         if source != self.node:
-            self.noted[source, message.ballot] = message.commit
+            self.pending_commits[source, message.ballot] = message.commit
 
     def rest(self) -> None:
         """Learn what the leaders' Accepts report as chosen. This is done last, because the vote is more urgent."""
-        if self.noted:
-            noted, self.noted = self.noted, {}
-            for (source, ballot), commit in noted.items():
+        if self.pending_commits:
+            pending, self.pending_commits = self.pending_commits, {}
+            for (source, ballot), commit in pending.items():
                 self.learner.note_commit(source, ballot, commit)
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
         if self.config.by_decree:
             self.log_change()
         if self.context.forgot and self.config.by_decree and self.node not in self.members().latest:
-            # It can be added only after catching up. It may also be a member that has forgotten so.
+            # Report progress, since it can be added only after catching up. It may even be a member without knowing.
             self.send(source, HeartbeatReply(message.ballot, NO_BEAT, *self.progress()))
         self.acceptor.on_heartbeat(source, message)
         self.proposer.on_heartbeat(source, message)
@@ -101,23 +101,24 @@ class Replica(Agent, LocalRoles):
 
     def flush(self) -> None:
         if self.config.checksum_every:
-            self.proposer.step_down_if_unsound()
+            self.proposer.election.step_down_if_unsound()
         if self.config.by_decree:
             if self.context.forgot:
                 self.rejoin()
             self.note_members()
         self.proposer.flush()
-        if self.learner.checkpoint_wanted and not self.context.log.checkpointing:
-            self.learner.checkpoint_wanted = False
+        snapshots = self.learner.snapshots
+        if snapshots.checkpoint_wanted and not self.context.log.checkpointing:
+            snapshots.checkpoint_wanted = False
             self.context.log.start_checkpoint(self.checkpoint())
 
     # -- members ------------------------------------------------------------------------------------------------------
 
     def note_members(self) -> None:
-        """Record the membership if it has changed."""
+        """Trace the membership if it has changed."""
         members = self.members()
-        if members.latest.keys() != self.told_members:
-            self.told_members = frozenset(members.latest)
+        if members.latest.keys() != self.traced_members:
+            self.traced_members = frozenset(members.latest)
             self.trace("members", None, members.last_change, None, sorted(members.latest))
             self.on_join_due()
 
@@ -148,15 +149,15 @@ class Replica(Agent, LocalRoles):
         """
         members = self.members()
         knows_it = members.in_force_from(learned) >= members.last_change
-        if knows_it and candidate in members.at(self.learner.learned + 1):
+        if knows_it and candidate in members.at(self.learner.chosen.learned + 1):
             return False
-        return learned <= self.learner.learned and candidate not in members.latest
+        return learned <= self.learner.chosen.learned and candidate not in members.latest
 
     def ask_for_news(self) -> None:
         """A decree may have made this node a member, and the nodes that know this may have been removed. Then no other node
         would campaign and inform it.
         """
-        self.learner.ask_next_peer()
+        self.learner.catch_up.ask_next_peer()
 
     # -- lost memory --------------------------------------------------------------------------------------------------
 
@@ -166,8 +167,10 @@ class Replica(Agent, LocalRoles):
         is_member = self.node in members.latest
         if marker is None or (is_member and not self.context.forgot):
             return
-        if self.proposer.leader >= 0 and not (is_member and members.first_slot_of(self.node, marker.since) is not None):
-            self.send(self.proposer.leader, Join(marker.since))
+        if self.proposer.leadership.leader >= 0 and not (
+            is_member and members.first_slot_of(self.node, marker.since) is not None
+        ):
+            self.send(self.proposer.leadership.leader, Join(marker.since))
         self.set_timer("join", self.config.election_timeout_ns)
 
     def rejoin(self) -> None:
@@ -179,45 +182,45 @@ class Replica(Agent, LocalRoles):
         if slot is None:
             return
         if not self.knows_all_before(slot):
-            if self.learner.applied >= slot - 1:
-                self.learner.take_extra_snapshot()
+            if self.learner.applier.applied >= slot - 1:
+                self.learner.schedule.take_extra_snapshot()
             return
         marker.rejoin(slot)
         self.context.log.sync_names()
         self.context.forgot, self.context.votes_from = "", slot
         self.trace("rejoined", None, slot, None, marker.since)
         self.acceptor.trace_recovered()
-        self.proposer.begin_as_new_member()
+        self.proposer.leadership.begin_as_new_member()
 
     def knows_all_before(self, slot: int) -> bool:
         """A durable snapshot covers every slot before this node's readmission. So what it promises is
         complete, also after a restart: those slots are chosen, and in the others it knows its own votes.
         """
-        return self.learner.durable_slot >= slot - 1
+        return self.learner.snapshots.durable_slot >= slot - 1
 
     # -- bounded log --------------------------------------------------------------------------------------------------
 
     def checkpoint(self) -> Checkpoint:
         """Everything needed after a restart: state, promise, round, votes, and chosen values after the snapshot."""
         learner = self.learner
-        slot = learner.snapshot_slot
-        commit, votes, decided = learner.chosen_in_log(), self.acceptor.votes, learner.decided
+        slot = learner.snapshots.slot
+        commit, votes, decided = learner.snapshots.chosen_in_log(), self.acceptor.votes, learner.chosen.decided
         chosen = tuple(
             (at, decided[at])
             for at in slots_above(decided, slot)
             if not (at <= commit and at in votes and votes[at][1] is decided[at])  # otherwise the vote holds the value
         )
-        return self.acceptor.checkpoint(slot, learner.snapshot_data, self.proposer.round, chosen)
+        return self.acceptor.checkpoint(slot, learner.snapshots.data, self.proposer.leadership.round, chosen)
 
     def on_checkpoint_durable(self, slot: int) -> None:
         """The acceptor compacts its log together with the learner, after the learner's snapshot is durable."""
         self.learner.on_checkpoint_durable(slot)
-        self.acceptor.cut(self.learner.floor)
+        self.acceptor.cut(self.learner.chosen.floor)
 
     def on_peers_silent(self) -> None:
         """Compact the values that the acceptor kept along with the learner."""
         self.learner.on_peers_silent()
-        self.acceptor.cut(min(self.learner.floor, self.learner.durable_slot))
+        self.acceptor.cut(min(self.learner.chosen.floor, self.learner.snapshots.durable_slot))
 
     def on_clock_set_back(self, by_ns: int) -> None:
         for role in (self.acceptor, self.proposer, self.learner):
@@ -226,16 +229,16 @@ class Replica(Agent, LocalRoles):
     # -- what the roles ask each other ---------------------------------------------------------------------------------
 
     def progress(self) -> tuple[int, int]:
-        """(slots applied, slots covered by a durable snapshot)"""
-        return self.learner.applied, self.learner.durable_slot
+        """Returns (slots applied, slots covered by a durable snapshot)."""
+        return self.learner.applier.applied, self.learner.snapshots.durable_slot
 
     def chosen_in_log(self) -> int:
         """The learner knows up to which slot everything is chosen and in the log that they share."""
-        return self.learner.chosen_in_log()
+        return self.learner.snapshots.chosen_in_log()
 
     def learned(self) -> int | None:
         """Every slot up to this was learned here. Phase 1 need not ask about them."""
-        return self.learner.learned
+        return self.learner.chosen.learned
 
     def learn(self, slot: int, ballot: Ballot | None, value: Value) -> bool:
         self.learner.learn(slot, ballot, value)
@@ -244,16 +247,16 @@ class Replica(Agent, LocalRoles):
     def outcome_of(self, command: Command) -> Outcome | None:
         """The result of a command that was executed already, if the learner's sessions remember it."""
         outcome = self.learner.machine.cached(command)
-        return outcome if outcome is None or self.learner.is_sound() else None
+        return outcome if outcome is None or self.learner.checksums.is_sound() else None
 
     def is_sound(self) -> bool:
-        return self.learner.is_sound()
+        return self.learner.checksums.is_sound()
 
     def awaits_checksums(self) -> bool:
-        return self.learner.awaits_checksums()
+        return self.learner.checksums.awaits_checksums()
 
     def last_checksum(self) -> int:
-        return self.learner.last_checksum()
+        return self.learner.checksums.last_checksum()
 
     def members(self) -> Members:
         return self.learner.machine.members
@@ -262,21 +265,21 @@ class Replica(Agent, LocalRoles):
         return self.incarnations.get(node, 0)
 
     def behind(self, source: int, floor: int) -> None:
-        self.learner.hear_commit(source, floor)
+        self.learner.catch_up.ask_first(source, floor)
 
     def backs_another(self) -> bool:
         recent = self.context.now_ns - self.acceptor.promised_ns < self.config.election_timeout_ns
         return recent and self.acceptor.promised[1] != self.node
 
     def news_ns(self) -> int:
-        return self.learner.news_ns
+        return self.learner.catch_up.progress_ns
 
     def read(self, command: Command) -> Any:
         return self.learner.machine.store.execute(command)
 
     def answers_clients(self) -> bool:
         """Only the leader answers. The other replicas apply the same commands and send nothing."""
-        return self.proposer.state == LEADING
+        return self.proposer.leadership.state == LEADING
 
     # -- recovery -----------------------------------------------------------------------------------------------------
 

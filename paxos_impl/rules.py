@@ -11,13 +11,13 @@ import re
 import sys
 from types import FunctionType, ModuleType
 
-from paxos_impl.agent import Agent, LocalRoles
+from paxos_impl.agent import Agent, Component, LocalRoles
+from paxos_impl.mutants.registry import PAPERS
 from paxos_impl.mutants.rules import RULE_METHODS
 from paxos_impl.parts import CORRECT
 
 EVENTS = frozenset((*vars(Agent), *vars(LocalRoles))).difference(*RULE_METHODS.values())
 """Methods that a host calls, or that roles call on each other. They are not rules."""
-PAPERS = {"PTP": "The Part-Time Parliament", "PMS": "Paxos Made Simple", "PML": "Paxos Made Live"}
 _CITED = re.compile(
     r"((?:PTP|PMS|PML|The Part-Time Parliament|Paxos Made Simple|Paxos Made Live|Ongaro's thesis)"
     r",? sections?(?:[^():;]|\([^()]*\) and)*)"
@@ -44,7 +44,7 @@ def rule_classes() -> list[type]:
     for field in dataclasses.fields(CORRECT):
         for class_ in reversed(getattr(CORRECT, field.name).__mro__):
             ours = class_.__module__.startswith("paxos_impl.")
-            if ours and class_ is not LocalRoles and class_ not in found:
+            if ours and class_ not in (Component, LocalRoles) and class_ not in found:
                 found.append(class_)
     return found
 

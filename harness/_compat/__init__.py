@@ -4,7 +4,8 @@
 
 * An old module is the current module itself, not a copy, so patching either affects both. ``python -m`` works too.
 * An old name in a module is imported on first use.
-* An old class member forwards to the new one, and a subclass that overrides the old method overrides the new one.
+* An old class member forwards to the new one, and a subclass that overrides the old method overrides the new one. This
+  includes members that have moved into a part of the object, as those of ``Proposer`` and ``Learner`` have.
 
 The other files here hold code that only old callers need. Nothing imports them until such a caller does.
 """
@@ -96,8 +97,11 @@ class _OldNamesLoader:
 
 
 def _resolve(target: str, default_module: str = "") -> Any:
+    """Look up ``module:name``, or call ``module:function(text)``."""
     module, _, name = target.rpartition(":")
-    return getattr(import_module(module or default_module), name)
+    name, _, text = name.removesuffix(")").partition("(")
+    found = getattr(import_module(module or default_module), name)
+    return found(text) if text else found
 
 
 def _add_old_names(module: ModuleType) -> None:
@@ -116,20 +120,61 @@ def _add_old_names(module: ModuleType) -> None:
 
 
 def add_old_member(owner: type[Any], old: str, new: str) -> None:
-    """Make ``owner.old`` mean ``new``: another member, or a function given as ``module:name``."""
+    """Make ``owner.old`` mean ``new``: another member, ``field.member``, or a function given as ``module:name``."""
     if ":" in new:
         setattr(owner, old, _OldMethod(new))
-        return
-    setattr(owner, old, _RenamedMember(old, new))
+    elif "." in new:
+        if not any(isinstance(member, MovedMember) for member in vars(owner).values()):
+            _on_subclass(owner, lambda subclass: _forward_overrides_to_parts(owner, subclass))
+        setattr(owner, old, MovedMember(*new.split(".")))
+    else:
+        setattr(owner, old, _RenamedMember(old, new))
+        _on_subclass(owner, lambda subclass: _forward_override(owner, subclass, old, new))
+
+
+def _on_subclass(owner: type[Any], adapt: Callable[[type[Any]], None]) -> None:
     previous = vars(owner).get("__init_subclass__")
 
-    def forward_override(subclass: type[Any], /, **options: Any) -> None:
+    def init_subclass(subclass: type[Any], /, **options: Any) -> None:
         (previous.__get__(None, subclass) if previous else super(owner, subclass).__init_subclass__)(**options)
-        nearest = next(base for base in subclass.__mro__ if old in vars(base) or new in vars(base))
-        if nearest is not owner and new not in vars(nearest):
-            setattr(subclass, new, _Override(nearest, old))
+        adapt(subclass)
 
-    owner.__init_subclass__ = classmethod(forward_override)  # type: ignore[assignment]
+    owner.__init_subclass__ = classmethod(init_subclass)  # type: ignore[assignment]
+
+
+def _forward_override(owner: type, subclass: type, old: str, new: str) -> None:
+    nearest = next(base for base in subclass.__mro__ if old in vars(base) or new in vars(base))
+    if nearest is not owner and new not in vars(nearest):
+        setattr(subclass, new, _Override(nearest, old))
+
+
+def _forward_overrides_to_parts(owner: type, subclass: type[Any]) -> None:
+    if overridden_old_members(owner, subclass):
+        subclass.make = _OldMethod("harness._compat.paxos_roles:make")
+
+
+def overridden_old_members(owner: type, subclass: type) -> dict[str, object]:
+    """The members that ``subclass`` overrides although they have left ``owner``, each with its stand-in there."""
+    names = (name for base in subclass.__mro__[: subclass.__mro__.index(owner)] for name in vars(base))
+    return {name: vars(owner)[name] for name in names if isinstance(vars(owner).get(name), MovedMember | _OldMethod)}
+
+
+class MovedMember:
+    """Stands in for a member that is now in the object which ``field`` holds."""
+
+    def __init__(self, field: str, name: str) -> None:
+        self.field, self.name = field, name
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is None:
+            return _resolve("harness._compat.paxos_roles:unbound")(self)
+        part = getattr(instance, self.field)
+        # `super().old()` in an override must reach the part's own method, not the hook that calls the override.
+        is_hooked = self.name in getattr(part, "hooked_methods", ())
+        return getattr(super(type(part), part) if is_hooked else part, self.name)
+
+    def __set__(self, instance: object, value: object) -> None:
+        setattr(getattr(instance, self.field), self.name, value)
 
 
 class _OldMethod:

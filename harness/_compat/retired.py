@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import namedtuple
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, TypeVar
@@ -34,6 +35,10 @@ LATE_COUNTER = "stale-counter"
 LEASES = "leader leases"
 READ_INDEX = "reads by read index"
 MEMBERS = "members that are added and removed by decree"
+AT_ONCE = "members that count before their decree is chosen"
+Waiting = namedtuple("Waiting", "id about source waits_for")
+WAITING: tuple[Waiting, ...] = ()
+"""Bugs that wait for a feature of the built-in Paxos. No more features are planned."""
 T = TypeVar("T")
 MOST_SHAPES = 8
 NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")

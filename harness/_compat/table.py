@@ -12,7 +12,7 @@ def _renamed(pairs: str) -> dict[str, str]:
 
 
 def _now_in(module: str, names: str) -> dict[str, str]:
-    return {name: f"{module}:{name}" for name in names.split()}
+    return {old: f"{module}:{new or old}" for old, new in _renamed(names).items()}
 
 
 def _client_members(owner: str) -> dict[str, str]:
@@ -20,7 +20,26 @@ def _client_members(owner: str) -> dict[str, str]:
     return {f"{owner}.{name}": f"harness._compat.backends:{name}" for name in names}
 
 
+def _members(owner: str, **fields: str) -> dict[str, str]:
+    """Members of ``owner`` that are now in the object that a field holds; those under ``self`` were only renamed."""
+    return {
+        f"{owner}.{old}": f"{field}.{new or old}".removeprefix("self.")
+        for field, names in fields.items()
+        for old, new in _renamed(names).items()
+    }
+
+
+def _bugs(classes: str) -> dict[str, str]:
+    """Bundled planted bugs that were subclasses of a role, as ``Class=ID``."""
+    return {old: f"{_ROLES}:bundled_bug({id_})" for old, id_ in _renamed(classes).items()}
+
+
+_ROLES = "harness._compat.paxos_roles"
+
 MODULES = {
+    **dict.fromkeys(_into("paxos_impl", "", "changes election learner_watch own_decrees quorums reads"), _ROLES),
+    **dict.fromkeys(_into("paxos_impl", "", "requests applier checksums snapshot_transfer snapshots"), _ROLES),
+    "paxos_impl.mutants.waiting": "paxos_impl.mutants.pairs",
     **_into("harness", "harness.paxos", "confirm hypothesis_machine mutation simulated_run"),
     **_into("harness", "harness.paxos.mutation", "matrix override_calls pure_rules"),
     **_into("harness", "harness.devtools", "compare documents known_bugs revisions"),
@@ -157,6 +176,18 @@ NAMES = {
         "SENTENCES": "harness.pytest_fixture:VERDICT_PREFIXES",
     }
     | _now_in("harness.pytest_fixture", "FAULTS_SHOWN Torture failure"),
+    _ROLES: _now_in("paxos_impl.proposing.leadership", "FOLLOWING LEADING POLLING PREPARING ROUNDS_APART")
+    | _now_in("paxos_impl.proposing.election", "MAX_BACKOFF")
+    | _now_in("paxos_impl.proposing.changes", "ANSWER_TIMEOUTS WISHES_KEPT=REQUESTS_KEPT")
+    | _now_in("paxos_impl.proposing.learner_watch", "GONE_TIMEOUTS")
+    | _now_in("paxos_impl.proposing.reads", "BY_INDEX IN_LOG WaitingRead")
+    | _now_in("paxos_impl.learning.applier", "FORGET_EVERY")
+    | _now_in("paxos_impl.learning.checksums", "SLOTS_KEPT TIMES_SLOWER")
+    | _now_in("paxos_impl.learning.fetcher", "FETCH_TRIES PAGES_ON_THE_WAY=PAGES_IN_FLIGHT")
+    | _now_in("paxos_impl.learning.scans", "PIECES_PAUSE_NS")
+    | _now_in("paxos_impl.learning.schedule", "LONGEST_LOG_BYTES")
+    | _now_in("paxos_impl.learning.server", "READING_NS_PER_BYTE SILENT_TIMEOUTS")
+    | _now_in("paxos_impl.learning.snapshots", "LARGE_BYTES"),
     "harness._compat.shrink_by_trying": {"FEW": "harness.search.tactics:FEW_FAULTS"}
     | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
     | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")
@@ -501,15 +532,72 @@ NAMES = {
     | _now_in("harness._compat.retired", "just_enough stand_up"),
     "nemesis.strategies.permanent_faults": {"last_blow": "permanent_fault"},
     "paxos_impl.agent": {"Household": "LocalRoles"},
-    "paxos_impl.learner": _now_in("paxos_impl.snapshot_transfer", "PAGES_ON_THE_WAY"),
-    "paxos_impl.mutants.waiting": _now_in("harness._compat.retired", "LEASES MEMBERS READ_INDEX"),
+    "paxos_impl.learner": _now_in(_ROLES, "FETCH_TRIES PAGES_ON_THE_WAY"),
+    "paxos_impl.leases": _now_in(_ROLES, "Leases"),
+    "paxos_impl.promises": _renamed(
+        "Answers=ReceivedPages BEHIND_ALL=AFTER_ALL_SLOTS ToldBefore=EarlierPages told_up_to=first_unreported"
+    ),
+    "paxos_impl.proposer": _now_in(
+        "paxos_impl.proposing.phases", "FLIGHT_BYTES Proposal RECOVERY_WINDOW REPEATED_BYTES"
+    )
+    | _now_in("paxos_impl.promises", "BEHIND_ALL")
+    | _now_in("paxos_impl.proposing.collector", "SAME_QUESTIONS=MAX_SAME_REQUESTS"),
+    "paxos_impl.mutants.checksums": _bugs(
+        "AsksOnce=K10 DamagedButLeads=K07 DamagedButServes=K06 MajorityOfTheHeard=K11 OneVoiceIsEnough=K05 "
+        "SnapshotCountsAtOnce=K08 SumOfALaterSlot=K03 SumOfAnotherSlot=K04"
+    ),
+    "paxos_impl.mutants.election": _bugs(
+        "BackoffWithoutBound=E25 BallotWithoutOwner=P04 EqualTimeouts=E15 IgnoresNacks=EQ1 IgnoresRoundsSeen=E22 "
+        "KeepsPreparing=EQ4 LogsTheRoundBefore=E27 NoBackoff=EQ2 NoCheckQuorum=E20 NoPreVote=E14 PollsOnce=E28 "
+        "RaisesBallotInPlace=E24 RepeatsTheBallot=E26 RoundNotLogged=P03 RoundNotRecovered=E23 SkipsRounds=EQ3 "
+        "StandsOnlyOnce=E21 TriesAgainAtOnce=P24"
+    ),
+    "paxos_impl.mutants.epochs": _bugs("NoNewEpoch=B01"),
+    "paxos_impl.mutants.large": _bugs(
+        "AnyLength=D09 LeavesOutOneMore=D06 NeverGoesBack=D07 ThawsUnderTheChecksum=D04 WaitingValuesTakeRoom=D05"
+    ),
+    "paxos_impl.mutants.learner": _bugs(
+        "AsksItself=L30 AsksOnce=L24 AsksOnePeer=L25 ChosenNotLogged=L20 ConfirmsAnyBallot=L01 ConfirmsOlderVotes=L05 "
+        "RecoversEveryVote=L22 RecoversVotesFirst=L21 SecondValueReplaces=LQ1 ServesOneSlotOff=L29 ServesUpToANoOp=L35 "
+        "ServesVotes=L07 VouchesForSnapshot=L23"
+    ),
+    "paxos_impl.mutants.member_changes": _bugs(
+        "AddedTooEarly=M33 AnybodyCounts=M41 AsksOnlyTheLatestMembers=M35 CountsByTheLatestMembers=M42 HearsAnybody=M46 "
+        "KnowsNoOtherChange=M38 NeedsNoNewPromises=M36 PreVotesOfTheFounders=M45 ProposesAfterItsRemoval=M31 "
+        "QuorumOfTheFounders=M30 RemovesWhoIsNeeded=M34 TellsOperatorsEarly=M50 TellsOperatorsUnconfirmed=M49 "
+        "TriesAfterItsRemoval=M43"
+    ),
+    "paxos_impl.mutants.members": _bugs("OldSelfCounts=M04"),
+    "paxos_impl.mutants.memory": _bugs("StandsWithoutMemory=M17"),
+    "paxos_impl.mutants.proposer": _bugs(
+        "AcceptedUpTo=P22 AdoptsFirst=P11 AdoptsLastOfEqual=PQ2 AdoptsLowest=P10 AdoptsMostFrequent=P12 ChosenByOneVote=P28 "
+        "CommitsOverGaps=P31 ComparesVotesByRound=P54 CountsItself=P47 CountsItselfTwice=P38 CountsOldAccepted=P30 "
+        "CountsOldPromises=P08 CutsAfterOneLearner=P61 GoesOnBehindItsOwnSlots=P56 HalfIsEnough=P01 "
+        "LeadsAnewWithEachPromise=P40 LeavesASlot=PQ3 LeavesGaps=P17 LosesWhatDoesNotFit=P43 NeverRetransmits=P25 "
+        "NextSlotFromOwnLog=P16 NoOpAtTheTopIsNothing=P48 PreparesAboveGaps=P15 PreparesAboveOwnCommit=P34 "
+        "ProposesOwnValue=P14 ProposesRetriesAgain=P46 RetransmitsAnotherCommand=P18 RetransmitsMore=P42 "
+        "RetransmitsNothing=P27 ShiftsInherited=P37 StableAtOneLearner=P33 TakesOverWithoutWord=P62 WindowCountsSlots=P60"
+    ),
+    "paxos_impl.mutants.reads": _bugs(
+        "AnyAnswerWillDo=R10 AsksNobody=R01 ClocksAreEqual=R13 CountsTwice=R05 FollowerAnswers=R09 FromTheAnswer=R11 "
+        "FromTheLatestBeat=R12 HeardLately=R08 KeepsItsLeases=R18 LeadsSoHasLease=R14 NotYetApplied=R04 OldAnswerCounts=R02 "
+        "OldVotesCount=R06 OneLeaseIsEnough=R17 OwnCommitIndex=R03"
+    )
+    | _renamed("LastAnswers=AnswersReadsOnStepDown"),
+    "paxos_impl.mutants.snapshot": _bugs(
+        "CutsWhenTaken=N09 FetchesAllPages=NQ3 InstallsOlder=N03 LabelTooHigh=N02 LabelTooLow=N01 MixesPages=N08 "
+        "PagesAsTheyCame=N16 SendsNoSnapshot=N10"
+    ),
+    "paxos_impl.mutants.transport": _bugs("SharesTheBatch=T03"),
+    "paxos_impl.mutants.pairs": _now_in("harness._compat.retired", "AT_ONCE LEASES MEMBERS READ_INDEX WAITING Waiting"),
     "paxos_impl.node": _now_in("harness._compat.retired", "T"),
     "paxos_impl.process.host": _now_in("harness.ipc.children", "die_with_parent"),
     "paxos_impl.process.mailbox": _now_in("harness.ipc.frames", "HEAD decode_control targets_of")
     | _now_in("harness.ipc.seq_queue", "KERNEL_BYTES MAX_FRAME_BYTES MAX_PACKET_BYTES PIECE SOCKET_BUFFER_BYTES"),
     "reports.nodes": _now_in("harness._compat.retired", "LONGEST_LOG"),
 }
-"""Current module -> old name -> ``module:name``, or just ``name`` if it is in the same module."""
+"""Current module -> old name -> ``module:name``, just ``name`` if it is in the same module, or
+``module:function(text)`` if it must be made."""
 
 MEMBERS = {
     "harness.checkers.case": _renamed(
@@ -546,22 +634,70 @@ MEMBERS = {
     "harness.workloads.workload": {"Workload.whole": "is_complete"},
     "nemesis.faults.messages": {"Tally.evidence": "harness._compat.retired:evidence"},
     "paxos_impl.agent": {
-        "Agent.household": "local",
+        "Agent.household": "context.local",
         "Context.next_deadline_ns": "harness._compat.retired:next_deadline_ns",
     },
-    "paxos_impl.own_decrees": {"OwnDecrees.heed_state": "step_down_if_unsound"},
-    "paxos_impl.proposer": {"Proposer.go_on_from": "add_promise_page", "Proposer.fill_up": "fill_to_new_members"},
-    "paxos_impl.learner": {"Learner.go_on_asking": "request_more_values", "Learner.tell_position": "report_position"},
-    "paxos_impl.checksums": {
-        "Checksums.make_up_for": "compute_skipped_checksum",
-        "Checksums.judges": "checksum_voters",
-        "Checksums.stood_at": "applied_when_asked",
-    },
-    "paxos_impl.learner_watch": {"LearnerWatch.count_without_the_gone": "count_stable_of_reachable"},
-    "paxos_impl.snapshots": {"Snapshots.is_worth_it": "is_large_snapshot_due"},
+    "paxos_impl.promises": _members("PromiseBook", self="told=first_uncovered whole=completed")
+    | _members("ReceivedPages", self="came=count came_ns=last_ns"),
+    "paxos_impl.proposer": {"Proposer.is_quorum": f"{_ROLES}:is_quorum"}
+    | _members(
+        "Proposer",
+        self="count_without_the_gone=count_stable_of_reachable fill_up=fill_to_new_members heed_floors=skip_compacted "
+        "heed_members=check_next_members pass_over=leave_to_learners waits_in_vain=is_catch_up_stalled",
+        leadership="ballot begin_as_new_member is_log_long leader leader_ballot log_round may_lead next_ballot note_round "
+        "recover_round round rounds_logged state",
+        slots="advance_commit chosen_above commit commit_index first_slot inherited last_open next_slot proposals",
+        collector="answers=received ask_for_more go_on_from=add_promise_page is_silent make_book note_incarnation "
+        "prepare_for promise_quorum=promised promised_in promises=book send_prepare still_holds told_before=earlier_pages",
+        quorums="counts_vote electors has_promises is_chosen is_member is_quorum_among knows_members_of=is_ready_for "
+        "leads_among majority_of may_try=may_campaign memberships_from promised_by voters votes_in",
+        election="ask_for_pre_votes await_leader backoff_factor counts_pre_vote election_wait_ns failures follow "
+        "has_pre_votes heed_state=step_down_if_unsound is_refused may_stand=may_campaign_after_data_loss must_yield "
+        "on_election_timeout on_phase_1_timeout on_pre_vote_reply polled position pre_votes step_down wait_ns",
+        followers="beat beat_answered hear heard_ns hears_quorum is_quorum_of is_sign_of_life note_vote "
+        "said_in=answered_in slot_voted",
+        learners="applied_by_a_learner decided known_prefix learner_applied=applied learner_durable=durable "
+        "learner_heard_ns=heard_ns left_out_too_much=needs_skipped_slot missed note_stable on_applied on_floor stable "
+        "stable_slot stable_without_the_gone=stable_slot_of_reachable summing",
+        requests="in_progress is_in_progress problem_with queue refuse release=finish",
+        decrees="ask_for_checksum begin_epoch checksum_asked epoch epoch_has_begun is_checksum_due next_batch "
+        "read_in=read_intervals",
+        phases="counts_accepted counts_promise first_slot_to_prepare has_room inherit learn_chosen may_begin on_chosen "
+        "propose retransmit slots_acknowledged slots_to_close top_slot value_to_propose "
+        "value_to_retransmit",
+        leases="beat_sent_ns give_up_leases holds_lease lease_ns leased_from_ns note_lease",
+        read_only="answer_read answer_reads has_led_since is_applied note_beat proof_for read_index reads=waiting skips_log",
+        changes="applied_by asked_after beat_before beat_of can_do_without_the_old=new_members_know_change can_vote "
+        "change_members commits has_caught_up has_led_since_asked is_done is_under_way knows_latest_members newcomers "
+        "note_position on_change_members on_join problem_with_change proposed unanswered why_not=reason_to_wait "
+        "would_serve=has_live_quorum would_undo",
+    ),
+    "paxos_impl.learner": _members(
+        "Learner",
+        self="tell_position=report_position",
+        chosen="cut decided floor is_chosen_vote learned log_chosen on_second_value recover_chosen recovering tally votes",
+        applier="answer applied outcomes snapshot_content",
+        scans="image reads_frozen_entries summing",
+        checksums="agreed_by_majority awaits_checksums begin_checksum compare confirmed damaged decree_slot doubted "
+        "is_needed_for is_sound judges=checksum_voters last_checksum make_up_for=compute_skipped_checksum "
+        "may_be_confirmed note_checksum note_repair on_comparison_due on_confirmed on_damaged on_piece_of_sum_due "
+        "stood_at=applied_when_asked sum_began_ns summed_at told=reported undecided",
+        snapshots="applied_bytes checkpoint_wanted chosen_in_log counts_at_once=is_usable digest_of_small=digest_if_small "
+        "durable_slot extra_slot grown_bytes installed_over installed_slot is_large logged_before logged_bytes "
+        "most_state_bytes=max_state_bytes on_piece_due on_snapshot_taken snapshot_data=data snapshot_slot=slot "
+        "take_snapshot taken_bytes unconfirmed write_checkpoint",
+        schedule="is_log_too_long is_snapshot_slot is_worth_it=is_large_snapshot_due slots_apart take_extra_snapshot "
+        "take_snapshot_if_due turns_waited wants_snapshot",
+        server="begin_transfer catching_up cut_slot is_cut keep_for kept_above may_send_snapshots on_catch_up "
+        "on_fetch_page send_page served values_to_serve",
+        fetcher="assemble fetch_pages fetch_tries is_fetching may_install page_came_ns=last_page_ns page_count "
+        "page_wait_ns pages pages_asked pages_of pages_to_fetch same_snapshot whole_up_to",
+        catch_up="ask_for_values ask_next_peer asked catch_up_peer commit_source go_on_asking=request_more_values "
+        "hear_commit=ask_first known_commit learned_when_asked news_ns=progress_ns on_catch_up_due "
+        "pages_came=pages_received",
+    ),
+    "paxos_impl.replica": _members("Replica", self="noted=pending_commits told_members=traced_members"),
     "paxos_impl.acceptor": {"Acceptor.tell_recovered": "trace_recovered"},
-    "paxos_impl.quorums": {"Quorums.told_before": "earlier_pages"},
-    "paxos_impl.reads": {"Reads.said_in": "answered_in"},
-    "paxos_impl.changes": {"Changes.why_not": "reason_to_wait"},
 }
-"""Current module -> ``Class.old_member`` -> the new member, or ``module:function`` for a method that only old callers use."""
+"""Current module -> ``Class.old_member`` -> the new member, ``field.member`` if it has moved into a part, or
+``module:function`` for a method that only old callers use."""

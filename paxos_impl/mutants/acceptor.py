@@ -1,8 +1,9 @@
-"""Planted bugs of the acceptor: what it promises, votes, remembers and tells."""
+"""Planted bugs of the acceptor: its promises and votes, and how it logs and reports them."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 
 import msgspec
 
@@ -11,133 +12,104 @@ from paxos_impl.log import Checkpoint, PromiseRecord, VoteRecord
 from paxos_impl.messages import NO_BALLOT, Accept, Accepted, Ballot, PastVote, Prepare, Promise, Value
 from paxos_impl.mutants.registry import mutant
 
+bug = partial(mutant, paper="PMS, 2.2", oracle="vote", breaks="A")
 
-@mutant(
+
+@bug(
     "A01",
-    "a promise is not written to the log",
-    rule="a promise is durable before it is said",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="A",
-    source="Synod B3; the seed package",
+    rule="a promise is durable before it is sent",
+    paper="PTP, 2.3",
+    source="Synod B3; an earlier Paxos",
     oracle="promise",
 )
 class PromiseNotLogged(Acceptor):
+    """A promise is not written to the log."""
+
     def log_promise(self, ballot: Ballot) -> None:
         pass
 
 
-@mutant(
+@bug(
     "A02",
-    "a vote is not written to the log",
-    rule="a vote is durable before it is said",
-    paper="The Part-Time Parliament, 2.3",
+    rule="a vote is durable before it is sent",
+    paper="PTP, 2.3",
     breaks="AD",
-    source="the seed package (amnesia)",
-    oracle="vote",
+    source="an earlier Paxos",
     difficulty="easy",
 )
 class VoteNotLogged(Acceptor):
+    """A vote is not written to the log."""
+
     def log_vote(self, ballot: Ballot, slot: int, value: Value) -> None:
         pass
 
 
-@mutant(
-    "A04",
-    "accepting does not raise the promise",
-    rule="accepting is promising",
-    paper="Paxos Made Simple, 2.2",
-    breaks="A",
-    source="the seed package; cassandra PR 1327",
-    oracle="promise",
-)
+@bug("A04", rule="accepting is promising", source="an earlier Paxos; cassandra PR 1327", oracle="promise")
 class AcceptDoesNotPromise(Acceptor):
+    """Accepting does not raise the promise."""
+
     def raise_promise(self, ballot: Ballot) -> None:
         pass
 
 
-@mutant(
-    "A05",
-    "accepts without looking at the promise",
-    rule="accept unless a higher ballot was promised",
-    paper="Paxos Made Simple, 2.2",
-    breaks="A",
-    oracle="promise",
-    difficulty="easy",
-)
+@bug("A05", rule="accept unless a higher ballot was promised", oracle="promise", difficulty="easy")
 class AcceptIgnoresPromise(Acceptor):
+    """The acceptor accepts without checking its promise."""
+
     def may_accept(self, ballot: Ballot, slot: int) -> bool:
         return True
 
 
-@mutant(
-    "A07",
-    "in a slot it voted in, a lower ballot's Accept overwrites the vote",
-    rule="accept unless a higher ballot was promised",
-    paper="Paxos Made Simple, 2.2",
-    breaks="A",
-    source="the seed package, second half",
-    oracle="promise",
-)
+@bug("A07", rule="accept unless a higher ballot was promised", source="an earlier Paxos", oracle="promise")
 class LowerBallotOverwrites(Acceptor):
+    """In a slot with a vote, an Accept of a lower ballot overwrites that vote."""
+
     def may_accept(self, ballot: Ballot, slot: int) -> bool:
         return slot in self.votes or super().may_accept(ballot, slot)
 
 
-@mutant(
-    "A08",
-    "a promise leaves out the votes",
-    rule="a promise tells every vote",
-    paper="Paxos Made Simple, 2.2, phase 1b",
-    breaks="A",
-    oracle="vote",
-    difficulty="easy",
-)
+@bug("A08", rule="a promise reports every vote", paper="PMS, 2.2, phase 1b", difficulty="easy")
 class PromiseWithoutVotes(Acceptor):
+    """A promise omits the votes."""
+
     def promise_content(self, slot: int) -> list[PastVote]:
         return [vote for vote in super().promise_content(slot) if vote.chosen]
 
 
-@mutant(
+@bug(
     "A09",
-    "a promise leaves out the slots known chosen",
-    rule="a promise tells every vote and every chosen value",
-    paper="Paxos Made Simple, 3",
-    breaks="A",
+    rule="a promise reports every vote and every chosen value",
+    paper="PMS, 3",
     source="paxi (reproduced)",
-    oracle="vote",
-    deployments=("collapsed",),
+    deployments="collapsed",
 )
 class PromiseWithoutChosen(Acceptor):
+    """A promise omits the slots that are known to be chosen."""
+
     def promise_content(self, slot: int) -> list[PastVote]:
         return [vote for vote in super().promise_content(slot) if not vote.chosen]
 
 
-@mutant(
-    "A11",
-    "a new promise forgets the votes",
-    rule="votes outlive promises",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="A",
-    oracle="vote",
-    difficulty="easy",
-)
+@bug("A11", rule="votes outlive promises", paper="PTP, 2.3", difficulty="easy")
 class PromiseResetsVotes(Acceptor):
+    """A new promise forgets the votes."""
+
     def make_promise(self, ballot: Ballot) -> None:
         super().make_promise(ballot)
         self.votes.clear()
 
 
-@mutant(
+@bug(
     "L11",
-    "a late Accept that comes twice cuts off the votes behind it",
     rule="a vote lasts until a higher ballot's replaces it",
-    paper="The Part-Time Parliament, 2.3",
+    paper="PTP, 2.3",
     breaks="DA",
     source="PySyncObj (reproduced); Raft 5.3",
-    oracle="vote",
     difficulty="hard",
 )
 class LateAcceptTruncates(Acceptor):
+    """A late duplicate of an Accept deletes the votes after its slot."""
+
     def on_accept(self, source: int, message: Accept) -> None:
         if message.slot in self.votes:
             for slot in [slot for slot in self.votes if slot > message.slot]:
@@ -145,214 +117,139 @@ class LateAcceptTruncates(Acceptor):
         super().on_accept(source, message)
 
 
-@mutant(
-    "A17",
-    "one variable for the ballot promised and the ballot voted in",
-    rule="prevVote keeps the ballot of the vote",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="A",
-    source="EPaxos, arXiv 1906.10917",
-    oracle="vote",
-)
+@bug("A17", rule="prevVote keeps the ballot of the vote", paper="PTP, 2.3", source="EPaxos, arXiv 1906.10917")
 class VoteToldAtPromise(Acceptor):
+    """One variable holds both the promised ballot and the ballot of the vote."""
+
     def promise_content(self, slot: int) -> list[PastVote]:
         content = super().promise_content(slot)
         return [vote if vote.chosen else msgspec.structs.replace(vote, ballot=self.promised) for vote in content]
 
 
-@mutant(
-    "A20",
-    "a vote read back from the log does not raise the promise",
-    rule="accepting is promising, over restarts too",
-    paper="Paxos Made Simple, 2.2",
-    breaks="A",
-    oracle="promise",
-)
+@bug("A20", rule="accepting is promising, across restarts too", oracle="promise")
 class RecoveredVoteDoesNotPromise(Acceptor):
+    """A vote read back from the log does not raise the promise."""
+
     def recover_vote(self, record: VoteRecord) -> None:
         promised = self.promised
         super().recover_vote(record)
         self.promised = promised
 
 
-@mutant(
-    "A21",
-    "the checkpoint leaves out the promise",
-    rule="a checkpoint holds all that must not be forgotten",
-    paper="Paxos Made Live, 5.5",
-    breaks="A",
-    oracle="promise",
-)
+@bug("A21", rule="a checkpoint holds all that must not be forgotten", paper="PML, 5.5", oracle="promise")
 class CheckpointWithoutPromise(Acceptor):
+    """The checkpoint omits the promise."""
+
     def checkpoint(self, slot: int, state: bytes, round_: int, chosen: tuple[tuple[int, Value], ...]) -> Checkpoint:
         made = super().checkpoint(slot, state, round_, chosen)
         return msgspec.structs.replace(made, promised=NO_BALLOT)
 
 
-@mutant(
-    "A22",
-    "the checkpoint leaves out the votes",
-    rule="a checkpoint holds all that must not be forgotten",
-    paper="Paxos Made Live, 5.5",
-    breaks="AD",
-    oracle="vote",
-)
+@bug("A22", rule="a checkpoint holds all that must not be forgotten", paper="PML, 5.5", breaks="AD")
 class CheckpointWithoutVotes(Acceptor):
+    """The checkpoint omits the votes."""
+
     def checkpoint(self, slot: int, state: bytes, round_: int, chosen: tuple[tuple[int, Value], ...]) -> Checkpoint:
         made = super().checkpoint(slot, state, round_, chosen)
         return msgspec.structs.replace(made, votes=())
 
 
-@mutant(
-    "A23",
-    "a promise of many pages says that its first page is the last",
-    rule="a promise tells every vote",
-    paper="Paxos Made Simple, 2.2, phase 1b",
-    breaks="A",
-    oracle="vote",
-    difficulty="hard",
-)
+@bug("A23", rule="a promise reports every vote", paper="PMS, 2.2, phase 1b", difficulty="hard")
 class FirstPageIsLast(Acceptor):
+    """A promise of many pages says that its first page is the last."""
+
     def promise_pages(self, message: Prepare) -> Iterator[Promise]:
         first = next(iter(super().promise_pages(message)))
         yield msgspec.structs.replace(first, last=True)
 
 
-@mutant(
-    "A24",
-    "a promise begins one slot too high",
-    rule="a promise tells every vote in the slots asked for",
-    paper="Paxos Made Simple, 3",
-    breaks="A",
-    oracle="vote",
-)
+@bug("A24", rule="a promise reports every vote in the slots asked for", paper="PMS, 3")
 class PromiseSkipsFirstSlot(Acceptor):
+    """A promise begins one slot too high."""
+
     def promise_content(self, slot: int) -> list[PastVote]:
         return super().promise_content(slot + 1)
 
 
-@mutant(
-    "A25",
-    "the same value again at a higher ballot is acknowledged, but not recorded as a new vote",
-    rule="a vote bears the ballot it was cast in",
-    paper="Paxos Made Simple, 2.2",
-    breaks="A",
-    oracle="decision, vote",
-)
+@bug("A25", rule="a vote carries the ballot in which it was cast", oracle="decision, vote")
 class SameValueIsNoNewVote(Acceptor):
+    """The same value again at a higher ballot is acknowledged, but not recorded as a new vote."""
+
     def has_voted(self, ballot: Ballot, slot: int, value: Value) -> bool:
         vote = self.votes.get(slot)
         return vote is not None and vote[1] == value
 
 
-@mutant(
-    "A26",
-    "cutting the log forgets the votes above the cut as well",
-    rule="only chosen slots covered by snapshots are cut",
-    paper="Paxos Made Live, 5.5",
-    breaks="A",
-    oracle="vote",
-)
+@bug("A26", rule="only chosen slots covered by snapshots are compacted", paper="PML, 5.5")
 class CutsAllVotes(Acceptor):
+    """Compaction also deletes the votes above the compaction point."""
+
     def cut(self, floor: int) -> None:
         if floor > self.floor:
             self.votes.clear()
         super().cut(floor)
 
 
-@mutant(
-    "A27",
-    "promises a lower ballot after a higher one",
-    rule="P1a",
-    paper="Paxos Made Simple, 2.2",
-    breaks="A",
-    oracle="promise",
-    difficulty="easy",
-)
+@bug("A27", rule="P1a", oracle="promise", difficulty="easy")
 class PromisesAnything(Acceptor):
+    """The acceptor promises a lower ballot after a higher one."""
+
     def on_prepare(self, source: int, message: Prepare) -> None:
         self.promised = min(self.promised, message.ballot)
         super().on_prepare(source, message)
 
 
-@mutant(
+@bug(
     "A28",
-    "recovery reads the votes behind the checkpoint, not the promises",
-    rule="neither promise nor votes sink, over all incarnations",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="A",
+    rule="neither the promise nor a vote ever decreases, even across restarts",
+    paper="PTP, 2.3",
     oracle="promise",
 )
 class PromiseNotRecovered(Acceptor):
+    """Recovery reads the votes after the checkpoint, but not the promises."""
+
     def recover_promise(self, record: PromiseRecord) -> None:
         pass
 
 
-@mutant(
-    "A29",
-    "a promise tells only the last eight votes",
-    rule="a promise tells every vote",
-    paper="Paxos Made Simple, 2.2, phase 1b",
-    breaks="A",
-    oracle="vote",
-    difficulty="easy",
-)
+@bug("A29", rule="a promise reports every vote", paper="PMS, 2.2, phase 1b", difficulty="easy")
 class PromiseTellsTheLastEight(Acceptor):
+    """A promise reports only the last eight votes."""
+
     def promise_content(self, slot: int) -> list[PastVote]:
         return super().promise_content(slot)[-8:]
 
 
-@mutant(
-    "A30",
-    "a promise leaves out the slots that the sender's own log knows chosen",
-    rule="a promise tells every vote and every chosen value",
-    paper="Paxos Made Simple, 3",
-    breaks="A",
-    oracle="vote",
-    deployments=("collapsed",),
-)
+@bug("A30", rule="a promise reports every vote and every chosen value", paper="PMS, 3", deployments="collapsed")
 class PromiseAboveOwnCommit(Acceptor):
+    """A promise omits the slots that the acceptor's log has as chosen."""
+
     def promise_content(self, slot: int) -> list[PastVote]:
         return super().promise_content(max(slot, self.chosen_in_log() + 1))
 
 
-@mutant(
-    "A31",
-    "a promise does not say that values were cut",
-    rule="a promise tells up to where values were cut",
-    paper="Paxos Made Live, 5.5",
-    breaks="A",
-    oracle="vote",
-)
+@bug("A31", rule="a promise reports the compaction point", paper="PML, 5.5")
 class PromiseWithoutFloor(Acceptor):
+    """A promise does not report that values were compacted."""
+
     def promise_pages(self, message: Prepare) -> Iterator[Promise]:
         for page in super().promise_pages(message):
             yield msgspec.structs.replace(page, floor=0)
 
 
-@mutant(
-    "A32",
-    "of the votes of one batch only the first is logged",
-    rule="a vote is durable before it is said",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="AD",
-    oracle="vote",
-)
+@bug("A32", rule="a vote is durable before it is sent", paper="PTP, 2.3", breaks="AD")
 class LogsTheFirstOfABatch(Acceptor):
+    """Only the first vote of a batch is logged."""
+
     def log_vote(self, ballot: Ballot, slot: int, value: Value) -> None:
         if not self.context.log.pending:
             super().log_vote(ballot, slot, value)
 
 
-@mutant(
-    "A33",
-    "recovery keeps the first vote of a slot, not the last",
-    rule="the vote cast last in a slot counts",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="AD",
-    oracle="vote",
-)
+@bug("A33", rule="the vote cast last in a slot counts", paper="PTP, 2.3", breaks="AD")
 class RecoversTheFirstVote(Acceptor):
+    """Recovery keeps the first vote of a slot, not the last."""
+
     def recover_vote(self, record: VoteRecord) -> None:
         first = self.votes.get(record.slot)
         super().recover_vote(record)
@@ -360,29 +257,24 @@ class RecoversTheFirstVote(Acceptor):
             self.votes[record.slot] = first
 
 
-@mutant(
-    "A34",
-    "of a promise only the round is logged, not whose it is",
-    rule="ballots belong to one node",
-    paper="The Part-Time Parliament, 2.1, B1",
-    breaks="A",
-    oracle="promise",
-)
+@bug("A34", rule="ballots belong to one node", paper="PTP, 2.1, B1", oracle="promise")
 class LogsTheRoundOnly(Acceptor):
+    """Only the round of a promise is logged, not its node."""
+
     def log_promise(self, ballot: Ballot) -> None:
         self.context.log.append(PromiseRecord((ballot[0], 0)))
 
 
-@mutant(
+@bug(
     "A35",
-    "the checkpoint's promise is the highest ballot voted in",
     rule="a checkpoint holds all that must not be forgotten",
-    paper="Paxos Made Live, 5.5",
-    breaks="A",
+    paper="PML, 5.5",
     oracle="promise",
     difficulty="hard",
 )
 class CheckpointPromisesTheHighestVote(Acceptor):
+    """The checkpoint's promise is the highest ballot voted in."""
+
     def checkpoint(self, slot: int, state: bytes, round_: int, chosen: tuple[tuple[int, Value], ...]) -> Checkpoint:
         made = super().checkpoint(slot, state, round_, chosen)
         return msgspec.structs.replace(
@@ -390,15 +282,10 @@ class CheckpointPromisesTheHighestVote(Acceptor):
         )
 
 
-@mutant(
-    "A36",
-    "a refused Accept is acknowledged",
-    rule="accept unless a higher ballot was promised",
-    paper="Paxos Made Simple, 2.2",
-    breaks="A",
-    oracle="decision",
-)
+@bug("A36", rule="accept unless a higher ballot was promised", oracle="decision")
 class AcknowledgesWhatItRefuses(Acceptor):
+    """A refused Accept is acknowledged."""
+
     def on_accept(self, source: int, message: Accept) -> None:
         if self.may_accept(message.ballot, message.slot):
             super().on_accept(source, message)
@@ -406,69 +293,60 @@ class AcknowledgesWhatItRefuses(Acceptor):
             self.send(source, Accepted(message.ballot, message.slot))
 
 
-@mutant(
+@bug(
     "A37",
-    "the log vouches for one slot more than is chosen",
     rule="every slot up to the logged commit index has its chosen value in the log",
-    paper="Paxos Made Live, 5.5",
-    breaks="A",
+    paper="PML, 5.5",
     oracle="decision",
-    deployments=("collapsed",),
+    deployments="collapsed",
 )
 class VouchesForOneMore(Acceptor):
+    """The log claims one slot more than is chosen."""
+
     def chosen_in_log(self) -> int:
         return super().chosen_in_log() + 1
 
 
-@mutant(
-    "A38",
-    "the checkpoint forgets the round",
-    rule="lastTried is kept over checkpoints",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="A",
-    oracle="ballot",
-    deployments=("collapsed",),
-)
+@bug("A38", rule="lastTried is kept across checkpoints", paper="PTP, 2.3", oracle="ballot", deployments="collapsed")
 class CheckpointWithoutRound(Acceptor):
+    """The checkpoint forgets the round."""
+
     def checkpoint(self, slot: int, state: bytes, round_: int, chosen: tuple[tuple[int, Value], ...]) -> Checkpoint:
         return super().checkpoint(slot, state, 0, chosen)
 
 
-@mutant(
+@bug(
     "AQ1",
-    "a repeated Accept is known by its ballot alone",
     rule="a repeated Accept is answered again",
     breaks="",
-    equivalent="a ballot has one value a slot, so the value need not be compared",
-    paper="Paxos Made Simple, 2.2",
+    equivalent="a ballot has one value per slot, so the value need not be compared",
+    oracle="",
 )
 class KnowsVoteByBallot(Acceptor):
+    """A repeated Accept is recognised by its ballot alone."""
+
     def has_voted(self, ballot: Ballot, slot: int, value: Value) -> bool:
         vote = self.votes.get(slot)
         return vote is not None and vote[0] == ballot
 
 
-@mutant(
+@bug(
     "AQ2",
-    "a repeated Prepare of the promised ballot is refused",
     rule="P1a",
     breaks="",
     equivalent="the candidate loses one promise at most and tries again with a higher ballot",
-    paper="Paxos Made Simple, 2.2",
+    oracle="",
 )
 class StrictPrepare(Acceptor):
+    """A repeated Prepare of the promised ballot is refused."""
+
     def may_promise(self, ballot: Ballot) -> bool:
         return self.precedes(self.promised, ballot)
 
 
-@mutant(
-    "A40",
-    "an acceptor says that what it told at an earlier ballot still holds, although it has voted since",
-    rule="what was told holds as long as no vote was cast since",
-    paper="Paxos Made Simple, 2.2",
-    breaks="A",
-    oracle="vote, promise",
-)
+@bug("A40", rule="earlier pages stay valid only until the next vote", oracle="vote, promise")
 class OldAnswerAlwaysHolds(Acceptor):
+    """An acceptor confirms its pages for an earlier ballot, although it has voted since."""
+
     def holds_since(self, ballot: Ballot) -> bool:
         return True

@@ -4,187 +4,124 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import Any
 
 from paxos_impl.learner import Learner
+from paxos_impl.learning.checksums import Checksums
+from paxos_impl.learning.snapshots import Snapshots
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.leadership import Leadership
+from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.sessions import StateMachine
 
 SEEN = "simulated, lockstep with damaged memory"
 
+bug = partial(mutant, paper="PML, 6.2", oracle="checksum", seen_in=SEEN, breaks="R")
 
-@mutant(
-    "K01",
-    "the checksum leaves out the sessions",
-    rule="the checksum covers all that a snapshot has",
-    paper="Paxos Made Live, 6.2",
-    breaks="R",
-    oracle="checksum",
-    seen_in=SEEN,
-)
+
+@bug("K01", rule="the checksum covers all that a snapshot has")
 class SumWithoutSessions(StateMachine):
+    """The checksum omits the sessions."""
+
     def checksum_of_rest(self, outcomes: int) -> int:
         return outcomes
 
 
-@mutant(
-    "K02",
-    "the checksum depends on the order in which keys were written",
-    rule="equal states have equal checksums",
-    paper="Paxos Made Live, 6.2",
-    breaks="P",
-    oracle="checksum",
-    seen_in="simulated, lockstep",
-)
+@bug("K02", rule="equal states have equal checksums", breaks="P", seen_in="simulated, lockstep")
 class SumInOrderOfWriting(StateMachine):
+    """The checksum depends on the order in which keys were written."""
+
     def checksum_of(self, entries: Iterable[tuple[str, Any]]) -> int:
         return super().checksum_of(enumerate(entries))  # type: ignore[arg-type]
 
 
-@mutant(
+@bug(
     "K03",
-    "the checksum is computed when the state has gone on, not at the slot of the decree",
     rule="every replica computes the checksum of its state after the same slot",
-    paper="Paxos Made Live, 6.2",
     breaks="P",
-    oracle="checksum",
     seen_in="simulated, lockstep",
 )
-class SumOfALaterSlot(Learner):
+class ChecksumsLaterSlot(Checksums):
+    """The checksum is computed at a later slot than that of the decree."""
+
     def begin_checksum(self) -> None:
         if "checksum" not in self.context.timers:
             self.context.timer_handlers["checksum"] = super().begin_checksum
             self.set_timer("checksum", self.config.heartbeat_ns // 4)
 
 
-@mutant(
-    "K04",
-    "a checksum is taken for that of the last slot, whichever slot it is of",
-    rule="checksums of one slot are compared",
-    paper="Paxos Made Live, 6.2",
-    breaks="P",
-    oracle="checksum",
-    seen_in="simulated, lockstep",
-)
-class SumOfAnotherSlot(Learner):
+@bug("K04", rule="checksums of one slot are compared", breaks="P", seen_in="simulated, lockstep")
+class ComparesChecksumsOfOtherSlots(Checksums):
+    """A peer's checksum counts for the latest slot, whichever slot it names."""
+
     def note_checksum(self, learner: int, slot: int, checksum: int) -> None:
         super().note_checksum(learner, max(slot, self.undecided), checksum)
 
 
-@mutant(
-    "K05",
-    "whoever is told another checksum believes that its own state is damaged",
-    rule="a state is damaged if a majority has another one",
-    paper="Paxos Made Live, 6.2",
-    breaks="P",
-    oracle="checksum",
-    seen_in=SEEN,
-)
-class OneVoiceIsEnough(Learner):
+@bug("K05", rule="a state is damaged if a majority has another one", breaks="P")
+class OneMismatchMeansDamage(Checksums):
+    """A replica considers its state damaged as soon as one peer's checksum differs."""
+
     def agreed_by_majority(self, told: Mapping[int, int]) -> int | None:
         others = [checksum for learner, checksum in told.items() if learner != self.node]
         return next((one for one in others if one != told.get(self.node)), super().agreed_by_majority(told))
 
 
-@mutant(
-    "K06",
-    "a replica that knows of its damaged state goes on answering clients",
-    rule="a damaged replica answers no client",
-    paper="Paxos Made Live, 6.2",
-    breaks="L",
-    oracle="checksum",
-    seen_in=SEEN,
-)
-class DamagedButServes(Learner):
+@bug("K06", rule="a damaged replica answers no client", breaks="L")
+class DamagedReplicaAnswers(Checksums):
+    """A replica keeps answering clients although it knows that its state is damaged."""
+
     def is_sound(self) -> bool:
         return True
 
 
-@mutant(
-    "K07",
-    "a leader that knows of its damaged state goes on leading",
-    rule="a damaged replica does not lead",
-    paper="Paxos Made Live, 6.2",
-    breaks="L",
-    oracle="checksum",
-    seen_in=SEEN,
-    deployments="collapsed",
-)
-class DamagedButLeads(Proposer):
+@bug("K07", rule="a damaged replica does not lead", breaks="L", deployments="collapsed")
+class DamagedReplicaLeads(Leadership):
+    """A leader keeps leading although it knows that its state is damaged."""
+
     def may_lead(self) -> bool:
         return True
 
 
-@mutant(
-    "K08",
-    "a snapshot counts before anybody has confirmed it: damage gets to the disk and to others",
-    rule="a snapshot counts when a majority has confirmed its checksum",
-    paper="Paxos Made Live, 6.2",
-    breaks="R",
-    oracle="decision, checksum",
-    seen_in=SEEN,
-)
-class SnapshotCountsAtOnce(Learner):
-    def counts_at_once(self, slot: int) -> bool:
+@bug("K08", rule="a snapshot is used when a majority has confirmed its checksum", oracle="decision, checksum")
+class UsesUnconfirmedSnapshot(Snapshots):
+    """A snapshot is used before it is confirmed, so damage reaches the disk and the peers."""
+
+    def is_usable(self, slot: int) -> bool:
         return True
 
 
-@mutant(
-    "K09",
-    "a damaged state is kept, and only what was chosen later is learned from others",
-    rule="a damaged replica gets a good state from others",
-    paper="Paxos Made Live, 6.2",
-    breaks="R",
-    oracle="checksum, decision",
-    seen_in=SEEN,
-)
+@bug("K09", rule="a damaged replica gets a good state from others", oracle="checksum, decision")
 class RepairedFromItself(Learner):
+    """A damaged state is kept, and only later values are fetched from peers."""
+
     def discard_state(self) -> None:
         damaged, sessions = dict(self.machine.store.data), self.machine.sessions
         super().discard_state()
         self.machine.store.data, self.machine.sessions = damaged, sessions
 
 
-@mutant(
-    "K10",
-    "a leader asks for checksums only once",
-    rule="from time to time there is a checksum decree",
-    paper="Paxos Made Live, 6.2",
-    breaks="R",
-    oracle="checksum",
-    seen_in=SEEN,
-)
-class AsksOnce(Proposer):
+@bug("K10", rule="checksum decrees are periodic")
+class OnlyOneChecksumDecree(OwnDecrees):
+    """A leader proposes only one checksum decree."""
+
     def is_checksum_due(self, slot: int) -> bool:
         return not self.checksum_asked and not self.local.last_checksum() and super().is_checksum_due(slot)
 
 
-@mutant(
-    "K11",
-    "a majority of those that have told their checksum is enough: a replica alone confirms itself",
-    rule="a majority of all replicas confirms a state",
-    paper="Paxos Made Live, 6.2",
-    breaks="R",
-    oracle="decision, checksum",
-    seen_in=SEEN,
-)
-class MajorityOfTheHeard(Learner):
+@bug("K11", rule="a majority of all replicas confirms a state", oracle="decision, checksum")
+class MajorityOfReplies(Checksums):
+    """A majority of the checksums received suffices, so a replica can confirm itself."""
+
     def agreed_by_majority(self, told: Mapping[int, int]) -> int | None:
         checksum, count = Counter(told.values()).most_common(1)[0]
         return checksum if count > len(told) // 2 else None
 
 
-@mutant(
-    "K12",
-    "after a repair the old checksums count for the new state",
-    rule="what was told of a state says nothing about the one that replaces it",
-    paper="Paxos Made Live, 6.2",
-    breaks="P",
-    oracle="checksum",
-    seen_in=SEEN,
-    difficulty="hard",
-)
+@bug("K12", rule="the checksums of a state say nothing about its replacement", breaks="P", difficulty="hard")
 class OldSumsStay(Learner):
+    """After a repair, the old checksums count for the new state."""
+
     def forget_checksums(self) -> None:
-        self.summing = None
+        self.scans.summing = None

@@ -2,88 +2,90 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.messages import Ballot, Nack
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.election import Election
+from paxos_impl.proposing.followers import Followers
+from paxos_impl.proposing.leadership import Leadership
+
+bug = partial(mutant, breaks="P")
+liveness_bug = partial(bug, oracle="liveness")
 
 
-@mutant(
+@bug(
     "P03",
-    "the round of a ballot is not written to the log: a restart uses the ballot again",
-    rule="lastTried is durable before its Prepare leaves",
-    paper="The Part-Time Parliament, 2.3",
+    rule="lastTried is durable before its Prepare is sent",
+    paper="PTP, 2.3",
     breaks="A",
-    source="the seed package; phxpaxos #145",
+    source="an earlier Paxos; phxpaxos #145",
     oracle="ballot",
     difficulty="deep",
-    deployments=("classic",),
+    deployments="classic",
 )
-class RoundNotLogged(Proposer):
+class RoundIsNotLogged(Leadership):
+    """The round of a ballot is not logged, so a restart reuses the ballot."""
+
     def log_round(self, ballot: Ballot) -> None:
         pass
 
 
-@mutant(
+@bug(
     "P04",
-    "ballots bear no owner: two nodes use the same one",
     rule="ballots belong to one node",
-    paper="The Part-Time Parliament, 2.1, B1",
+    paper="PTP, 2.1, B1",
     breaks="A",
-    source="the seed package",
+    source="an earlier Paxos",
     oracle="ballot",
     difficulty="easy",
 )
-class BallotWithoutOwner(Proposer):
+class BallotHasNoOwner(Leadership):
+    """Ballots do not contain their node's id, so two nodes use the same one."""
+
     def next_ballot(self) -> Ballot:
         return (self.round + 1, self.config.proposers[0])
 
 
-@mutant(
-    "P05",
-    "ballots are compared by round only",
-    rule="ballots are totally ordered",
-    paper="The Part-Time Parliament, 2.1, B1",
-    breaks="A",
-    oracle="promise",
-)
+@bug("P05", rule="ballots are totally ordered", paper="PTP, 2.1, B1", breaks="A", oracle="promise")
 class ComparesRoundsOnly(Acceptor):
+    """Ballots are compared by round only."""
+
     def precedes(self, first: Ballot, second: Ballot) -> bool:
         return first[0] < second[0]
 
 
-@mutant("P05", "ballots are compared by round only", rule="ballots are totally ordered", breaks="A")
+@bug("P05", rule="ballots are totally ordered", breaks="A")
 class ProposerComparesRoundsOnly(Proposer):
+    """Ballots are compared by round only."""
+
     def precedes(self, first: Ballot, second: Ballot) -> bool:
         return first[0] < second[0]
 
 
-@mutant(
+@bug(
     "P20",
-    "takes the ballot it was refused with as its own",
     rule="a ballot belongs to the node it names",
-    paper="The Part-Time Parliament, 2.1, B1",
+    paper="PTP, 2.1, B1",
     breaks="A",
     source="shared ballot field, as in paxi",
     oracle="ballot",
 )
 class TakesForeignBallot(Proposer):
+    """A refused proposer takes the ballot in the Nack as its own."""
+
     def on_nack(self, source: int, message: Nack) -> None:
-        self.note_round(message.promised)
-        if message.ballot == self.ballot and self.precedes(self.ballot, message.promised):
-            self.ballot = message.promised
+        self.leadership.note_round(message.promised)
+        if message.ballot == self.leadership.ballot and self.precedes(self.leadership.ballot, message.promised):
+            self.leadership.ballot = message.promised
 
 
-@mutant(
-    "P24",
-    "whoever loses a try begins the next at once",
-    rule="backoff",
-    paper="Paxos Made Simple, 2.4",
-    breaks="P",
-    source="duelling proposers",
-    oracle="liveness",
-)
-class TriesAgainAtOnce(Proposer):
+@liveness_bug("P24", rule="backoff", paper="PMS, 2.4", source="duelling proposers")
+class RetriesWithoutBackoff(Election):
+    """A proposer that loses an election begins the next one at once."""
+
     def must_yield(self, promised: Ballot) -> bool:
         if not super().must_yield(promised):
             return False
@@ -92,256 +94,232 @@ class TriesAgainAtOnce(Proposer):
         return False
 
 
-@mutant(
-    "E14",
-    "no pre-vote: a node that was away deposes the leader",
-    rule="pre-vote",
-    paper="Ongaro's thesis, 9.6",
-    breaks="P",
-    source="etcd #9241; SecureValueRecovery #4",
-    oracle="liveness",
-)
-class NoPreVote(Proposer):
+@liveness_bug("E14", rule="pre-vote", paper="Ongaro's thesis, 9.6", source="etcd #9241; SecureValueRecovery #4")
+class SkipsPreVote(Election):
+    """There is no pre-vote, so a returning node deposes the leader."""
+
     def ask_for_pre_votes(self) -> None:
         self.begin_phase_1()
 
 
-@mutant(
+@bug(
     "E15",
-    "election timeouts are fixed and equal",
-    rule="election timeouts are drawn anew each time",
-    paper="Paxos Made Simple, 2.4",
+    rule="each election timeout is random",
+    paper="PMS, 2.4",
     breaks="",
-    equivalent="of candidates of one round the one of the highest node is promised by all and wins; the others wait anew",
+    equivalent="among candidates of one round, the highest node gets all promises and wins",
 )
-class EqualTimeouts(Proposer):
+class FixedTimeouts(Election):
+    """Election timeouts are fixed and equal."""
+
     def election_wait_ns(self) -> int:
         return self.config.election_timeout_ns
 
 
-@mutant(
+@bug(
     "E17",
-    "a refusal with a higher ballot counts as an acknowledgement",
     rule="a leader that sees a higher ballot steps down",
-    paper="Paxos Made Simple, 2.3",
+    paper="PMS, 2.3",
     breaks="LDA",
     oracle="decision",
     difficulty="easy",
 )
 class NackIsAcknowledgement(Proposer):
+    """A Nack counts as a vote."""
+
     def on_nack(self, source: int, message: Nack) -> None:
-        for slot, proposal in list(self.proposals.items()):
+        for slot, proposal in list(self.slots.proposals.items()):
             proposal.accepted_by.add(source)
-            if self.is_chosen(proposal):
-                self.on_chosen(slot, proposal.value)
+            if self.quorums.is_chosen(proposal):
+                self.phases.on_chosen(slot, proposal.value)
 
 
-@mutant(
-    "E20",
-    "a leader that hears nobody goes on leading",
-    rule="check-quorum",
-    paper="Ongaro's thesis, 6.2",
-    breaks="P",
-    oracle="liveness",
-    difficulty="hard",
-)
-class NoCheckQuorum(Proposer):
+@liveness_bug("E20", rule="check-quorum", paper="Ongaro's thesis, 6.2", difficulty="hard")
+class SkipsCheckQuorum(Followers):
+    """A leader that hears from no acceptor keeps leading."""
+
     def hears_quorum(self) -> bool:
         return True
 
 
-@mutant(
-    "E21",
-    "who has once given up leadership never stands for election again",
-    rule="try after an election timeout without a leader",
-    paper="Paxos Made Simple, 2.4",
-    breaks="P",
-    oracle="liveness",
-)
-class StandsOnlyOnce(Proposer):
+@liveness_bug("E21", rule="campaign after an election timeout without a leader", paper="PMS, 2.4")
+class CampaignsOnlyOnce(Election):
+    """A node that has stepped down never campaigns again."""
+
     def step_down(self, reason: str) -> None:
         super().step_down(reason)
         self.clear_timer("election")
 
 
-@mutant(
-    "E22",
-    "rounds seen do not count: a node that lags behind never wins again",
-    rule="next ballot = a round above every one seen",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="P",
-    oracle="liveness",
-)
-class IgnoresRoundsSeen(Proposer):
+@liveness_bug("E22", rule="next ballot = a round above every one seen", paper="PTP, 2.3")
+class IgnoresOtherRounds(Leadership):
+    """A node ignores the rounds of others, so it never wins once it lags."""
+
     def note_round(self, ballot: Ballot) -> None:
         pass
 
 
-@mutant(
+@bug(
     "E23",
-    "a restart forgets the rounds of the log",
     rule="lastTried is read back",
-    paper="The Part-Time Parliament, 2.3",
+    paper="PTP, 2.3",
     breaks="A",
     oracle="ballot",
     difficulty="deep",
-    deployments=("classic",),
+    deployments="classic",
 )
-class RoundNotRecovered(Proposer):
+class RoundIsNotRecovered(Leadership):
+    """A restart forgets the rounds of the log."""
+
     def recover_round(self, round_: int) -> None:
         pass
 
 
-@mutant(
+@bug(
     "E24",
-    "a leader refused by a higher ballot raises its own round and goes on without a new phase 1",
     rule="a new ballot needs a phase 1 of its own",
-    paper="Paxos Made Simple, 3",
+    paper="PMS, 3",
     breaks="A",
     oracle="ballot",
     difficulty="easy",
 )
-class RaisesBallotInPlace(Proposer):
+class RaisesBallotWithoutPhase1(Election):
+    """A leader refused by a higher ballot raises its round and continues without a new phase 1."""
+
     def must_yield(self, promised: Ballot) -> bool:
-        if self.state == "leading" and super().must_yield(promised):
-            self.ballot = self.next_ballot()
+        if self.leadership.state == "leading" and super().must_yield(promised):
+            self.leadership.ballot = self.leadership.next_ballot()
             return False
         return super().must_yield(promised)
 
 
-@mutant(
-    "E25",
-    "each lost try doubles the wait, without a bound",
-    rule="backoff is bounded",
-    paper="Paxos Made Simple, 2.4",
-    breaks="P",
-    oracle="liveness",
-    difficulty="hard",
-)
-class BackoffWithoutBound(Proposer):
+@liveness_bug("E25", rule="backoff is bounded", paper="PMS, 2.4", difficulty="hard")
+class UnboundedBackoff(Election):
+    """Each lost election lengthens the wait, without a bound."""
+
     def backoff_factor(self) -> int:
         return 1 << 2 * min(self.failures, 6)
 
 
-@mutant(
+@liveness_bug(
     "E18",
-    "a clock that is set back leaves the leader heard in the future, and protected until then",
-    rule="times noted move with a clock that is set back",
+    rule="timestamps move with a clock that is set back",
     paper="Ongaro's thesis, 9.6",
-    breaks="P",
-    source="this project's own Paxos (docs/track-record.md)",
-    oracle="liveness",
+    source="this project's own Paxos",
     difficulty="deep",
 )
 class LeaderHeardInTheFuture(Acceptor):
+    """After the clock is set back, the leader counts as heard in the future and is protected until then."""
+
     def on_clock_set_back(self, by_ns: int) -> None:
         pass
 
 
-@mutant(
+@bug(
     "E26",
-    "a lost try is repeated under the same ballot",
     rule="next ballot = a round above every one tried",
-    paper="The Part-Time Parliament, 2.3",
+    paper="PTP, 2.3",
     breaks="AP",
     oracle="ballot, liveness",
     difficulty="easy",
 )
-class RepeatsTheBallot(Proposer):
+class ReusesFailedBallot(Leadership):
+    """A failed election is repeated with the same ballot."""
+
     def next_ballot(self) -> Ballot:
         return self.ballot if self.ballot[0] == self.round else super().next_ballot()
 
 
-@mutant(
+@bug(
     "E27",
-    "the round logged is the one before",
-    rule="lastTried is durable before its Prepare leaves",
-    paper="The Part-Time Parliament, 2.3",
+    rule="lastTried is durable before its Prepare is sent",
+    paper="PTP, 2.3",
     breaks="A",
     oracle="ballot",
     difficulty="easy",
 )
-class LogsTheRoundBefore(Proposer):
+class LogsPreviousRound(Leadership):
+    """The previous round is logged instead of the new one."""
+
     def log_round(self, ballot: Ballot) -> None:
         super().log_round((ballot[0] - 1, ballot[1]))
 
 
-@mutant(
-    "E28",
-    "after a poll that found no quorum nobody polls again",
-    rule="try after an election timeout without a leader",
-    paper="Paxos Made Simple, 2.4",
-    breaks="P",
-    oracle="liveness",
-)
-class PollsOnce(Proposer):
+@liveness_bug("E28", rule="campaign after an election timeout without a leader", paper="PMS, 2.4")
+class PreVotesOnlyOnce(Election):
+    """After a failed pre-vote, a node never tries again."""
+
     def ask_for_pre_votes(self) -> None:
         super().ask_for_pre_votes()
         self.clear_timer("election")
 
 
-@mutant(
+@bug(
     "EQ1",
-    "a leader does not care about refusals",
     rule="a leader that sees a higher ballot steps down",
     breaks="",
-    equivalent="its slots get no quorum any more; the next leader's heartbeat or check-quorum makes it give up",
-    paper="Paxos Made Simple, 2.3 (the refusal is an optimisation)",
+    equivalent="its slots get no quorum, and the next leader's heartbeat or check-quorum makes it step down",
+    paper="PMS, 2.3 (the refusal is an optimisation)",
 )
-class IgnoresNacks(Proposer):
+class NeverYieldsToNacks(Election):
+    """A leader ignores Nacks."""
+
     def must_yield(self, promised: Ballot) -> bool:
         return False
 
 
-@mutant(
+@bug(
     "EQ2",
-    "no backoff",
     rule="backoff",
     breaks="",
     equivalent="timeouts are random and pre-vote lets one candidate through, so duels end by themselves",
-    paper="Paxos Made Simple, 2.4",
+    paper="PMS, 2.4",
 )
-class NoBackoff(Proposer):
+class ConstantBackoff(Election):
+    """There is no backoff."""
+
     def backoff_factor(self) -> int:
         return 1
 
 
-@mutant(
+@bug(
     "EQ3",
-    "each try skips a round",
     rule="next ballot = a round above every one seen",
     breaks="",
-    equivalent="ballots need be higher, not consecutive",
-    paper="The Part-Time Parliament, 2.3",
+    equivalent="ballots must increase, but need not be consecutive",
+    paper="PTP, 2.3",
 )
-class SkipsRounds(Proposer):
+class SkipsTwoRounds(Leadership):
+    """Each attempt skips two rounds."""
+
     def next_ballot(self) -> Ballot:
         return (self.round + 3, self.node)
 
 
-@mutant(
+@bug(
     "EQ4",
-    "phase 1 that takes too long is not given up but asked again",
-    rule="a try that takes an election timeout is given up",
+    rule="a ballot is given up after an election timeout",
     breaks="",
     equivalent="the same Prepare is answered again, and a higher ballot still ends it",
-    paper="Paxos Made Simple, 2.4",
+    paper="PMS, 2.4",
 )
-class KeepsPreparing(Proposer):
+class RepeatsPhase1(Election):
+    """A phase 1 that times out is repeated with the same ballot."""
+
     def on_phase_1_timeout(self) -> None:
-        self.send_prepare(self.config.acceptors)
+        self.quorums.collector.send_prepare(self.config.acceptors)
         self.await_leader()
 
 
-@mutant(
+@bug(
     "E30",
-    "a replica that lags far behind gets pre-votes",
     rule="a replica leads only when it has caught up",
     paper="Ongaro's thesis, 3.6.1",
-    breaks="P",
     oracle="election",
-    deployments=("collapsed",),
+    deployments="collapsed",
 )
 class LaggardMayLead(Acceptor):
+    """A replica that lags far behind gets pre-votes."""
+
     def is_caught_up(self, learned: int) -> bool:
         return True

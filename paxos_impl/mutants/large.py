@@ -2,134 +2,109 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.kv import KeyValueStore, problem_with_length
-from paxos_impl.learner import Learner
+from paxos_impl.learning.scans import Scans
 from paxos_impl.messages import Command, Prepare
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.proposer import FLIGHT_BYTES, Proposer
+from paxos_impl.proposing.learner_watch import LearnerWatch
+from paxos_impl.proposing.phases import FLIGHT_BYTES, Phases
+from paxos_impl.proposing.requests import Requests
 from paxos_impl.sessions import FORGOTTEN, StateMachine
 
+bug = partial(mutant, breaks="P")
+liveness_bug = partial(bug, oracle="liveness")
 
-@mutant(
-    "D01",
-    "after a restart an acceptor sends only the first pages of its promise",
-    rule="a promise goes on where its candidate asks",
-    paper="The Part-Time Parliament, 3.1",
-    breaks="P",
-    oracle="liveness",
-)
+
+@liveness_bug("D01", rule="a promise resumes at the slot that the candidate requests", paper="PTP, 3.1")
 class PromiseBeginsAgain(Acceptor):
+    """After a restart an acceptor sends only the first pages of its promise."""
+
     def is_same_promise(self, message: Prepare) -> bool:
         return False
 
 
-@mutant(
-    "D02",
-    "what is written while a snapshot is encoded gets into it",
-    rule="a snapshot holds the state after one slot",
-    paper="Paxos Made Live, 5.5",
-    breaks="R",
-    oracle="decision",
-)
+@bug("D02", rule="a snapshot holds the state after one slot", paper="PML, 5.5", breaks="R", oracle="decision")
 class WritesNotKeptApart(KeyValueStore):
+    """Writes during the encoding of a snapshot end up in that snapshot."""
+
     def freeze(self) -> dict[str, Any]:
         self.data = dict(self.data)
         return self.data
 
 
-@mutant(
-    "D03",
-    "what was written while a snapshot was encoded is dropped afterwards",
-    rule="the replica goes on while a snapshot is taken",
-    paper="Paxos Made Live, 5.5",
-    breaks="LR",
-    oracle="decision",
+@bug(
+    "D03", rule="the replica keeps applying while a snapshot is taken", paper="PML, 5.5", breaks="LR", oracle="decision"
 )
 class WritesLostAtThaw(KeyValueStore):
+    """Writes during the encoding of a snapshot are dropped afterwards."""
+
     def thaw(self) -> None:
         self.data = getattr(self.data, "maps", [self.data])[-1]
 
 
-@mutant(
-    "D04",
-    "later writes reach the entries whose checksum is being computed",
-    rule="a checksum is that of exactly one slot",
-    paper="Paxos Made Live, 6.2",
-    breaks="R",
-    oracle="checksum",
-)
-class ThawsUnderTheChecksum(Learner):
+@bug("D04", rule="a checksum is that of exactly one slot", paper="PML, 6.2", breaks="R", oracle="checksum")
+class ThawsDuringChecksum(Scans):
+    """Later writes reach the entries whose checksum is being computed."""
+
     def reads_frozen_entries(self) -> bool:
         return self.image is not None and self.summing is None
 
 
-@mutant(
-    "D05",
-    "commands that wait count as bytes in flight",
-    rule="only what is in flight takes room",
-    paper="Paxos Made Simple, 3",
-    breaks="P",
-    oracle="liveness",
-)
-class WaitingValuesTakeRoom(Proposer):
+@liveness_bug("D05", rule="only proposals count towards the bytes in flight", paper="PMS, 3")
+class QueuedCommandsCountAsInFlight(Phases):
+    """Waiting commands count as bytes in flight."""
+
     def has_room(self) -> bool:
-        return super().has_room() and sum(len(command.value or "") for command in self.queue) < FLIGHT_BYTES
+        return super().has_room() and sum(len(command.value or "") for command in self.requests.queue) < FLIGHT_BYTES
 
 
-@mutant(
+@bug(
     "D06",
-    "phase 1 leaves out the slot behind what a learner has applied",
     rule="phase 1 covers every slot not known to be chosen",
-    paper="Paxos Made Simple, 3",
-    breaks="P",
+    paper="PMS, 3",
     oracle="phase-1",
     deployments="classic",
 )
-class LeavesOutOneMore(Proposer):
+class Phase1SkipsOneMoreSlot(LearnerWatch):
+    """Phase 1 skips the slot after the last one that a learner has applied."""
+
     def applied_by_a_learner(self) -> int:
         applied = super().applied_by_a_learner()
         return applied and applied + 1
 
 
-@mutant(
-    "D07",
-    "a leader never fetches slots that its phase 1 left out",
-    rule="phase 1 begins again if a learner asks in vain",
-    paper="Paxos Made Live, 5.5",
-    breaks="P",
-    oracle="liveness",
-    deployments="classic",
+@liveness_bug(
+    "D07", rule="phase 1 begins again if no peer can supply a learner", paper="PML, 5.5", deployments="classic"
 )
-class NeverGoesBack(Proposer):
-    def left_out_too_much(self, learner: int, slot: int) -> bool:
+class NeverFetchesSkippedSlots(LearnerWatch):
+    """A leader never fetches slots that its phase 1 skipped."""
+
+    def needs_skipped_slot(self, learner: int, slot: int) -> bool:
         return False
 
 
-@mutant(
+@bug(
     "D08",
-    "a session is dropped with its long result",
-    rule="only the session unused for longest is removed",
+    rule="only the least recently used session is evicted",
     paper="Ongaro's thesis, 6.3",
     breaks="X",
     oracle="sessions",
 )
 class ForgetsTheSessionToo(StateMachine):
+    """A session is dropped together with its long result."""
+
     def forget_long_results(self) -> None:
         super().forget_long_results()
         self.sessions = {client: one for client, one in self.sessions.items() if one.result != FORGOTTEN}
 
 
-@mutant(
-    "D09",
-    "a request beyond the limit is proposed",
-    rule="what is too long is refused",
-    paper="Paxos Made Simple, 3",
-    breaks="V",
-    oracle="proposal",
-)
-class AnyLength(Proposer):
+@bug("D09", rule="an oversized command is refused", paper="PMS, 3", breaks="V", oracle="proposal")
+class AcceptsAnyLength(Requests):
+    """A request over the size limit is proposed."""
+
     def problem_with(self, command: Command) -> str | None:
         return None if problem_with_length(command) else super().problem_with(command)

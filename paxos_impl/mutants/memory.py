@@ -1,142 +1,116 @@
-"""Planted bugs of nodes that have lost their memory."""
+"""Planted bugs of nodes that have lost their disk."""
 
 from __future__ import annotations
+
+from functools import partial
 
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.marker import Marker
 from paxos_impl.messages import Accept, AnyMessage, Heartbeat, Prepare, PreVote
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.election import Election
+
+bug = partial(mutant, paper="PML, 5.1", oracle="memory", seen_in="runs with lost disks", breaks="AD")
 
 
-@mutant(
+@bug(
     "S04",
-    "a lost disk is taken for that of a new node: it votes again",
     rule="a disk with neither marker nor log was lost",
-    paper="Paxos Made Live, 5.1",
-    breaks="AD",
     source="rethinkdb #5289; atlasdb #1504",
     oracle="promise, vote",
-    seen_in="worlds with lost disks",
 )
 class LostDiskIsNew(Marker):
+    """A node mistakes a lost disk for a new one, and votes again."""
+
     def is_lost(self, names: list[str]) -> bool:
         return False
 
 
-@mutant(
+@bug(
     "M10",
-    "nobody compares the log with the marker: a damaged last record looks like a torn one",
     rule="the marker says how far the log was durable",
-    paper="Paxos Made Live, 5.1",
-    breaks="AD",
     source="protocol-aware recovery (FAST 2018)",
     oracle="promise, vote",
-    seen_in="worlds with disk damage",
+    seen_in="runs with disk damage",
     difficulty="hard",
 )
 class MarkerNotCompared(Marker):
+    """The log is not compared with the marker, so a damaged last record looks like a torn one."""
+
     def lacks(self, end: int) -> bool:
         return False
 
 
-@mutant(
+@bug(
     "M11",
-    "the marker is written once and never again",
     rule="the marker says how far the log was durable",
-    paper="Paxos Made Live, 5.1",
-    breaks="AD",
     oracle="promise, vote",
-    seen_in="worlds with disk damage",
+    seen_in="runs with disk damage",
     difficulty="hard",
 )
 class MarkerStandsStill(Marker):
+    """The marker is written once and never again."""
+
     def note(self, durable: int) -> None:
         if self.durable == 0:
             super().note(durable)
 
 
-@mutant(
+@bug(
     "M12",
-    "a whole log is taken for a shortened one",
-    rule="the log ends before what was durable",
-    paper="Paxos Made Live, 5.1",
+    rule="a log is truncated only if it ends before the marker's offset",
     breaks="P",
-    oracle="memory",
     difficulty="easy",
+    seen_in="simulated, lockstep, free",
 )
 class WholeLogLacksSomething(Marker):
+    """A complete log is mistaken for a truncated one."""
+
     def lacks(self, end: int) -> bool:
         return 0 < end <= self.durable
 
 
-@mutant(
+@bug(
     "M13",
-    "after one more restart a node has forgotten that it lost its memory",
-    rule="a node without memory takes no part, also not after further restarts",
-    paper="Paxos Made Live, 5.1",
-    breaks="AD",
+    rule="a node that lost its disk abstains, even after further restarts",
     oracle="promise, vote",
-    seen_in="worlds with lost disks",
     difficulty="hard",
 )
 class ForgetsThatItForgot(Marker):
+    """After one more restart, a node forgets that it lost its disk."""
+
     def begin_anew(self, why: str) -> None:
         self.forgot = why
         self.files.create(self.name)
 
 
-@mutant(
-    "M14",
-    "a node without memory still promises",
-    rule="a node without memory takes no part",
-    paper="Paxos Made Live, 5.1",
-    breaks="AD",
-    oracle="memory",
-    seen_in="worlds with lost disks",
-)
+@bug("M14", rule="a node that lost its disk abstains")
 class PromisesWithoutMemory(Acceptor):
+    """A node that lost its disk still promises."""
+
     def may_answer(self, message: AnyMessage) -> bool:
         return isinstance(message, Prepare)
 
 
-@mutant(
-    "M15",
-    "a node without memory still votes",
-    rule="a node without memory takes no part",
-    paper="Paxos Made Live, 5.1",
-    breaks="AD",
-    oracle="memory",
-    seen_in="worlds with lost disks",
-)
+@bug("M15", rule="a node that lost its disk abstains")
 class VotesWithoutMemory(Acceptor):
+    """A node that lost its disk still votes."""
+
     def may_answer(self, message: AnyMessage) -> bool:
         return isinstance(message, Accept | Heartbeat)
 
 
-@mutant(
-    "M16",
-    "a node without memory still grants pre-votes",
-    rule="a node without memory takes no part",
-    paper="Paxos Made Live, 5.1",
-    breaks="P",
-    oracle="memory",
-    seen_in="worlds with lost disks",
-)
+@bug("M16", rule="a node that lost its disk abstains", breaks="P")
 class GrantsWithoutMemory(Acceptor):
+    """A node that lost its disk still grants pre-votes."""
+
     def may_answer(self, message: AnyMessage) -> bool:
         return isinstance(message, PreVote)
 
 
-@mutant(
-    "M17",
-    "a node without memory tries to lead: it may use a ballot again",
-    rule="a node that may have forgotten its ballots does not try",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="A",
-    oracle="memory",
-    seen_in="worlds with lost disks",
-)
-class StandsWithoutMemory(Proposer):
-    def may_stand(self) -> bool:
+@bug("M17", rule="a node that may have forgotten its ballots does not campaign", paper="PTP, 2.3", breaks="A")
+class CampaignsAfterDataLoss(Election):
+    """A node that lost its disk campaigns, and may reuse a ballot."""
+
+    def may_campaign_after_data_loss(self) -> bool:
         return True

@@ -2,50 +2,36 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.multi_op import number
 from paxos_impl.mutants.registry import mutant
 
+bug = partial(mutant, paper="PML, 5.6", oracle="witness, linearizability", breaks="L")
 
-@mutant(
-    "G01",
-    "the guard is not looked at",
-    rule="the then-list is executed only if all tests hold",
-    paper="Paxos Made Live, 5.6",
-    breaks="L",
-    oracle="witness, linearizability",
-    difficulty="easy",
-)
+
+@bug("G01", rule="the then-list is executed only if all tests hold", difficulty="easy")
 class GuardAlwaysHolds(KeyValueStore):
+    """The guard is ignored."""
+
     def guard_holds(self, guard: list[Any]) -> bool:
         return True
 
 
-@mutant(
-    "G02",
-    "one test that holds is enough, so an empty guard never holds",
-    rule="the then-list is executed only if all tests hold",
-    paper="Paxos Made Live, 5.6",
-    breaks="L",
-    oracle="witness, linearizability",
-    difficulty="easy",
-)
+@bug("G02", rule="the then-list is executed only if all tests hold", difficulty="easy")
 class OneTestIsEnough(KeyValueStore):
+    """One passing test is enough, so an empty guard never holds."""
+
     def guard_holds(self, guard: list[Any]) -> bool:
         return any(self.test_holds(test, self.data.get(key), operand) for test, key, operand in guard)
 
 
-@mutant(
-    "G03",
-    "the guard is looked at again before each operation, when the first ones have changed what it tests",
-    rule="guard and list see one state",
-    paper="Paxos Made Live, 5.6",
-    breaks="L",
-    oracle="witness, linearizability",
-)
+@bug("G03", rule="the guard is evaluated once, before all operations")
 class GuardLooksAgain(KeyValueStore):
+    """The guard is evaluated again before each operation, after earlier ones have changed what it tests."""
+
     def multi(self, guard: list[Any], lists: list[Any]) -> list[Any]:
         held = self.guard_holds(guard)
         answers = []
@@ -55,58 +41,38 @@ class GuardLooksAgain(KeyValueStore):
         return [held, answers]
 
 
-@mutant(
-    "G04",
-    "after a guard that does not hold, both lists are executed",
-    rule="one of the two lists is executed",
-    paper="Paxos Made Live, 5.6",
-    breaks="L",
-    oracle="witness, linearizability",
-)
+@bug("G04", rule="one of the two lists is executed")
 class BothListsAreExecuted(KeyValueStore):
+    """If the guard fails, both lists are executed."""
+
     def multi(self, guard: list[Any], lists: list[Any]) -> list[Any]:
         held = self.guard_holds(guard)
         answers = self.execute_all(lists[0])
         return [held, answers if held else self.execute_all(lists[1])]
 
 
-@mutant(
-    "G05",
-    "a number that is just large enough is refused",
-    rule="a test compares the entry with the given value",
-    paper="Paxos Made Live, 5.6",
-    breaks="L",
-    oracle="witness",
-)
+@bug("G05", rule="a test compares the entry with the given value", oracle="witness")
 class JustEnoughIsTooLittle(KeyValueStore):
+    """An at-least test fails for a number that equals the bound."""
+
     def test_holds(self, test: str, found: Any, operand: Any) -> bool:
         return number(found) > operand if test == "at-least" else super().test_holds(test, found, operand)
 
 
-@mutant(
-    "G06",
-    "reads see what was there before the command, not what it has appended itself",
-    rule="operations are executed in their order",
-    paper="Paxos Made Live, 5.6",
-    breaks="L",
-    oracle="witness, linearizability",
-)
+@bug("G06", rule="operations are executed in their order")
 class ReadsComeFirst(KeyValueStore):
+    """Reads see the state before the command, not the command's own appends."""
+
     def execute_all(self, operations: list[Any]) -> list[Any]:
         before = [self.read(key) for _, key, _ in operations]
         answers = super().execute_all(operations)
         return [old if f == "read" else new for (f, _, _), old, new in zip(operations, before, answers, strict=True)]
 
 
-@mutant(
-    "G07",
-    "of two operations on one key only the last is executed",
-    rule="operations are executed in their order",
-    paper="Paxos Made Live, 5.6",
-    breaks="LD",
-    oracle="witness, linearizability",
-)
+@bug("G07", rule="operations are executed in their order", breaks="LD")
 class LastOnAKeyWins(KeyValueStore):
+    """Only the last of two operations on one key is executed."""
+
     def execute_all(self, operations: list[Any]) -> list[Any]:
         last = {key: at for at, (f, key, _) in enumerate(operations) if f != "read"}
         return [
@@ -115,16 +81,12 @@ class LastOnAKeyWins(KeyValueStore):
         ]
 
 
-@mutant(
-    "G08",
-    "no sum is below zero: money comes from nowhere",
-    rule="what is added is added to the number that was there",
-    paper="the specification of the store",
-    breaks="L",
-    oracle="witness, linearizability",
-    difficulty="easy",
+@bug(
+    "G08", rule="an add operation adds to the stored number", paper="the specification of the store", difficulty="easy"
 )
 class NoDebts(KeyValueStore):
+    """A sum is never negative, so money appears from nowhere."""
+
     def add(self, key: str, amount: int) -> int:
         self.data[key] = max(0, number(self.data.get(key)) + amount)
         return int(self.data[key])

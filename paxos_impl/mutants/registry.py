@@ -1,13 +1,14 @@
 """Planted bugs: how a mutant is defined, looked up and planted.
 
-A mutant is a subclass of one class of the protocol code that overrides one rule method in about ten lines::
+A mutant is a subclass of one class of the protocol code that overrides one rule method in a few lines::
 
     from paxos_impl.acceptor import Acceptor
     from paxos_impl.mutants.registry import mutant
 
-    @mutant("X1", "a promise is forgotten when it is given", rule="P1a", paper="Paxos Made Simple, 2.2",
-            breaks="A", source="own", oracle="promise", seen_in="any backend with kills")
+    @mutant("X1", rule="P1a", paper="PMS, 2.2", breaks="A", oracle="promise")
     class PromiseNotKept(Acceptor):
+        '''A promise is forgotten when the node restarts.'''
+
         def log_promise(self, ballot):
             pass
 
@@ -23,8 +24,6 @@ import difflib
 import functools
 import hashlib
 import importlib
-import importlib.util
-import inspect
 import linecache
 import sys
 import traceback
@@ -36,6 +35,7 @@ from typing import TypeVar
 from paxos_impl.mutants.source import OWN, text_of
 from paxos_impl.parts import CORRECT, Parts
 
+PAPERS = {"PTP": "The Part-Time Parliament", "PMS": "Paxos Made Simple", "PML": "Paxos Made Live"}
 DEPLOYMENTS = ("collapsed", "classic")
 MARKED = "__mutants__"
 """The module attribute that lists every marked class, including those shadowed by a later class of the same name."""
@@ -65,7 +65,7 @@ class MutantError(ValueError):
 
 @dataclasses.dataclass(frozen=True)
 class Mutant:
-    """One planted bug. ``classes``: place in ``Parts`` -> class that takes it."""
+    """One planted bug. ``classes`` pairs each field of ``Parts`` that it replaces with its own class."""
 
     id: str
     about: str
@@ -101,7 +101,7 @@ Class = TypeVar("Class", bound=type)
 
 def mutant(
     id_: str,
-    about: str,
+    about: str = "",
     *,
     rule: str,
     breaks: str,
@@ -113,16 +113,19 @@ def mutant(
     equivalent: str = "",
     deployments: str | Sequence[str] = DEPLOYMENTS,
 ) -> Callable[[Class], Class]:
-    """Mark a class as a planted bug. ``difficulty``: easy, medium, hard or deep, as measured."""
+    """Mark a class as a planted bug. ``about`` defaults to its docstring. ``paper`` may use the abbreviations in
+    ``PAPERS``. ``difficulty`` is easy, medium, hard or deep, as measured."""
     places = (deployments,) if isinstance(deployments, str) else tuple(deployments)
-    _must_be_sound(id_, places)
+    _validate(id_, places)
+    for short, title in PAPERS.items():
+        paper = paper.replace(f"{short}, ", f"{title}, ")
 
     def mark(class_: Class) -> Class:
         place = place_of(class_)
         _must_override(class_, place)
         made = Mutant(
-            id_, about, rule, paper, breaks, source, oracle, seen_in, difficulty, equivalent, places,
-            class_.__module__.rpartition(".")[2], ((place, class_),),
+            id_, about or _as_phrase(class_.__doc__ or ""), rule, paper, breaks, source, oracle, seen_in,
+            difficulty, equivalent, places, class_.__module__.rpartition(".")[2], ((place, class_),),
         )  # fmt: skip
         setattr(class_, "__mutant__", made)  # noqa: B010
         module = sys.modules.get(class_.__module__)
@@ -133,16 +136,20 @@ def mutant(
     return mark
 
 
-def _must_be_sound(id_: str, deployments: tuple[str, ...]) -> None:
+def _as_phrase(sentence: str) -> str:
+    return " ".join((sentence[:1].lower() + sentence[1:]).split()).removesuffix(".")
+
+
+def _validate(id_: str, deployments: tuple[str, ...]) -> None:
     """Reject ids with separator characters and unknown deployments early."""
     if not id_ or any(one in "+:," for one in id_):
-        raise MutantError(f"the id {id_!r} is not one: write at least one character, and none of + : ,")
+        raise MutantError(f"the id {id_!r} is invalid: write at least one character, and none of + : ,")
     if not deployments or not set(deployments) <= set(DEPLOYMENTS):
         raise MutantError(f"{id_}: deployments={deployments!r} is not made of {' and '.join(map(repr, DEPLOYMENTS))}")
 
 
 def place_of(class_: type) -> str:
-    """The place in ``Parts`` of the protocol class that ``class_`` derives from."""
+    """The field of ``Parts`` that holds the protocol class that ``class_`` derives from."""
     for field in dataclasses.fields(Parts):
         if issubclass(class_, getattr(CORRECT, field.name)):
             return field.name
@@ -153,7 +160,7 @@ def _must_override(class_: type, place: str) -> None:
     """A class that overrides nothing is just the correct code, most likely because of a misspelt method."""
     base = getattr(CORRECT, place)
     own = [name for one in class_.__mro__[: class_.__mro__.index(base)] for name in vars(one) if name[:2] != "__"]
-    known = [name for name in dir(base) if not inspect.ismemberdescriptor(getattr(base, name))]
+    known = dir(base)
     if "__init__" in vars(class_) or any(name in known for name in own):
         return
     close = [near for name in own for near in difflib.get_close_matches(name, known, 1)]
@@ -186,8 +193,7 @@ def mutants_of(module: ModuleType) -> dict[str, Mutant]:
 def all_mutants() -> dict[str, Mutant]:
     found: dict[str, Mutant] = {}
     for family in FAMILIES:
-        if importlib.util.find_spec(f"paxos_impl.mutants.{family}") is not None:
-            found.update(mutants_of(importlib.import_module(f"paxos_impl.mutants.{family}")))
+        found.update(mutants_of(importlib.import_module(f"paxos_impl.mutants.{family}")))
     return found
 
 
@@ -271,7 +277,7 @@ def _line_of(error: BaseException, path: Path) -> str:
 def find(name: str, source_hash: str = "") -> list[Mutant]:
     """Look up ``A01``, ``A01+P05`` or ``FILE.py:ID``. Raises MutantError if ``source_hash`` does not match."""
     found = [_find_one(part) for part in name.split("+")]
-    if source_hash and source_hash != hash_of(found):
+    if source_hash and source_hash != hash_of(found) and source_hash != _released_hash(name, found):
         raise MutantError(
             f"the source of {name} is not the one the plan was made with; plant it anew with --mutant {name}"
         )
@@ -289,18 +295,26 @@ def _find_one(name: str) -> Mutant:
         raise MutantError(f"{id_} names a file; say which of its planted bugs too: {id_}:ID")
     near = difflib.get_close_matches(id_.upper(), known, n=3)
     hint = f"did you mean {' or '.join(map(repr, near))}? " if near else ""
-    raise MutantError(
-        f"no mutant {id_!r} in the registry; {hint}`torture list mutants` tells the {len(known)} there are"
-    )
+    raise MutantError(f"no mutant {id_!r} in the registry; {hint}`torture list mutants` lists all {len(known)}")
 
 
 def hash_of(mutants: Iterable[Mutant]) -> str:
-    hashes = [one.source_hash for one in mutants]
+    return _combine([one.source_hash for one in mutants])
+
+
+def _released_hash(name: str, mutants: list[Mutant]) -> str:
+    """The hash that earlier releases stored in plans, when the bundled bugs had another source but the same behaviour."""
+    lines = Path(__file__).with_name("released_hashes.txt").read_text().splitlines()
+    released = dict(line.split() for line in lines if not line.startswith("#"))
+    return _combine([released.get(part, one.source_hash) for part, one in zip(name.split("+"), mutants, strict=True)])
+
+
+def _combine(hashes: list[str]) -> str:
     return hashes[0] if len(hashes) == 1 else hashlib.sha256("".join(hashes).encode()).hexdigest()
 
 
 def plant(mutants: Iterable[Mutant], parts: Parts = CORRECT) -> Parts:
-    """Put the mutants' classes in their places; two in one place are combined."""
+    """Put the mutants' classes into ``parts``. Two that replace the same class are combined by inheritance."""
     for one in mutants:
         for place, class_ in one.classes:
             present = getattr(parts, place)

@@ -1,126 +1,120 @@
-"""Planted bugs of snapshots and checkpoints: what they hold, when they count, how they travel."""
+"""Planted bugs of snapshots and checkpoints: their content, durability and transfer."""
 
 from __future__ import annotations
+
+from functools import partial
 
 import msgspec
 
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.learner import Learner
+from paxos_impl.learning.applier import Applier
+from paxos_impl.learning.fetcher import SnapshotFetcher
+from paxos_impl.learning.server import CatchUpServer
+from paxos_impl.learning.snapshots import Snapshots
 from paxos_impl.log import Log
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.sessions import Session, StateImage, StateMachine
 
+bug = partial(mutant, paper="PML, 5.5", oracle="decision", breaks="R")
 
-@mutant(
+
+@bug(
     "C03",
-    "snapshots leave out the sessions",
     rule="sessions are part of every snapshot",
-    paper="Ongaro's thesis, 6.3; Paxos Made Live, 5.5",
+    paper="Ongaro's thesis, 6.3; PML, 5.5",
     breaks="X",
     source="atomix PR 1101",
     oracle="exactly-once, decision",
 )
 class SnapshotWithoutSessions(StateMachine):
+    """Snapshots omit the sessions."""
+
     def image(self, slot: int, outcomes: int) -> bytes:
         return msgspec.msgpack.encode(StateImage(slot, outcomes, self.store.snapshot(), {}))
 
 
-@mutant(
+@bug(
     "S07",
-    "the checkpoint gets its name before its content is synced",
-    rule="content before name",
+    rule="a checkpoint's content is synced before its name",
     paper="All File Systems Are Not Created Equal (OSDI 2014)",
     breaks="D",
     source="NoKV #138; hashicorp/consul #3362",
     oracle="crash",
-    seen_in="worlds with power cuts",
+    seen_in="runs with power cuts",
     difficulty="hard",
 )
 class NameBeforeContent(Log):
+    """The checkpoint is renamed before its content is synced."""
+
     def checkpoint_order(self) -> list[str]:
         return ["rename", "sync_name", "cut"]
 
 
-@mutant(
+@bug(
     "S08",
-    "the log is cut before the checkpoint is durable",
-    rule="the name is synced before the old goes",
-    paper="Paxos Made Live, 5.5",
+    rule="a checkpoint's name is synced before old segments are deleted",
     breaks="D",
     oracle="vote, promise",
-    seen_in="worlds with kills",
+    seen_in="runs with kills",
     difficulty="hard",
 )
 class CutsBeforeCheckpoint(Log):
+    """The log is compacted before the checkpoint is durable."""
+
     def checkpoint_order(self) -> list[str]:
         return ["cut", "sync_content", "rename", "sync_name"]
 
 
-@mutant(
+@bug(
     "S27",
-    "the old segments go before the checkpoint's name is synced",
-    rule="the name is synced before the old goes",
+    rule="a checkpoint's name is synced before old segments are deleted",
     paper="All File Systems Are Not Created Equal (OSDI 2014)",
     breaks="",
-    equivalent="changes of a directory reach the disk in order: the old is gone only if the new name is there",
+    equivalent="changes of a directory reach the disk in order: old segments are gone only if the new name exists",
+    oracle="",
 )
 class CutsBeforeName(Log):
+    """The old segments are deleted before the checkpoint's name is synced."""
+
     def checkpoint_order(self) -> list[str]:
         return ["sync_content", "rename", "cut", "sync_name"]
 
 
-@mutant(
-    "N01",
-    "a snapshot says that it covers one slot less than it holds",
-    rule="a snapshot covers exactly the slots it says",
-    paper="Paxos Made Live, 5.5",
-    breaks="XI",
-    source="d-engine #418",
-    oracle="decision",
-)
-class LabelTooLow(Learner):
+@bug("N01", rule="a snapshot covers exactly the slots that it claims", breaks="XI", source="d-engine #418")
+class SnapshotSlotTooLow(Applier):
+    """A snapshot claims one slot less than it holds."""
+
     def snapshot_content(self) -> bytes:
         return self.machine.image(self.applied - 1, self.outcomes)
 
 
-@mutant(
-    "N02",
-    "a snapshot says that it covers one slot more than it holds",
-    rule="a snapshot covers exactly the slots it says",
-    paper="Paxos Made Live, 5.5",
-    breaks="XI",
-    oracle="decision",
-)
-class LabelTooHigh(Learner):
+@bug("N02", rule="a snapshot covers exactly the slots that it claims", breaks="XI")
+class SnapshotSlotTooHigh(Applier):
+    """A snapshot claims one slot more than it holds."""
+
     def snapshot_content(self) -> bytes:
         return self.machine.image(self.applied + 1, self.outcomes)
 
 
-@mutant(
+@bug(
     "N03",
-    "an older snapshot is installed over newer state",
     rule="only a snapshot that covers more is installed",
-    paper="Paxos Made Live, 5.5",
     breaks="DR",
     source="openraft PR 543; etcd PR 1763",
-    oracle="decision",
     difficulty="hard",
 )
-class InstallsOlder(Learner):
+class InstallsOlderSnapshot(SnapshotFetcher):
+    """An older snapshot is installed over newer state."""
+
     def may_install(self, slot: int) -> bool:
         return True
 
 
-@mutant(
-    "N04",
-    "installing a snapshot merges its sessions into those there are",
-    rule="installing replaces everything",
-    paper="Paxos Made Live, 5.5",
-    breaks="R",
-    source="jgroups-raft #301",
-    oracle="decision",
-)
+@bug("N04", rule="installing replaces everything", source="jgroups-raft #301")
 class MergesSessions(StateMachine):
+    """Installing a snapshot merges its sessions into the existing ones."""
+
     def restore(self, data: bytes) -> StateImage:
         before = self.sessions
         image = super().restore(data)
@@ -128,172 +122,124 @@ class MergesSessions(StateMachine):
         return image
 
 
-@mutant(
-    "N07",
-    "installing a snapshot moves the index, the data is not loaded",
-    rule="installing replaces everything",
-    paper="Paxos Made Live, 5.5",
-    breaks="R",
-    source="nodedb #162",
-    oracle="decision",
-    difficulty="easy",
-)
+@bug("N07", rule="installing replaces everything", source="nodedb #162", difficulty="easy")
 class DataNotLoaded(KeyValueStore):
+    """Installing a snapshot advances the applied slot, but does not load the data."""
+
     def restore(self, snapshot: dict[str, object]) -> None:
         pass
 
 
-@mutant(
-    "N08",
-    "pages of two snapshots are put together",
-    rule="pages of one snapshot of one peer make a whole",
-    paper="Paxos Made Live, 5.5",
-    breaks="R",
-    oracle="decision, crash",
-    difficulty="deep",
-)
-class MixesPages(Learner):
+@bug("N08", rule="all pages come from one snapshot of one peer", oracle="decision, crash", difficulty="deep")
+class MixesPagesOfTwoSnapshots(SnapshotFetcher):
+    """Pages of two snapshots are combined."""
+
     def same_snapshot(self, source: int, slot: int) -> bool:
         return self.pages_of != (-1, 0)
 
 
-@mutant(
+@bug(
     "N09",
-    "the values a snapshot covers are cut as soon as it is taken, durable or not",
-    rule="values go when a durable snapshot covers them",
-    paper="Paxos Made Live, 5.5",
+    rule="values are compacted when a durable snapshot covers them",
     breaks="D",
     oracle="decision, liveness",
-    deployments=("collapsed",),
+    deployments="collapsed",
     difficulty="deep",
 )
-class CutsWhenTaken(Learner):
+class CompactsBeforeDurable(Snapshots):
+    """Values are compacted as soon as a snapshot is taken, before it is durable."""
+
     def take_snapshot(self) -> None:
         super().take_snapshot()
-        self.durable_slot = self.snapshot_slot
-        self.cut(self.snapshot_slot)
+        self.durable_slot = self.slot
+        self.chosen.cut(self.slot)
 
 
-@mutant(
-    "N10",
-    "a learner that lags behind the cut gets no snapshot",
-    rule="below the cut the snapshot stands in",
-    paper="Paxos Made Live, 5.5",
-    breaks="P",
-    oracle="liveness",
-)
-class SendsNoSnapshot(Learner):
+@bug("N10", rule="a snapshot replaces compacted values", breaks="P", oracle="liveness")
+class NeverSendsSnapshots(CatchUpServer):
+    """A learner that lags behind the compaction point gets no snapshot."""
+
     def send_page(self, target: int, slot: int, page: int) -> None:
         pass
 
 
-@mutant(
-    "N11",
-    "what was learned above an installed snapshot is taken for applied",
-    rule="slot s is applied when every lower slot is",
-    paper="Paxos Made Live, 5.5",
-    breaks="R",
-    oracle="decision",
-)
+@bug("N11", rule="slot s is applied when every lower slot is")
 class SkipsBehindSnapshot(Learner):
+    """Values learned above an installed snapshot are treated as applied."""
+
     def restore(self, data: bytes) -> None:
         super().restore(data)
-        self.applied = self.learned
+        self.applier.applied = self.chosen.learned
 
 
-@mutant(
-    "N12",
-    "a restored store keeps only the keys it had before",
-    rule="installing replaces everything",
-    paper="Paxos Made Live, 5.5",
-    breaks="R",
-    oracle="decision",
-)
+@bug("N12", rule="installing replaces everything")
 class RestoresKnownKeys(KeyValueStore):
+    """A restored store keeps only the keys it had before."""
+
     def restore(self, snapshot: dict[str, object]) -> None:
         known = self.data
         super().restore({key: value for key, value in snapshot.items() if not known or key in known})
 
 
-@mutant(
-    "N13",
-    "snapshots leave out tombstones",
-    rule="a snapshot holds the whole state",
-    paper="Paxos Made Live, 5.5",
-    breaks="RL",
-    oracle="decision",
-    difficulty="easy",
-)
+@bug("N13", rule="a snapshot holds the whole state", breaks="RL", difficulty="easy")
 class SnapshotWithoutTombstones(KeyValueStore):
+    """Snapshots omit tombstones."""
+
     def snapshot(self) -> dict[str, object]:
         return {key: value for key, value in super().snapshot().items() if not isinstance(value, dict)}
 
 
-@mutant(
-    "N14",
-    "snapshots sort the sessions: which was unused for longest is forgotten",
-    rule="sessions are part of every snapshot",
-    paper="Ongaro's thesis, 6.3",
-    breaks="R",
-    oracle="decision",
-)
+@bug("N14", rule="sessions are part of every snapshot", paper="Ongaro's thesis, 6.3")
 class SnapshotSortsSessions(StateMachine):
+    """Snapshots sort the sessions, which loses their eviction order."""
+
     def image(self, slot: int, outcomes: int) -> bytes:
         return msgspec.msgpack.encode(
             StateImage(slot, outcomes, self.store.snapshot(), dict(sorted(self.sessions.items())))
         )
 
 
-@mutant(
-    "N15",
-    "snapshots keep sessions without their results",
-    rule="sessions are part of every snapshot",
-    paper="Ongaro's thesis, 6.3",
-    breaks="LX",
-    oracle="decision",
-)
+@bug("N15", rule="sessions are part of every snapshot", paper="Ongaro's thesis, 6.3", breaks="LX")
 class SnapshotWithoutResults(StateMachine):
+    """Snapshots keep sessions without their results."""
+
     def image(self, slot: int, outcomes: int) -> bytes:
         bare = {client: Session(one.id, one.seq, None) for client, one in self.sessions.items()}
         return msgspec.msgpack.encode(StateImage(slot, outcomes, self.store.snapshot(), bare))
 
 
-@mutant(
-    "N16",
-    "pages of a snapshot are put together in the order they came",
-    rule="pages in order of their numbers",
-    paper="Paxos Made Live, 5.5",
-    breaks="R",
-    oracle="decision, crash",
-    difficulty="hard",
-)
-class PagesAsTheyCame(Learner):
+@bug("N16", rule="pages are joined in order of their numbers", oracle="decision, crash", difficulty="hard")
+class JoinsPagesInArrivalOrder(SnapshotFetcher):
+    """The pages of a snapshot are joined in order of arrival."""
+
     def assemble(self, pages: int) -> bytes:
         return b"".join(self.pages.values())
 
 
-@mutant(
+@bug(
     "NQ1",
-    "installing a snapshot merges its keys into those there are",
     rule="installing replaces everything",
     breaks="",
     source="jgroups-raft #301",
-    equivalent="keys never go: a delete leaves a tombstone, so every key there is stands in the newer snapshot too",
-    paper="Paxos Made Live, 5.5",
+    equivalent="a delete leaves a tombstone, so the newer snapshot has every existing key",
+    oracle="",
 )
 class MergesKeys(KeyValueStore):
+    """Installing a snapshot merges its keys into the existing ones."""
+
     def restore(self, snapshot: dict[str, object]) -> None:
         super().restore({**self.data, **snapshot})
 
 
-@mutant(
+@bug(
     "NQ3",
-    "all missing pages of a snapshot are asked for at once",
-    rule="the first few pages that are missing",
+    rule="only a few pages are requested at a time",
     breaks="",
-    equivalent="pages are put together by their numbers, whenever they come",
-    paper="Paxos Made Live, 5.5",
+    equivalent="pages are joined by number, in whatever order they arrive",
+    oracle="",
 )
-class FetchesAllPages(Learner):
+class RequestsAllPages(SnapshotFetcher):
+    """All missing pages of a snapshot are requested at once."""
+
     def pages_to_fetch(self, pages: int) -> list[int]:
         return [page for page in range(pages) if page not in self.pages]

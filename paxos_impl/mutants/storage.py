@@ -1,314 +1,291 @@
-"""Planted bugs of the log, the gate and recovery."""
+"""Planted bugs of the log, the send barrier and recovery."""
 
 from __future__ import annotations
+
+from functools import partial
 
 from paxos_impl.gate import Gate
 from paxos_impl.log import AnyRecord, Checkpoint, Log
 from paxos_impl.messages import Accepted, AnyMessage, Heartbeat, Prepare, Promise, Reply, Vote
 from paxos_impl.mutants.registry import mutant
 
+bug = partial(mutant, paper="PML, 4.1", seen_in="runs with power cuts", breaks="AD")
 
-@mutant(
+
+@bug(
     "A03",
-    "messages leave before the sync they rely on",
-    rule="durability rule",
-    paper="Paxos Made Live, 4.1",
-    breaks="AD",
+    rule="a message waits for the sync that it relies on",
     source="PySyncObj #84; efficient/epaxos #28",
     oracle="vote, promise, durability",
-    seen_in="worlds with power cuts",
 )
 class AnswerBeforeSync(Gate):
+    """Messages are sent before the sync that they rely on."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         return True
 
 
-@mutant(
+@bug(
     "A13",
-    "an answer given before is given again at once, synced or not",
-    rule="durability rule, for duplicates too",
-    paper="Paxos Made Live, 4.1",
-    breaks="AD",
+    rule="a duplicate waits at the send barrier too",
     source="cocagne/paxos (reproduced)",
     oracle="vote, promise",
-    seen_in="worlds with power cuts",
     difficulty="hard",
 )
 class DuplicateBeforeSync(Gate):
+    """A repeated answer is sent at once, even if the first one still waits for a sync."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         waits = isinstance(message, (Promise, Accepted)) and any(message == held for _, _, held in self.held)
         return waits or super().may_leave(message, offset)
 
 
-@mutant(
-    "S20",
-    "votes leave before they are durable; promises wait",
-    rule="durability rule",
-    paper="Paxos Made Live, 4.1",
-    breaks="AD",
-    oracle="vote, durability",
-    seen_in="worlds with power cuts",
-)
+@bug("S20", rule="a message waits for the sync that it relies on", oracle="vote, durability")
 class AcceptedBeforeSync(Gate):
+    """Votes are sent before they are durable."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         return isinstance(message, Accepted) or super().may_leave(message, offset)
 
 
-@mutant(
-    "S21",
-    "promises leave before they are durable; votes wait",
-    rule="durability rule",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="A",
-    oracle="promise",
-    seen_in="worlds with power cuts",
-)
+@bug("S21", rule="a message waits for the sync that it relies on", paper="PTP, 2.3", breaks="A", oracle="promise")
 class PromiseBeforeSync(Gate):
+    """Promises are sent before they are durable."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         return isinstance(message, Promise) or super().may_leave(message, offset)
 
 
-@mutant(
+@bug(
     "S22",
-    "a Prepare leaves before its round is durable",
-    rule="lastTried is durable before its Prepare leaves",
-    paper="The Part-Time Parliament, 2.3",
+    rule="lastTried is durable before its Prepare is sent",
+    paper="PTP, 2.3",
     breaks="A",
     oracle="ballot",
-    seen_in="worlds with power cuts",
     difficulty="deep",
-    deployments=("classic",),
+    deployments="classic",
 )
 class PrepareBeforeSync(Gate):
+    """A Prepare is sent before its round is durable."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         return isinstance(message, Prepare) or super().may_leave(message, offset)
 
 
-@mutant(
+@bug(
     "A15",
-    "an error at writing is swallowed",
-    rule="a record that could not be written was never said",
-    paper="Paxos Made Live, 5.1",
-    breaks="AD",
+    rule="no message relies on a record that could not be written",
+    paper="PML, 5.1",
     source="cockroach #37102; rostam #94",
     oracle="vote, crash",
-    seen_in="worlds with full disks",
+    seen_in="runs with full disks",
     difficulty="hard",
 )
 class SwallowsWriteError(Log):
+    """A write error is swallowed."""
+
     def on_failed_append(self, name: str, error: OSError) -> None:
         pass
 
 
-@mutant(
+@bug(
     "S02",
-    "a damaged record in the middle is taken for a torn tail: what follows is cut",
     rule="damage below what was known durable is corruption",
-    paper="Paxos Made Live, 5.1; protocol-aware recovery (FAST 2018)",
+    paper="PML, 5.1; protocol-aware recovery (FAST 2018)",
     breaks="DA",
     oracle="vote, promise",
-    seen_in="worlds with disk damage",
+    seen_in="runs with disk damage",
     difficulty="hard",
 )
 class CutsAtDamage(Log):
+    """A damaged record in the middle is mistaken for a torn tail, so the rest is truncated."""
+
     def on_bad_record(self, name: str, position: int, bad: int, known: int) -> None:
         pass
 
 
-@mutant(
+@bug(
     "S03",
-    "checksums are stored and never compared",
-    rule="a record is good only if its checksum fits",
-    paper="Paxos Made Live, 5.1",
+    rule="a record is valid only if its checksum matches",
+    paper="PML, 5.1",
     breaks="AR",
     oracle="vote, decision",
-    seen_in="worlds with disk damage",
+    seen_in="runs with disk damage",
     difficulty="hard",
 )
 class ChecksumNotCompared(Log):
+    """Checksums are stored and never compared."""
+
     def is_intact(self, payload: bytes, crc: int, offset: int, durable: int) -> bool:
         return True
 
 
-@mutant(
+@bug(
     "S06",
-    "a failed sync counts as done",
     rule="a failed sync is never retried or trusted",
     paper="Can Applications Recover from fsync Failures? (ATC 2020)",
     breaks="D",
     source="cockroach #37102",
     oracle="vote, crash",
-    seen_in="worlds with sync errors",
+    seen_in="runs with sync errors",
     difficulty="hard",
 )
 class TrustsFailedSync(Log):
+    """A failed sync counts as done."""
+
     def on_failed_sync(self, error: OSError) -> None:
         pass
 
 
-@mutant(
+@bug(
     "S10",
-    "one sync counts for what was appended while it ran",
-    rule="durable is what was handed over before the sync began",
-    paper="Paxos Made Live, 4.1",
+    rule="a sync covers only what was written before it began",
     breaks="D",
     source="ra PR 637 (last_written)",
     oracle="vote, durability",
-    seen_in="worlds with power cuts",
 )
 class SyncCoversTooMuch(Log):
+    """A sync also counts for records that were appended while it ran."""
+
     def end_sync(self) -> int | None:
         self._covered = self.end
         return super().end_sync()
 
 
-@mutant(
+@bug(
     "S23",
-    "what recovery reads counts as durable though it may stand in the page cache only",
-    rule="durable is what was known so, until the next sync",
+    rule="recovered records count as durable only after a sync",
     paper="All File Systems Are Not Created Equal (OSDI 2014)",
     breaks="D",
     oracle="vote",
-    seen_in="worlds with power cuts",
     difficulty="deep",
 )
 class ReadIsDurable(Log):
+    """What recovery reads counts as durable, although it may be only in the page cache."""
+
     def durable_after_recovery(self, known: int, end: int) -> int:
         return end
 
 
-@mutant(
+@bug(
     "S24",
-    "directories are never synced: a new segment has no name after a power cut",
     rule="names are durable only when the directory is synced",
     paper="All File Systems Are Not Created Equal (OSDI 2014)",
-    breaks="AD",
     oracle="vote, promise",
-    seen_in="worlds with power cuts",
     difficulty="easy",
 )
 class DirectoryNotSynced(Log):
+    """Directories are never synced, so a new segment is lost in a power loss."""
+
     def begin_sync(self) -> None:
         self._directory_unsynced = False
         super().begin_sync()
 
 
-@mutant(
+@bug(
     "S25",
-    "a torn tail is left in place and written behind",
-    rule="a tail that was never synced is cut",
-    paper="Paxos Made Live, 5.1",
+    rule="a tail that was never synced is truncated",
+    paper="PML, 5.1",
     breaks="D",
     oracle="crash, vote",
-    seen_in="worlds with power cuts",
     difficulty="hard",
 )
 class KeepsTornTail(Log):
+    """A torn tail is left in place, and new records follow it."""
+
     def cut_tail(self, names: list[str], position: int) -> None:
         pass
 
 
-@mutant(
+@bug(
     "S26",
-    "a record says nothing of what was durable before it: damage cannot be told from a torn tail",
     rule="damage below what was known durable is corruption",
     paper="protocol-aware recovery (FAST 2018)",
     breaks="D",
     oracle="vote, promise",
-    seen_in="worlds with disk damage",
+    seen_in="runs with disk damage",
     difficulty="hard",
 )
 class RecordsForgetDurable(Log):
+    """A record does not store the durable offset, so damage looks like a torn tail."""
+
     def frame(self, record: AnyRecord, offset: int, durable: int) -> bytes:
         return super().frame(record, offset, 0)
 
 
-@mutant(
+@bug(
     "S28",
-    "recovery drops the last record",
     rule="the log is read to its end",
-    paper="Paxos Made Live, 5.5",
-    breaks="AD",
+    paper="PML, 5.5",
     oracle="vote, promise",
     difficulty="easy",
+    seen_in="simulated, lockstep, free",
 )
 class DropsTheLastRecord(Log):
+    """Recovery drops the last record."""
+
     def recover(self) -> tuple[Checkpoint, list[AnyRecord]]:
         checkpoint, records = super().recover()
         return checkpoint, records[:-1]
 
 
-@mutant(
-    "S29",
-    "one sync lets go all that waits, also what came while it ran",
-    rule="durability rule",
-    paper="Paxos Made Live, 4.1",
-    breaks="D",
-    oracle="vote, durability",
-    seen_in="worlds with power cuts",
-)
+@bug("S29", rule="a message waits for the sync that it relies on", breaks="D", oracle="vote, durability")
 class ReleasesTooMuch(Gate):
+    """A sync releases all waiting messages, including those that came while it ran."""
+
     def release_durable(self) -> None:
         while self.held:
             _, target, message = self.held.popleft()
             self._release(target, message)
 
 
-@mutant(
+@bug(
     "S30",
-    "votes told to learners do not wait for the log",
-    rule="durability rule",
-    paper="Paxos Made Live, 4.1",
+    rule="a message waits for the sync that it relies on",
     breaks="D",
     oracle="vote, durability",
-    seen_in="worlds with power cuts",
-    deployments=("classic",),
+    deployments="classic",
 )
 class VotesToLearnersBeforeSync(Gate):
+    """Votes to learners do not wait for the log."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         return isinstance(message, Vote) or super().may_leave(message, offset)
 
 
-@mutant(
-    "S31",
-    "while a checkpoint is written nothing waits for the log",
-    rule="durability rule",
-    paper="Paxos Made Live, 4.1",
-    breaks="AD",
-    oracle="vote, promise",
-    seen_in="worlds with power cuts",
-)
+@bug("S31", rule="a message waits for the sync that it relies on", oracle="vote, promise")
 class CheckpointOpensTheGate(Gate):
+    """While a checkpoint is written, no message waits for the log."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         return self.log.checkpointing or super().may_leave(message, offset)
 
 
-@mutant(
+@bug(
     "S39",
-    "records are written over a cut tail before the cut is synced",
-    rule="a cut tail is synced before anything is written over it",
-    paper="Paxos Made Live, 5.1",
-    breaks="AD",
-    source="this project's own Paxos (docs/track-record.md)",
+    rule="a truncation is synced before the tail is overwritten",
+    paper="PML, 5.1",
+    source="this project's own Paxos",
     oracle="vote, agreement",
-    seen_in="worlds with power cuts that undo a truncation",
+    seen_in="runs with power cuts that undo a truncation",
     difficulty="deep",
 )
 class WritesOverACut(Log):
+    """Records overwrite a truncated tail before the truncation is synced."""
+
     def cut_is_durable(self) -> bool:
         return True
 
 
-@mutant(
+@bug(
     "S40",
-    "messages to oneself do not wait: a leader counts its own vote before it is durable",
-    rule="durability rule, for messages to oneself too",
-    paper="Paxos Made Live, 4.1",
-    breaks="AD",
+    rule="a node's messages to itself wait at the send barrier too",
     oracle="decision",
-    seen_in="worlds that see syncs",
+    seen_in="runs that see syncs",
 )
 class OwnMessagesAtOnce(Gate):
+    """A node's messages to itself do not wait, so a leader counts its own vote before it is durable."""
+
     def send(self, target: int, message: AnyMessage) -> None:
         if target == self.node:
             self.loopback.append(message)
@@ -316,41 +293,45 @@ class OwnMessagesAtOnce(Gate):
             super().send(target, message)
 
 
-@mutant(
+@bug(
     "S41",
-    "a sync that has begun counts as done",
-    rule="durable is what a finished sync covers",
-    paper="The Part-Time Parliament, 2.3",
-    breaks="AD",
+    rule="only a finished sync makes records durable",
+    paper="PTP, 2.3",
     oracle="decision, vote",
-    seen_in="worlds that see syncs",
+    seen_in="runs that see syncs",
 )
 class BegunIsDone(Gate):
+    """A sync that has begun counts as done."""
+
     def durable_offset(self) -> int:
         return max(self.log.durable, self.log._covered or 0)
 
 
-@mutant(
+@bug(
     "SQ1",
-    "answers to clients do not wait for the own log",
-    rule="durability rule",
+    rule="a message waits for the sync that it relies on",
     breaks="",
-    equivalent="an answer relies on a quorum of votes that were durable when they were told",
-    paper="Paxos Made Simple, 2.3",
+    equivalent="an answer relies on a quorum of votes that were durable when they were sent",
+    paper="PMS, 2.3",
+    seen_in="simulated, lockstep, free",
 )
 class ReplyBeforeSync(Gate):
+    """Answers to clients do not wait for the node's log."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         return isinstance(message, Reply) or super().may_leave(message, offset)
 
 
-@mutant(
+@bug(
     "SQ2",
-    "heartbeats do not wait for the own log",
-    rule="durability rule",
+    rule="a message waits for the sync that it relies on",
     breaks="",
     equivalent="ballot and commit index rest on quorums that were durable when they answered",
-    paper="Paxos Made Simple, 2.3",
+    paper="PMS, 2.3",
+    seen_in="simulated, lockstep, free",
 )
 class HeartbeatBeforeSync(Gate):
+    """Heartbeats do not wait for the node's log."""
+
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
         return isinstance(message, Heartbeat) or super().may_leave(message, offset)

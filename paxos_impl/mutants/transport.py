@@ -2,86 +2,77 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from paxos_impl.gate import Gate
 from paxos_impl.messages import Value
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.replica import Replica
 
+bug = partial(mutant, paper="PML, 4.1")
+liveness_bug = partial(bug, breaks="P", oracle="liveness")
 
-@mutant(
+
+@bug(
     "T03",
-    "the batch of a proposal is one list that is filled again for the next",
     rule="a message in flight does not change",
-    paper="Paxos Made Simple, 2.2",
+    paper="PMS, 2.2",
     breaks="A",
     source="an upstream implementation mutates Proposal.value after sending",
     oracle="decision, crash",
     seen_in="simulated",
     difficulty="easy",
 )
-class SharesTheBatch(Proposer):
+class ReusesBatchList(OwnDecrees):
+    """Every proposal shares one list, which is refilled for the next batch."""
+
     def next_batch(self) -> Value:
         shared: list[object] = self.__dict__.setdefault("batch", [])
         shared[:] = super().next_batch()
         return shared  # type: ignore[return-value]
 
 
-@mutant(
-    "T20",
-    "each sync lets one waiting message go",
-    rule="one sync lets go all that waits",
-    paper="Paxos Made Live, 4.1",
-    breaks="P",
-    oracle="liveness",
-)
+@liveness_bug("T20", rule="a sync releases all messages that waited for it")
 class ReleasesOne(Gate):
+    """Each sync releases only one waiting message."""
+
     def release_durable(self) -> None:
         if self.held and self.held[0][0] <= self.durable_offset():
             _, target, message = self.held.popleft()
             self._release(target, message)
 
 
-@mutant(
-    "T21",
-    "a node takes every message of another incarnation for stale",
-    rule="a message of an earlier life is dead",
-    breaks="P",
-    oracle="liveness",
-    difficulty="easy",
-    paper="Paxos Made Live, 4.1",
-    deployments=("collapsed",),
+@liveness_bug(
+    "T21", rule="a message from an earlier incarnation is dropped", difficulty="easy", deployments="collapsed"
 )
 class TakesNewForStale(Replica):
+    """A node treats every message from another incarnation as stale."""
+
     def is_stale(self, source: int, incarnation: int) -> bool:
         return self.incarnations.setdefault(source, incarnation) != incarnation
 
 
-@mutant(
-    "T22",
-    "who restarted less often than another is taken for stale",
-    rule="a message of an earlier life is dead",
-    paper="Paxos Made Live, 4.1",
-    breaks="P",
-    oracle="liveness",
-    difficulty="easy",
-    deployments=("collapsed",),
+@liveness_bug(
+    "T22", rule="a message from an earlier incarnation is dropped", difficulty="easy", deployments="collapsed"
 )
 class ComparesIncarnationsOfOthers(Replica):
+    """A node that has restarted less often than another is treated as stale."""
+
     def is_stale(self, source: int, incarnation: int) -> bool:
         return super().is_stale(source, incarnation) or incarnation < max(self.incarnations.values(), default=0)
 
 
-@mutant(
+@bug(
     "TQ1",
-    "messages of an earlier incarnation are accepted",
-    rule="a message of an earlier life of its sender is dead",
+    rule="a message from an earlier incarnation is dropped",
     breaks="",
-    source="the seed package",
-    equivalent="a message leaves only when all it says is durable, so it is still true after a restart",
-    paper="Paxos Made Live, 4.1",
-    deployments=("collapsed",),
+    source="an earlier Paxos",
+    equivalent="a message is sent only when its content is durable, so it is still true after a restart",
+    deployments="collapsed",
 )
 class AcceptsStale(Replica):
+    """Messages of an earlier incarnation are accepted."""
+
     def is_stale(self, source: int, incarnation: int) -> bool:
         return False

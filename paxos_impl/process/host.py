@@ -274,7 +274,7 @@ class Host:
         learner = learner_of(self.node.agent)
         extra: dict[str, Any] = {}
         if learner is not None:
-            extra = {"commit": learner.applied, "state_digest": learner.state_digest()}
+            extra = {"commit": learner.applied_slot(), "state_digest": learner.state_digest()}
         self._trace("stopped", None, extra.get("commit", 0), None, extra)
         self._flush_record()
 

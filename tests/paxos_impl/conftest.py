@@ -215,7 +215,7 @@ class HandCluster:
         self.fire(agent, "election")
         self.quiet()
         leading = self.agent(agent)
-        assert getattr(leading, "proposer", leading).state == "leading"
+        assert getattr(leading, "proposer", leading).leadership.state == "leading"
 
     # -- clients --------------------------------------------------------------------------------------------------------
 

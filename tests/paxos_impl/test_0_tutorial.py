@@ -75,7 +75,7 @@ def test_an_election_a_command_and_a_failover() -> None:
     assert promise == Promise((1, 0), start=1, last=True, floor=0, votes=())
     r0.sync(now)
     r0.receive(1, promise, now)
-    assert r0.node.agent.proposer.state == "leading"
+    assert r0.node.agent.proposer.leadership.state == "leading"
     assert [target for target, _ in r0.sent(Heartbeat)] == [1, 2]
 
     # -- a command: the leader proposes it in slot 1. Its Accepts need not wait for its disk, its own vote does.
@@ -133,4 +133,4 @@ def test_an_election_a_command_and_a_failover() -> None:
     assert heartbeat.commit == 1
     back.receive(2, heartbeat, now)
     assert back.node.agent.applied_slot() == 0  # its vote is of another ballot: it proves nothing
-    assert back.node.agent.learner.known_commit == 1  # but it knows now what it misses, and will ask
+    assert back.node.agent.learner.catch_up.known_commit == 1  # but it knows now what it misses, and will ask

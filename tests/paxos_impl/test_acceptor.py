@@ -228,5 +228,5 @@ def test_the_log_is_cut_although_one_learner_is_dead(hand_cluster: Any, client: 
     if dead:
         cluster.start(6)
         cluster.pass_time(500_000_000)
-    assert cluster.agent(6).applied == 40
+    assert cluster.agent(6).applier.applied == 40
     assert cluster.violations == []

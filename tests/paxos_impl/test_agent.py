@@ -65,9 +65,9 @@ def test_votes_from_old_incarnation_do_not_count(hand_cluster: Any, client: int)
     cluster.start()
     cluster.elect(0)
     cluster.inject((1, 2, 0, Nack((0, 0), (0, 0))))
-    cluster.agent(0).proposer.propose(1, NO_OP)
+    cluster.agent(0).proposer.phases.propose(1, NO_OP)
     cluster.inject((1, 1, 0, Accepted((1, 0), 1)), sync=False)
-    assert cluster.agent(0).proposer.proposals[1].accepted_by <= {0}
+    assert cluster.agent(0).proposer.slots.proposals[1].accepted_by <= {0}
 
 
 def test_timers_run_in_order_of_name_and_only_when_due(hand_cluster: Any) -> None:

@@ -5,8 +5,8 @@ from collections import Counter
 import pytest
 
 from nemesis.plan import MILLISECOND, Cluster
+from paxos_impl.learning.scans import PIECES_PAUSE_NS
 from paxos_impl.messages import Command, StateChecksum
-from paxos_impl.snapshots import PIECES_PAUSE_NS
 from paxos_impl.state_sum import StateSum
 
 
@@ -34,7 +34,7 @@ def test_a_replica_compares_its_state_though_another_is_many_decrees_ahead(hand_
     for seq in range(1, 6):
         cluster.request(0, Command(client, seq, session, "write", "k", "v"))
         cluster.pass_time(30 * MILLISECOND)
-    assert cluster.agent(2).learner.confirmed == cluster.agent(0).learner.confirmed != []
+    assert cluster.agent(2).learner.checksums.confirmed == cluster.agent(0).learner.checksums.confirmed != []
 
 
 def test_empty_replica_resolves_the_doubt_of_two_with_large_states(hand_cluster, client):
@@ -60,7 +60,7 @@ def test_reads_ask_for_no_decree_while_a_checksum_is_computed(hand_cluster, clie
     for seq in range(1, 40):
         cluster.request(0, Command(client, seq, session, "read", "k"))
         cluster.pass_time(10 * MILLISECOND)
-    assert cluster.agent(0).applied_slot() == cluster.agent(0).learner.decree_slot == before + 1
+    assert cluster.agent(0).applied_slot() == cluster.agent(0).learner.checksums.decree_slot == before + 1
 
 
 def test_reads_ask_for_no_decree_while_slower_replicas_may_compute(hand_cluster, client, monkeypatch):
@@ -70,14 +70,14 @@ def test_reads_ask_for_no_decree_while_slower_replicas_may_compute(hand_cluster,
 
     def go_on(summing):
         pieces[summing] += 1
-        return pieces[summing] * PIECES_PAUSE_NS > (100 if summing is fast.summing else 250) * MILLISECOND
+        return pieces[summing] * PIECES_PAUSE_NS > (100 if summing is fast.scans.summing else 250) * MILLISECOND
 
     monkeypatch.setattr(StateSum, "go_on", go_on)
     for seq in range(1, 150):
         cluster.request(0, Command(client, seq, session, "read", "k"))
         cluster.pass_time(10 * MILLISECOND)
-    assert len(fast.confirmed) > 2
-    assert fast.confirmed == list(range(fast.confirmed[0], fast.confirmed[-1] + 1))
+    assert len(fast.checksums.confirmed) > 2
+    assert fast.checksums.confirmed == list(range(fast.checksums.confirmed[0], fast.checksums.confirmed[-1] + 1))
 
 
 @pytest.mark.parametrize("leader_is_ahead", [False, True])
@@ -85,12 +85,12 @@ def test_replicas_in_doubt_at_different_slots_find_a_common_one(hand_cluster, cl
     cluster, session = led_by_0(hand_cluster, client, checksum_every=1000)
     cluster.pass_time(30 * MILLISECOND)
     learners = [cluster.agent(one).learner for one in range(3)]
-    cluster.agent(0).trace("state_rotted", None, learners[0].applied)
+    cluster.agent(0).trace("state_rotted", None, learners[0].applier.applied)
     learners[0].machine.store.data["k"] = "damaged"
     for seq in (1, 2, 3):
         if seq < 3:
-            learners[0].begin_checksum()
-            learners[seq].begin_checksum()
+            learners[0].checksums.begin_checksum()
+            learners[seq].checksums.begin_checksum()
         cluster.request(0, Command(client, seq, session, "write", "other", "v"))
         cluster.quiet()
         if seq < 3 or not leader_is_ahead:
@@ -98,9 +98,9 @@ def test_replicas_in_doubt_at_different_slots_find_a_common_one(hand_cluster, cl
             cluster.quiet()
     for one in range(3):
         cluster.fire(one, "compare")
-    assert all(learner.doubted for learner in learners)
+    assert all(learner.checksums.doubted for learner in learners)
     cluster.pass_time(1500 * MILLISECOND)
-    assert all(learner.is_sound() and learner.machine.store.data == {"other": "v"} for learner in learners)
+    assert all(learner.checksums.is_sound() and learner.machine.store.data == {"other": "v"} for learner in learners)
 
 
 def test_a_spare_that_lost_its_disk_cuts_its_log_under_load(hand_cluster, client):
@@ -112,4 +112,4 @@ def test_a_spare_that_lost_its_disk_cuts_its_log_under_load(hand_cluster, client
     for seq in range(1, 600):
         cluster.request(0, Command(client, seq, session, "write", str(seq % 60), "x" * 5000))
         cluster.pass_time(MILLISECOND // 2)
-    assert cluster.agent(3).learner.durable_slot > 300
+    assert cluster.agent(3).learner.snapshots.durable_slot > 300

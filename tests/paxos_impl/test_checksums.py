@@ -98,7 +98,7 @@ def test_two_differing_states_leave_both_in_doubt(writers: Any) -> None:
     one.cluster.pass_time(3 * ELECTION_NS)
     assert {agent for agent, _ in one.traced("state_doubted")} == {0, 1}
     assert one.traced("state_damaged") == []
-    assert [one.cluster.agent(agent).proposer.state for agent in (0, 1)] == ["following"] * 2
+    assert [one.cluster.agent(agent).proposer.leadership.state for agent in (0, 1)] == ["following"] * 2
     one.cluster.start(2)
     one.cluster.pass_time(12 * ELECTION_NS)
     assert {agent for agent, _ in one.traced("state_damaged")} == {1}, "the third one knows"
@@ -109,16 +109,16 @@ def test_a_snapshot_counts_when_a_majority_has_confirmed_it(writers: Any) -> Non
     one = writers(snapshot_every=2)
     learner = one.cluster.agent(0).learner
     one.write(8)
-    assert learner.snapshot_slot in learner.confirmed
-    learner.unconfirmed, learner.decree_slot = None, 100
-    learner.on_snapshot_taken(100, b"nobody has confirmed this", None)
-    assert learner.snapshot_slot < 100
+    assert learner.snapshots.slot in learner.checksums.confirmed
+    learner.snapshots.unconfirmed, learner.checksums.decree_slot = None, 100
+    learner.snapshots.on_snapshot_taken(100, b"nobody has confirmed this", None)
+    assert learner.snapshots.slot < 100
 
 
 def test_non_members_need_not_confirm_snapshots(writers: Any) -> None:
     one = writers(Cluster(nodes=3, spares=2), up=(0, 1, 2), snapshot_every=2)
     one.write(8)
-    assert one.cluster.agent(0).learner.snapshot_slot > 0
+    assert one.cluster.agent(0).learner.snapshots.slot > 0
 
 
 def test_damage_never_reaches_a_stored_or_sent_snapshot(writers: Any) -> None:

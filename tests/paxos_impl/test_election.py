@@ -23,7 +23,7 @@ def test_restarted_node_wins_its_first_pre_vote(hand_cluster: Any) -> None:
     cluster.power_cut(0, 1, 2)
     cluster.start()
     cluster.elect(1)
-    assert cluster.agent(1).proposer.ballot > (1, 0)
+    assert cluster.agent(1).proposer.leadership.ballot > (1, 0)
 
 
 def test_a_node_that_returns_does_not_depose_a_healthy_leader(hand_cluster: Any) -> None:
@@ -34,7 +34,7 @@ def test_a_node_that_returns_does_not_depose_a_healthy_leader(hand_cluster: Any)
     cluster.pass_time(20 * ELECTION_NS)
     cluster.cut = set()
     cluster.pass_time(20 * ELECTION_NS)
-    assert cluster.agent(0).proposer.state == "leading"
+    assert cluster.agent(0).proposer.leadership.state == "leading"
     assert [row[:3] for row in cluster.trace if row[1] == "leader"] == [(0, "leader", (1, 0))]
 
 
@@ -44,8 +44,8 @@ def test_a_leader_that_can_send_but_not_hear_steps_down(hand_cluster: Any) -> No
     cluster.elect(0)
     cluster.cut = {(1, 0), (2, 0)}
     cluster.pass_time(10 * ELECTION_NS)
-    assert cluster.agent(0).proposer.state != "leading"
-    assert [cluster.agent(other).proposer.state for other in (1, 2)].count("leading") == 1
+    assert cluster.agent(0).proposer.leadership.state != "leading"
+    assert [cluster.agent(other).proposer.leadership.state for other in (1, 2)].count("leading") == 1
 
 
 def test_a_leader_that_can_hear_but_not_send_is_replaced_and_follows(hand_cluster: Any) -> None:
@@ -54,9 +54,9 @@ def test_a_leader_that_can_hear_but_not_send_is_replaced_and_follows(hand_cluste
     cluster.elect(0)
     cluster.cut = {(0, 1), (0, 2)}
     cluster.pass_time(10 * ELECTION_NS)
-    assert cluster.agent(0).proposer.state != "leading"
-    leader = next(node for node in (1, 2) if cluster.agent(node).proposer.state == "leading")
-    assert cluster.agent(0).proposer.leader == leader
+    assert cluster.agent(0).proposer.leadership.state != "leading"
+    leader = next(node for node in (1, 2) if cluster.agent(node).proposer.leadership.state == "leading")
+    assert cluster.agent(0).proposer.leadership.leader == leader
 
 
 @pytest.mark.parametrize("shape", [Cluster(), Cluster(deployment="classic")], ids=lambda shape: shape.deployment)
@@ -86,13 +86,17 @@ def test_a_leader_that_went_deaf_before_its_clock_was_set_back_steps_down(hand_c
     cluster.now_ns -= ELECTION_NS
     cluster.wake(0)
     cluster.pass_time(2 * ELECTION_NS, agents=(0,))
-    assert cluster.agent(0).proposer.state != "leading"
+    assert cluster.agent(0).proposer.leadership.state != "leading"
 
 
 def _leaders(cluster: Any) -> list[int]:
     up = [agent for agent, node in enumerate(cluster.nodes) if node is not None]
     proposers = [(agent, getattr(cluster.agent(agent), "proposer", cluster.agent(agent))) for agent in up]
-    return [agent for agent, proposer in proposers if getattr(proposer, "state", "") == "leading"]
+    return [
+        agent
+        for agent, proposer in proposers
+        if hasattr(proposer, "leadership") and proposer.leadership.state == "leading"
+    ]
 
 
 def test_a_node_that_only_one_other_hears_does_not_disturb_the_leader(hand_cluster: Any) -> None:
@@ -102,8 +106,8 @@ def test_a_node_that_only_one_other_hears_does_not_disturb_the_leader(hand_clust
     cluster.elect(0)
     cluster.cut = {(0, 2), (2, 0)}
     cluster.pass_time(30 * ELECTION_NS)
-    assert cluster.agent(0).proposer.state == "leading"
-    assert cluster.agent(0).proposer.ballot == (1, 0)
+    assert cluster.agent(0).proposer.leadership.state == "leading"
+    assert cluster.agent(0).proposer.leadership.ballot == (1, 0)
 
 
 def test_pre_votes_cause_no_promises(hand_cluster: Any) -> None:
@@ -135,15 +139,15 @@ def test_grants_of_an_earlier_poll_do_not_count(hand_cluster: Any) -> None:
     cluster.fire(0, "election")
     proposer = cluster.agent(0).proposer
     cluster.lose()
-    proposer.pre_votes.clear()
-    proposer.on_pre_vote_reply(1, PreVoteReply((0, 0), True, (-1, -1)))
-    proposer.on_pre_vote_reply(2, PreVoteReply((0, 0), True, (-1, -1)))
-    assert proposer.state == "polling"
-    proposer.on_pre_vote_reply(1, PreVoteReply(proposer.polled, True, (-1, -1)))
-    proposer.on_pre_vote_reply(1, PreVoteReply(proposer.polled, True, (-1, -1)))
-    assert proposer.state == "polling"
-    proposer.on_pre_vote_reply(2, PreVoteReply(proposer.polled, True, (-1, -1)))
-    assert proposer.state == "preparing"
+    proposer.election.pre_votes.clear()
+    proposer.election.on_pre_vote_reply(1, PreVoteReply((0, 0), True, (-1, -1)))
+    proposer.election.on_pre_vote_reply(2, PreVoteReply((0, 0), True, (-1, -1)))
+    assert proposer.leadership.state == "polling"
+    proposer.election.on_pre_vote_reply(1, PreVoteReply(proposer.election.polled, True, (-1, -1)))
+    proposer.election.on_pre_vote_reply(1, PreVoteReply(proposer.election.polled, True, (-1, -1)))
+    assert proposer.leadership.state == "polling"
+    proposer.election.on_pre_vote_reply(2, PreVoteReply(proposer.election.polled, True, (-1, -1)))
+    assert proposer.leadership.state == "preparing"
 
 
 def test_the_next_ballot_lies_above_every_round_seen(hand_cluster: Any) -> None:
@@ -151,9 +155,9 @@ def test_the_next_ballot_lies_above_every_round_seen(hand_cluster: Any) -> None:
     cluster.start()
     proposer = cluster.agent(1).proposer
     proposer.on_heartbeat(2, Heartbeat((7, 2), 1, 0, 0))
-    assert proposer.next_ballot() == (8, 1)
+    assert proposer.leadership.next_ballot() == (8, 1)
     proposer.on_nack(0, Nack((1, 1), (9, 0)))
-    assert proposer.next_ballot() == (10, 1)
+    assert proposer.leadership.next_ballot() == (10, 1)
 
 
 def test_a_leader_yields_to_a_higher_ballot_only_if_it_is_refused_itself(hand_cluster: Any) -> None:
@@ -162,9 +166,9 @@ def test_a_leader_yields_to_a_higher_ballot_only_if_it_is_refused_itself(hand_cl
     cluster.elect(0)
     proposer = cluster.agent(0).proposer
     proposer.on_nack(1, Nack((0, 0), (5, 1)))
-    assert proposer.state == "leading"
+    assert proposer.leadership.state == "leading"
     proposer.on_nack(1, Nack((1, 0), (5, 1)))
-    assert proposer.state == "following" and proposer.ballot == (1, 0)
+    assert proposer.leadership.state == "following" and proposer.leadership.ballot == (1, 0)
 
 
 def test_a_leader_ignores_signs_of_lower_leaders(hand_cluster: Any) -> None:
@@ -174,7 +178,7 @@ def test_a_leader_ignores_signs_of_lower_leaders(hand_cluster: Any) -> None:
     cluster.cut = {(0, 1), (0, 2), (1, 0), (2, 0)}
     cluster.elect(1)
     cluster.agent(1).proposer.on_heartbeat(0, Heartbeat((1, 0), 9, 0, 0))
-    assert cluster.agent(1).proposer.state == "leading"
+    assert cluster.agent(1).proposer.leadership.state == "leading"
 
 
 @pytest.mark.parametrize("failures", [0, 1, 2, 3, 6])
@@ -184,10 +188,10 @@ def test_backoff_grows_with_lost_tries_and_is_bounded(hand_cluster: Any, failure
     cluster = hand_cluster()
     cluster.start()
     proposer = cluster.agent(0).proposer
-    proposer.failures = failures
+    proposer.election.failures = failures
     proposer.context.draw = lambda: 0.999
-    assert proposer.backoff_factor() == {0: 1, 1: 2, 2: 4, 3: 4, 6: 4}[failures]
-    assert proposer.election_wait_ns() < 16 * ELECTION_NS
+    assert proposer.election.backoff_factor() == {0: 1, 1: 2, 2: 4, 3: 4, 6: 4}[failures]
+    assert proposer.election.election_wait_ns() < 16 * ELECTION_NS
 
 
 def test_failed_pre_votes_cause_no_backoff(hand_cluster: Any) -> None:
@@ -199,7 +203,7 @@ def test_failed_pre_votes_cause_no_backoff(hand_cluster: Any) -> None:
     cluster.pass_time(50 * ELECTION_NS)
     cluster.cut = set()
     cluster.pass_time(4 * ELECTION_NS)
-    assert [cluster.agent(node).proposer.state for node in (0, 1)].count("leading") == 1
+    assert [cluster.agent(node).proposer.leadership.state for node in (0, 1)].count("leading") == 1
 
 
 def test_election_timeouts_are_random_between_one_and_two(hand_cluster: Any) -> None:
@@ -208,7 +212,7 @@ def test_election_timeouts_are_random_between_one_and_two(hand_cluster: Any) -> 
     proposer = cluster.agent(0).proposer
     draws = iter([0.0, 0.25, 0.999])
     proposer.context.draw = lambda: next(draws)
-    assert [round(proposer.election_wait_ns() / ELECTION_NS, 2) for _ in range(3)] == [1.0, 1.25, 2.0]
+    assert [round(proposer.election.election_wait_ns() / ELECTION_NS, 2) for _ in range(3)] == [1.0, 1.25, 2.0]
 
 
 def test_only_acceptors_answers_keep_a_leader(hand_cluster: Any) -> None:
@@ -216,13 +220,13 @@ def test_only_acceptors_answers_keep_a_leader(hand_cluster: Any) -> None:
     cluster.start()
     cluster.elect(0)
     proposer = cluster.agent(0)
-    proposer.heard_ns.clear()
+    proposer.followers.heard_ns.clear()
     for learner in (5, 6):
-        proposer.on_heartbeat_reply(learner, HeartbeatReply(proposer.ballot, 1, 0, 0))
-    assert not proposer.hears_quorum()
+        proposer.on_heartbeat_reply(learner, HeartbeatReply(proposer.leadership.ballot, 1, 0, 0))
+    assert not proposer.followers.hears_quorum()
     for acceptor in (2, 3):
-        proposer.on_heartbeat_reply(acceptor, HeartbeatReply(proposer.ballot, 1, 0, 0))
-    assert proposer.hears_quorum()
+        proposer.on_heartbeat_reply(acceptor, HeartbeatReply(proposer.leadership.ballot, 1, 0, 0))
+    assert proposer.followers.hears_quorum()
 
 
 def test_a_replica_that_lags_does_not_lead_before_it_has_caught_up(hand_cluster: Any, client: int) -> None:
@@ -240,10 +244,10 @@ def test_a_replica_that_lags_does_not_lead_before_it_has_caught_up(hand_cluster:
     cluster.now_ns += 300_000_000
     cluster.fire(2, "election")
     cluster.quiet()
-    assert cluster.agent(2).proposer.state == "polling"
+    assert cluster.agent(2).proposer.leadership.state == "polling"
     cluster.elect(1)
     cluster.pass_time(100_000_000, agents=(1, 2))
-    assert cluster.agent(2).learner.learned >= 5
+    assert cluster.agent(2).learner.chosen.learned >= 5
     cluster.kill(1)
     cluster.start(0)
     cluster.elect(2)

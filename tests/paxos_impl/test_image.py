@@ -75,7 +75,7 @@ def test_replicas_with_a_large_state_take_turns_and_cut_their_logs(hand_cluster:
     assert {agent for agent, _ in taken} == {0, 1, 2}
     assert len({slot for _, slot in taken}) == len(taken)
     for agent in range(3):
-        assert cluster.agent(agent).learner.floor == max(slot for one, slot in taken if one == agent)
+        assert cluster.agent(agent).learner.chosen.floor == max(slot for one, slot in taken if one == agent)
     digest = cluster.agent(0).state_digest()
     cluster.power_cut(0, 1, 2)
     cluster.start()
@@ -91,7 +91,7 @@ def test_a_power_cut_while_a_checkpoint_is_written_loses_nothing(hand_cluster: A
     cluster.elect(0)
     write_much(cluster, client, 1, 70)
     node = cluster.node(1)
-    node.agent.learner.take_snapshot()
+    node.agent.learner.snapshots.take_snapshot()
     while not node.log.checkpointing:
         node.wake(node.deadline_ns())
         node.finish()

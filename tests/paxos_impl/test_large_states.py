@@ -3,9 +3,9 @@
 import pytest
 
 from nemesis.plan import MILLISECOND, Cluster
-from paxos_impl import snapshots
 from paxos_impl.epochs import EPOCH_KEY
 from paxos_impl.kv import KeyValueStore
+from paxos_impl.learning import schedule
 from paxos_impl.messages import Applied, CatchUp, Command, Join, Prepare, PreVote, PreVoteReply, StateChecksum
 
 LONG = "x" * 65_536
@@ -87,7 +87,7 @@ def test_a_long_promise_continues_after_its_acceptor_restarted(serve):
     cluster.kill(2)
     cluster.start(2)
     cluster.quiet()
-    assert cluster.agent(1).proposer.state == "leading"
+    assert cluster.agent(1).proposer.leadership.state == "leading"
     assert not cluster.violations
 
 
@@ -105,10 +105,10 @@ def test_a_state_stays_large_while_its_first_snapshot_waits_for_the_others(serve
     served = serve(checksum_every=1000)
     served.fill(8)
     learner = served.cluster.agent(0).learner
-    learner.take_snapshot()
+    learner.snapshots.take_snapshot()
     served.go_on(30)
-    assert learner.unconfirmed
-    assert learner.is_large()
+    assert learner.snapshots.unconfirmed
+    assert learner.snapshots.is_large()
 
 
 def test_classic_learners_that_skipped_different_decrees_compare_again(serve):
@@ -121,11 +121,11 @@ def test_classic_learners_that_skipped_different_decrees_compare_again(serve):
         served.go_on(away)
         cluster.cut = set()
         served.go_on(80)
-        assert cluster.agent(first).applied - cluster.agent(first).confirmed[-1] < 60
+        assert cluster.agent(first).applier.applied - cluster.agent(first).checksums.confirmed[-1] < 60
 
 
 def test_the_log_is_bounded_by_bytes_with_checksums_too(serve, monkeypatch):
-    monkeypatch.setattr(snapshots, "LONGEST_LOG_BYTES", 1 << 20)
+    monkeypatch.setattr(schedule, "LONGEST_LOG_BYTES", 1 << 20)
     served = serve(checksum_every=5, snapshot_every=10_000, keep_slots=0)
     for _ in range(60):
         served.fill(1)
@@ -134,24 +134,26 @@ def test_the_log_is_bounded_by_bytes_with_checksums_too(serve, monkeypatch):
 
 
 def test_a_restart_takes_no_snapshot_for_what_was_cut_long_ago(serve, monkeypatch):
-    monkeypatch.setattr(snapshots, "LONGEST_LOG_BYTES", 1 << 20)
+    monkeypatch.setattr(schedule, "LONGEST_LOG_BYTES", 1 << 20)
     served = serve(snapshot_every=50)
     for _ in range(540):
         served.ask("write", "k", "x" * 4000)
     served.cluster.kill(1)
     served.cluster.start(1)
     served.go_on(5, apart_ms=10)
-    assert served.cluster.agent(1).learner.snapshot_slot == 500
+    assert served.cluster.agent(1).learner.snapshots.slot == 500
 
 
 def test_learner_missing_a_slot_again_restarts_its_wait(serve):
     cluster = serve(Cluster(deployment="classic")).cluster
     leader, learner = cluster.agent(0), cluster.configs[0].learners[0]
-    leader.first_slot = 10
-    assert not leader.left_out_too_much(learner, 5)
+    leader.slots.first_slot = 10
+    leader.learners.note_request(learner, 5)
+    assert not leader.learners.needs_skipped_slot(learner, 5)
     cluster.inject((learner, 1, 0, Applied(9)))
     cluster.pass_time(200 * MILLISECOND)
-    assert not leader.left_out_too_much(learner, 5)
+    leader.learners.note_request(learner, 5)
+    assert not leader.learners.needs_skipped_slot(learner, 5)
 
 
 def test_a_multi_op_that_reads_too_much_takes_effect_and_says_why_it_has_no_result(serve):
@@ -184,7 +186,7 @@ def test_a_late_confirmation_does_not_replace_the_snapshot_of_a_rejoin(serve):
         (2 in (packet.source, packet.target) and type(packet.message) in lost) or inject(packet, **how)
     )
     served.go_on(100, apart_ms=10)
-    assert cluster.agent(2).learner.unconfirmed
+    assert cluster.agent(2).learner.snapshots.unconfirmed
     while lost:
         lost.pop()
         cluster.pass_time(300 * MILLISECOND)
@@ -200,7 +202,7 @@ def test_a_leader_waits_for_the_checksums_of_slower_replicas(serve):
     served.fill(30)
     served.go_on(400, apart_ms=1)
     leader = served.cluster.agent(0).learner
-    assert set(sorted(leader.told)[-4:-1]) <= set(leader.confirmed)
+    assert set(sorted(leader.checksums.reported)[-4:-1]) <= set(leader.checksums.confirmed)
 
 
 def test_values_behind_a_large_snapshot_are_kept_until_its_peer_is_silent(serve):
@@ -209,18 +211,18 @@ def test_values_behind_a_large_snapshot_are_kept_until_its_peer_is_silent(serve)
     learner = served.cluster.agent(0).learner
 
     def next_snapshot():
-        before = learner.durable_slot
-        while learner.durable_slot == before:
+        before = learner.snapshots.durable_slot
+        while learner.snapshots.durable_slot == before:
             served.fill(8)
             served.go_on(1, apart_ms=50)
-        return learner.durable_slot
+        return learner.snapshots.durable_slot
 
     next_snapshot()
     fetched = next_snapshot()
     served.cluster.inject((2, 1, 0, CatchUp(1)))
-    assert next_snapshot() > learner.floor == fetched
+    assert next_snapshot() > learner.chosen.floor == fetched
     served.cluster.pass_time(300 * MILLISECOND)
-    assert served.cluster.agent(0).acceptor.floor == learner.floor == learner.durable_slot
+    assert served.cluster.agent(0).acceptor.floor == learner.chosen.floor == learner.snapshots.durable_slot
 
 
 def test_search_for_missing_pages_is_incremental(hand_cluster):
@@ -234,10 +236,10 @@ def test_search_for_missing_pages_is_incremental(hand_cluster):
     cluster = hand_cluster(Cluster(nodes=3))
     cluster.start()
     learner = cluster.agent(0).learner
-    learner.pages = pages = CountedPages()
+    learner.fetcher.pages = pages = CountedPages()
     for page in range(1000):
-        assert learner.pages_to_fetch(2000)[0] == page
+        assert learner.fetcher.pages_to_fetch(2000)[0] == page
         pages[page] = b""
     assert pages.looks < 20 * 1000
-    learner.pages = {5: b""}
-    assert learner.pages_to_fetch(7) == [0, 1, 2, 3, 4, 6]
+    learner.fetcher.pages = {5: b""}
+    assert learner.fetcher.pages_to_fetch(7) == [0, 1, 2, 3, 4, 6]

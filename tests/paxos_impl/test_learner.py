@@ -26,7 +26,7 @@ def test_a_vote_after_the_decision_is_not_taken_for_the_decision(hand_cluster: A
     assert cluster.agent(2).acceptor.votes[1] == ((4, 1), write(client, 1))
     cluster.kill(2)
     cluster.start(2)
-    assert cluster.agent(2).learner.decided == {1: NO_OP}
+    assert cluster.agent(2).learner.chosen.decided == {1: NO_OP}
     assert cluster.agent(2).acceptor.votes[1] == ((4, 1), write(client, 1))
 
 
@@ -41,7 +41,7 @@ def test_the_chosen_value_of_a_slot_behind_a_gap_outlives_a_later_vote_too(hand_
     cluster.inject((1, 1, 2, Accept((4, 1), 3, NO_OP, 2)))
     cluster.kill(2)
     cluster.start(2)
-    assert cluster.agent(2).learner.decided == {1: NO_OP, 2: NO_OP}
+    assert cluster.agent(2).learner.chosen.decided == {1: NO_OP, 2: NO_OP}
 
 
 def test_a_snapshot_is_not_called_durable_before_its_name_is(hand_cluster: Any, client: int) -> None:
@@ -53,14 +53,14 @@ def test_a_snapshot_is_not_called_durable_before_its_name_is(hand_cluster: Any, 
     learner, disk = cluster.agent(5), cluster.disks[5]
     cluster.inject((6, 1, 5, Learn(1, (NO_OP, NO_OP), 2)), sync=False)
     node = cluster.node(5)
-    assert learner.applied == 2 and node.log.checkpointing
+    assert learner.applier.applied == 2 and node.log.checkpointing
     while not any(name.startswith("checkpoint") and "tmp" not in name for name in disk.names()):
         node.begin_sync()
         disk.end_sync()
         node.end_sync(cluster.now_ns)
     cluster.kill(5)
     cluster.start(5, sync=False)
-    assert cluster.agent(5).durable_slot == 2
+    assert cluster.agent(5).snapshots.durable_slot == 2
     cluster.inject((0, 1, 5, Heartbeat((1, 0), 7, 2, 0)), sync=False)
     assert not cluster.under_way(kind=HeartbeatReply, source=5)
     cluster.sync(5)
@@ -76,11 +76,11 @@ def test_commit_index_confirms_only_votes_of_its_leaders_ballot(hand_cluster: An
     x, y = write(client, 1), write(client, 2)
     cluster.inject((0, 1, 2, Accept((1, 0), 1, x, 0)))
     cluster.inject((1, 1, 2, Heartbeat((2, 1), 1, 1, 0)))
-    assert cluster.agent(2).learner.decided == {}
+    assert cluster.agent(2).learner.chosen.decided == {}
     cluster.inject((1, 1, 2, Accept((2, 1), 1, y, 0)))
-    assert cluster.agent(2).learner.decided == {}
+    assert cluster.agent(2).learner.chosen.decided == {}
     cluster.inject((1, 1, 2, Heartbeat((2, 1), 2, 1, 0)))
-    assert cluster.agent(2).learner.decided == {1: y}
+    assert cluster.agent(2).learner.chosen.decided == {1: y}
 
 
 def test_a_commit_index_in_an_accept_confirms_too(hand_cluster: Any, client: int) -> None:
@@ -88,7 +88,7 @@ def test_a_commit_index_in_an_accept_confirms_too(hand_cluster: Any, client: int
     cluster.start()
     cluster.inject((0, 1, 2, Accept((1, 0), 1, NO_OP, 0)))
     cluster.inject((0, 1, 2, Accept((1, 0), 2, NO_OP, 1)))
-    assert cluster.agent(2).learner.decided == {1: NO_OP}
+    assert cluster.agent(2).learner.chosen.decided == {1: NO_OP}
 
 
 def test_waiting_slots_are_applied_in_order(hand_cluster: Any) -> None:
@@ -160,7 +160,7 @@ def test_learner_below_the_leaders_kept_slots_gets_a_peers_snapshot(hand_cluster
         cluster.request(0, write(client, seq, session)[0])
         cluster.quiet()
         cluster.pass_time(20_000_000)
-    assert min(cluster.agent(0).decided) > 4
+    assert min(cluster.agent(0).learners.decided) > 4
     cluster.start(7)
     cluster.pass_time(500_000_000)
     assert cluster.agent(7).applied_slot() == 11
@@ -178,7 +178,7 @@ def test_large_pages_come_several_at_once_and_only_the_last_asks_for_more(hand_c
     cluster.inject((0, 1, 2, Heartbeat((1, 0), 1, 40, 0)))
     cluster.fire(2, "catch_up")
     questions = 0
-    while cluster.agent(2).learner.learned < 40:
+    while cluster.agent(2).learner.chosen.learned < 40:
         assert len(cluster.under_way(kind=CatchUp)) == 1
         questions += 1
         cluster.deliver(kind=CatchUp)
@@ -196,4 +196,4 @@ def test_checkpoint_stores_each_value_once_and_marks_chosen_ones(hand_cluster: A
     replica = cluster.agent(2)
     checkpoint = replica.checkpoint()
     assert (len(checkpoint.votes), [slot for slot, _ in checkpoint.chosen]) == (8, [9])
-    assert replica.learner.recover_chosen(checkpoint, []) == (7, dict.fromkeys(range(1, 10), value))
+    assert replica.learner.chosen.recover_chosen(checkpoint, []) == (7, dict.fromkeys(range(1, 10), value))

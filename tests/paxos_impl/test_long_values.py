@@ -35,7 +35,7 @@ def test_few_large_values_are_in_flight_and_only_the_first_is_resent(hand_cluste
     cluster.fire(0, "retransmit")
     assert slots_sent(cluster, 1) == [1]
     cluster.quiet()
-    assert cluster.agent(0).learner.applied == 10
+    assert cluster.agent(0).learner.applier.applied == 10
 
 
 @pytest.fixture
@@ -65,7 +65,7 @@ def test_phase_1_leaves_out_what_learners_have_until_they_lose_it(classic: Any) 
     classic.start(*LEARNERS)
     classic.pass_time(10 * ELECTION_NS)
     assert first_slots(classic) == [22, 1]
-    assert [classic.agent(one).applied for one in LEARNERS] == [21, 21]
+    assert [classic.agent(one).applier.applied for one in LEARNERS] == [21, 21]
     assert classic.violations == []
 
 
@@ -73,7 +73,7 @@ def test_inherited_slots_are_limited_by_bytes(classic: Any) -> None:
     classic.kill(0, *LEARNERS)
     classic.now_ns += 2 * ELECTION_NS
     classic.fire(1, "election")
-    while classic.agent(1).state != "leading":
+    while classic.agent(1).leadership.state != "leading":
         assert classic.deliver()
     assert slots_sent(classic, 2) == [1, 2, 3, 4, 5], "the opening of the session, and four long values"
 

@@ -114,4 +114,4 @@ def test_replica_without_memory_answers_no_protocol_messages(hand_cluster: Any, 
         said += cluster.under_way(source=1)
         cluster.deliver()
     assert not [one for one in said if isinstance(one.message, Promise | Accepted | PreVoteReply | HeartbeatReply)]
-    assert cluster.agent(2).proposer.state == "leading", "the others are a quorum"
+    assert cluster.agent(2).proposer.leadership.state == "leading", "the others are a quorum"

@@ -131,11 +131,13 @@ def test_invalid_change_is_refused(grown: Any, client: int, add: int, remove: in
 
 def test_a_leader_that_is_removed_steps_down_and_leaves_the_others_alone(grown: Any, client: int) -> None:
     ask(grown, 0, client, remove=0)
-    assert grown.agent(0).proposer.state == "following"
-    assert grown.agent(1).learner.learned == grown.agent(0).learner.learned, "it told them what was chosen last"
+    assert grown.agent(0).proposer.leadership.state == "following"
+    assert grown.agent(1).learner.chosen.learned == grown.agent(0).learner.chosen.learned, (
+        "it told them what was chosen last"
+    )
     grown.fire(0, "election")
     assert not grown.under_way(kind=PreVote, source=0)
-    assert "leading" in {grown.agent(agent).proposer.state for agent in (1, 2)}
+    assert "leading" in {grown.agent(agent).proposer.leadership.state for agent in (1, 2)}
     assert grown.violations == []
 
 
@@ -232,7 +234,7 @@ def test_the_only_member_is_replaced_though_its_successor_misses_the_decree(
         cluster.start(0)
     cluster.cut = set()
     cluster.pass_time(10 * ELECTION_NS)
-    assert cluster.agent(1).proposer.state == "leading"
+    assert cluster.agent(1).proposer.leadership.state == "leading"
     assert cluster.violations == []
 
 
@@ -253,7 +255,9 @@ def test_a_read_that_waits_through_a_change_is_confirmed_by_the_new_members(hand
 def serves(cluster: Any, client: int) -> bool:
     """Whether a leader takes a write a second from now."""
     cluster.pass_time(10 * ELECTION_NS)
-    leaders = [agent for agent, node in enumerate(cluster.nodes) if node and node.agent.proposer.state == "leading"]
+    leaders = [
+        agent for agent, node in enumerate(cluster.nodes) if node and node.agent.proposer.leadership.state == "leading"
+    ]
     if not leaders:
         return False
     cluster.request(leaders[0], Command(client, 1, cluster.open(leaders[0], client), "write", "k", "v"))
@@ -286,8 +290,8 @@ def test_new_members_of_an_idle_cluster_need_no_old_one_after_a_restart(grown: A
 
 def test_a_leader_that_has_just_dropped_its_state_says_nothing_about_members(grown: Any, client: int) -> None:
     assert ask(grown, 0, client, add=3).status == "ok"
-    grown.agent(0).learner.on_damaged(1, [1, 2])
-    assert grown.agent(0).proposer.change_members(ChangeMembers(client, 2, remove=3))[0] == "not_leader"
+    grown.agent(0).learner.checksums.on_damaged(1, [1, 2])
+    assert grown.agent(0).proposer.changes.change_members(ChangeMembers(client, 2, remove=3))[0] == "not_leader"
 
 
 def test_opposite_requests_of_two_operators_are_served_in_turn(grown: Any, client: int) -> None:

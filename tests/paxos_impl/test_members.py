@@ -69,7 +69,7 @@ def test_readmitted_node_reports_no_earlier_slot_as_free(hand_cluster: Any, clie
     cluster.cut = {(0, 1)}
     cluster.open(0, client + 1)
     leader = cluster.agent(0).learner
-    cluster.inject((2, 1, 1, SnapshotPage(leader.applied, 0, 1, leader.snapshot_content())), sync=False)
+    cluster.inject((2, 1, 1, SnapshotPage(leader.applier.applied, 0, 1, leader.applier.snapshot_content())), sync=False)
     cluster.inject((2, 1, 1, Prepare((5000, 2), 1)))
     (promise,) = [packet.message for packet in cluster.under_way(kind=Promise)]
     assert promise.floor >= cluster.node(1).context.votes_from - 1 > 0
@@ -105,7 +105,7 @@ def paused_candidate(hand_cluster: Any, client: int, **settings: Any) -> Any:
     awake = (1, 2, 3, 4)
     cluster.pass_time(3 * ELECTION_NS, agents=awake)
     for seq, value in enumerate(("learned", "observed from beginning to end"), 1):
-        cluster.agent(1).acceptor.seen = cluster.agent(1).learner.applied
+        cluster.agent(1).acceptor.seen = cluster.agent(1).learner.applier.applied
         cluster.request(3, Command(client, seq, session, "write", "k", value))
         cluster.quiet()
         cluster.pass_time(4 * HEARTBEAT_NS, agents=awake)

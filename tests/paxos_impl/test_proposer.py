@@ -108,15 +108,15 @@ def test_a_new_leader_waits_for_all_pages(hand_cluster: Any) -> None:
     assert len(pages) > 2 and [packet.message.last for packet in pages][-2:] == [False, True]
     cluster.lose(kind=Promise)
     proposer = cluster.agent(2).proposer
-    proposer.promises.pages.pop(0, None)
-    proposer.promises.last_page.pop(0, None)
+    proposer.collector.book.pages.pop(0, None)
+    proposer.collector.book.last_page.pop(0, None)
     for packet in reversed(pages[1:]):
         cluster.inject(packet)
-        assert proposer.state == "preparing"
+        assert proposer.leadership.state == "preparing"
     cluster.inject(pages[0])
-    assert proposer.state == "leading"
-    assert list(proposer.proposals) == list(range(1, 9))
-    assert all(proposal.value == VALUE for proposal in proposer.proposals.values())
+    assert proposer.leadership.state == "leading"
+    assert list(proposer.slots.proposals) == list(range(1, 9))
+    assert all(proposal.value == VALUE for proposal in proposer.slots.proposals.values())
 
 
 # -- slots that an acceptor has cut -----------------------------------------------------------------------------------
@@ -154,7 +154,7 @@ def test_a_late_accept_of_a_cut_slot_does_not_depose_the_leader(hand_cluster: An
     cluster.inject(late[0])
     assert [packet.message for packet in cluster.under_way(kind=Truncated)] == [Truncated((1, 0), 2)]
     cluster.quiet()
-    assert cluster.agent(0).proposer.state == "leading"
+    assert cluster.agent(0).proposer.leadership.state == "leading"
 
 
 def test_a_leader_that_proposes_in_a_slot_cut_elsewhere_starts_phase_1_again(hand_cluster: Any) -> None:
@@ -165,8 +165,8 @@ def test_a_leader_that_proposes_in_a_slot_cut_elsewhere_starts_phase_1_again(han
     cluster.elect(0)
     cluster.inject((2, 1, 0, Truncated((1, 0), 40)))
     proposer, learner = cluster.agent(0).proposer, cluster.agent(0).learner
-    assert proposer.state == "following"
-    assert (learner.known_commit, learner.commit_source) == (40, 2)
+    assert proposer.leadership.state == "following"
+    assert (learner.catch_up.known_commit, learner.catch_up.commit_source) == (40, 2)
 
 
 @pytest.mark.parametrize("told_by", ["acceptor", "learners"])
@@ -176,22 +176,27 @@ def test_classic_proposer_leaves_compacted_slots_to_the_learners(hand_cluster: A
     cluster.elect(0)
     cluster.quiet()
     proposer = cluster.agent(0)
-    first = proposer.next_slot
+    first = proposer.slots.next_slot
     for number in range(3):
         cluster.request(0, Command(client + number, 0, 0, "open", ""))
         cluster.lose(kind=Accept)
-    assert list(proposer.proposals) == [first, first + 1, first + 2]
+    assert list(proposer.slots.proposals) == [first, first + 1, first + 2]
     told = {
-        "acceptor": (2, 1, 0, Truncated(proposer.ballot, first + 1)),
-        "learners": (4, 1, 0, HeartbeatReply(proposer.ballot, proposer.beat, first + 1, first + 1)),
+        "acceptor": (2, 1, 0, Truncated(proposer.leadership.ballot, first + 1)),
+        "learners": (
+            4,
+            1,
+            0,
+            HeartbeatReply(proposer.leadership.ballot, proposer.followers.beat, first + 1, first + 1),
+        ),
     }
     cluster.inject(told[told_by])
-    assert proposer.state == "leading"
-    assert list(proposer.proposals) == [first + 2] and proposer.commit == first + 1
-    assert set(proposer.in_progress) == {client + 2}  # what the others asked for may be asked again
-    assert not set(proposer.decided) & {first, first + 1}  # whose values they are it cannot tell
-    cluster.inject((2, 1, 0, Truncated(proposer.ballot, first + 9)))
-    assert proposer.next_slot == first + 10 and not proposer.proposals
+    assert proposer.leadership.state == "leading"
+    assert list(proposer.slots.proposals) == [first + 2] and proposer.slots.commit == first + 1
+    assert set(proposer.requests.in_progress) == {client + 2}  # what the others asked for may be asked again
+    assert not set(proposer.learners.decided) & {first, first + 1}  # whose values they are it cannot tell
+    cluster.inject((2, 1, 0, Truncated(proposer.leadership.ballot, first + 9)))
+    assert proposer.slots.next_slot == first + 10 and not proposer.slots.proposals
 
 
 def test_alternating_retries_of_two_commands_add_nothing(hand_cluster: Any, client: int) -> None:
@@ -201,12 +206,12 @@ def test_alternating_retries_of_two_commands_add_nothing(hand_cluster: Any, clie
     cluster.elect(0)
     cluster.quiet()
     proposer = cluster.agent(0)
-    first = proposer.next_slot
+    first = proposer.slots.next_slot
     for seq in (3, 3, 4, 3, 4, 4, 3):
         cluster.request(0, Command(client, seq, 7, "read", "k"))
-    assert [[command.seq for command in one.value] for one in proposer.proposals.values()] == [[3], [4]]
+    assert [[command.seq for command in one.value] for one in proposer.slots.proposals.values()] == [[3], [4]]
     cluster.request(0, Command(client, 5, 7, "read", "k"))
-    assert proposer.next_slot == first + 3
+    assert proposer.slots.next_slot == first + 3
 
 
 @pytest.mark.parametrize(("f", "value"), [("sum", "1"), ("write", {"a": "b"})])
@@ -215,14 +220,14 @@ def test_invalid_command_is_refused_before_it_is_proposed(hand_cluster: Any, cli
     cluster.start()
     cluster.elect(0)
     session = cluster.open(0, client)
-    slots = cluster.agent(0).proposer.next_slot
+    slots = cluster.agent(0).proposer.slots.next_slot
     cluster.request(0, Command(client, 1, session, f, "k", value))
     (reply,) = cluster.lose(kind=Reply)
     assert (reply.message.status, reply.message.seq) == (MALFORMED, 1)
-    assert cluster.agent(0).proposer.next_slot == slots
+    assert cluster.agent(0).proposer.slots.next_slot == slots
     cluster.request(0, Command(client, 2, session, "write", "k", "v"))
     cluster.quiet()
-    assert cluster.agent(0).learner.applied == slots
+    assert cluster.agent(0).learner.applier.applied == slots
 
 
 def test_classic_proposers_log_is_bounded_and_keeps_its_round(hand_cluster: Any) -> None:
@@ -232,17 +237,17 @@ def test_classic_proposers_log_is_bounded_and_keeps_its_round(hand_cluster: Any)
     kept = proposer.config.rounds_kept
     for _ in range(3 * kept):
         proposer.begin_phase_1()
-        proposer.step_down("tried")
+        proposer.election.step_down("tried")
         cluster.nodes[0].finish()
         while cluster.nodes[0].wants_sync:
             cluster.nodes[0].begin_sync()
             cluster.disks[0].end_sync()
             cluster.nodes[0].end_sync(cluster.now_ns)
-    rounds = proposer.round
+    rounds = proposer.leadership.round
     assert sum(len(cluster.disks[0].read(name)) for name in cluster.disks[0].names()) < 100 * kept
     cluster.disks[0].power_cut("lost", lambda: 0.0)
     cluster.start(0)
-    assert cluster.nodes[0].agent.next_ballot() > (rounds, 0)
+    assert cluster.nodes[0].agent.leadership.next_ballot() > (rounds, 0)
 
 
 def test_no_slot_is_further_than_the_window_from_the_first_open_one(hand_cluster: Any, client: int) -> None:
@@ -257,11 +262,11 @@ def test_no_slot_is_further_than_the_window_from_the_first_open_one(hand_cluster
         cluster.request(0, Command(client, seq, session, "write", "k", str(seq)))
         cluster.quiet()
     leader = cluster.agent(0).proposer
-    assert leader.next_slot == leader.commit + 5
-    assert len(leader.proposals) == 1
+    assert leader.slots.next_slot == leader.slots.commit + 5
+    assert len(leader.slots.proposals) == 1
     cluster.pass_time(50_000_000)
-    assert leader.commit == leader.next_slot - 1
-    assert not leader.queue
+    assert leader.slots.commit == leader.slots.next_slot - 1
+    assert not leader.requests.queue
     assert cluster.violations == []
 
 
@@ -291,8 +296,8 @@ def test_promise_is_sent_a_few_pages_at_a_time(hand_cluster: Any) -> None:
     (asked,) = (packet.message for packet in cluster.under_way(kind=Prepare, target=1))
     assert (asked.slot, asked.told) == (1, 9)
     cluster.quiet()
-    assert cluster.agent(2).proposer.state == "leading"
-    assert cluster.agent(2).learner.learned == 30
+    assert cluster.agent(2).proposer.leadership.state == "leading"
+    assert cluster.agent(2).learner.chosen.learned == 30
     assert cluster.violations == []
 
 
@@ -304,7 +309,7 @@ def test_next_ballot_reuses_the_last_ballots_pages(hand_cluster: Any) -> None:
         cluster.deliver(kind=Promise)
     cluster.wire.clear()
     cluster.fire(2, "election")
-    assert cluster.agent(2).proposer.state == "following"
+    assert cluster.agent(2).proposer.leadership.state == "following"
     cluster.now_ns += 300_000_000
     cluster.fire(2, "election")
     for kind in (PreVote, PreVoteReply):
@@ -314,8 +319,8 @@ def test_next_ballot_reuses_the_last_ballots_pages(hand_cluster: Any) -> None:
     cluster.deliver(kind=Prepare)
     assert [page.message.start for page in cluster.under_way(kind=Promise)] == [25, 27, 29, 31]
     cluster.quiet()
-    assert cluster.agent(2).learner.learned == 30
-    assert all(value == VALUE for value in cluster.agent(2).learner.decided.values())
+    assert cluster.agent(2).learner.chosen.learned == 30
+    assert all(value == VALUE for value in cluster.agent(2).learner.chosen.decided.values())
     assert cluster.violations == []
 
 
@@ -327,12 +332,12 @@ def test_an_acceptor_that_has_voted_since_reports_everything_again(hand_cluster:
     cluster.fire(2, "election")
     cluster.inject((0, 2, 1, Accept((5, 0), 3, NO_OP, 0)))
     cluster.wire.clear()
-    cluster.agent(2).proposer.round = 5
+    cluster.agent(2).proposer.leadership.round = 5
     cluster.now_ns += 300_000_000
     cluster.fire(2, "election")
     for kind in (PreVote, PreVoteReply, Prepare):
         cluster.deliver(kind=kind)
     assert cluster.under_way(kind=Promise)[0].message.start == 1
     cluster.quiet()
-    assert cluster.agent(2).learner.decided[3] == NO_OP
+    assert cluster.agent(2).learner.chosen.decided[3] == NO_OP
     assert cluster.violations == []

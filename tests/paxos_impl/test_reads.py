@@ -36,12 +36,12 @@ def answers(cluster: Any) -> list[tuple[int, str, Any]]:
 
 
 def test_a_read_takes_no_slot(cluster: Any, client: int) -> None:
-    slots = cluster.agent(0).proposer.next_slot
+    slots = cluster.agent(0).proposer.slots.next_slot
     read(cluster, client, 2)
     assert answers(cluster) == [], "a quorum must answer first"
     cluster.quiet()
     assert answers(cluster) == [(2, "ok", "old")]
-    assert cluster.agent(0).proposer.next_slot == slots
+    assert cluster.agent(0).proposer.slots.next_slot == slots
     assert cluster.violations == []
 
 
@@ -52,8 +52,8 @@ def test_reads_that_wait_share_one_heartbeat(cluster: Any, client: int) -> None:
     assert len(cluster.under_way(kind=Heartbeat)) == 2, "one to each other replica"
     cluster.quiet()
     assert len(cluster.replies) == 5
-    beats = cluster.agent(0).proposer.beat
-    assert beats == cluster.agent(1).proposer.beat + 3, (
+    beats = cluster.agent(0).proposer.followers.beat
+    assert beats == cluster.agent(1).proposer.followers.beat + 3, (
         "the first heartbeat, that of the first read, that of all others"
     )
 
@@ -102,7 +102,7 @@ def test_a_new_leader_first_applies_what_others_may_have_answered(cluster: Any, 
     cluster.wire.clear()
     cluster.now_ns += 2 * ELECTION_NS
     cluster.fire(1, "election")
-    while cluster.agent(1).proposer.state != "leading":
+    while cluster.agent(1).proposer.leadership.state != "leading":
         cluster.deliver()
     accepts = cluster.lose(kind=Accept)
     read(cluster, client, 3, agent=1)
@@ -125,7 +125,7 @@ def test_read_waits_for_its_clients_writes(cluster: Any, client: int) -> None:
 def test_a_repeated_read_adds_nothing_and_a_new_one_replaces_it(cluster: Any, client: int) -> None:
     for seq in (2, 2, 3, 2):
         read(cluster, client, seq)
-    assert len(cluster.agent(0).proposer.reads) == 1
+    assert len(cluster.agent(0).proposer.read_only.waiting) == 1
     cluster.quiet()
     assert answers(cluster) == [(3, "ok", "old")]
     read(cluster, client, 3)
@@ -144,11 +144,11 @@ def test_waiting_reads_are_bounded(hand_cluster: Any, client: int) -> None:
 
 
 def test_a_read_among_other_operations_takes_a_slot(cluster: Any, client: int) -> None:
-    slots = cluster.agent(0).proposer.next_slot
+    slots = cluster.agent(0).proposer.slots.next_slot
     cluster.request(0, Command(client, 2, cluster.session, "multi", "", [[["read", "k", None]], []], []))
     cluster.quiet()
     assert answers(cluster) == [(2, "ok", [True, ["old"]])]
-    assert cluster.agent(0).proposer.next_slot == slots + 1
+    assert cluster.agent(0).proposer.slots.next_slot == slots + 1
 
 
 def test_a_cluster_of_one_answers_at_once(hand_cluster: Any, client: int) -> None:

@@ -10,7 +10,7 @@ def test_the_rules_of_the_papers_are_there_with_their_sections() -> None:
     found = {rule.name: rule for class_ in rule_classes() for rule in rules_of(class_)}
     for name in ("may_promise", "may_accept", "raise_promise"):
         assert found[f"Acceptor.{name}"].source.startswith("Paxos Made Simple, section 2.2")
-    for name in ("Agent.is_quorum", "Election.next_ballot", "Proposer.value_to_propose", "Learner.is_chosen_vote"):
+    for name in ("Agent.is_quorum", "Leadership.next_ballot", "Phases.value_to_propose", "ChosenValues.is_chosen_vote"):
         assert found[name].text and found[name].source
 
 

@@ -53,7 +53,7 @@ def test_collapsed_process_plays_all_roles(hand_cluster: Any, client: int) -> No
         replica = cluster.agent(agent)
         assert replica.acceptor.promised == (1, 1)
         assert replica.learner.machine.store.data == {"k": "v"}
-        assert replica.proposer.leader == 1
+        assert replica.proposer.leadership.leader == 1
 
 
 def test_the_leader_retries_an_undecided_slot_with_the_same_value_and_ballot(hand_cluster: Any, client: int) -> None:
@@ -98,7 +98,7 @@ def test_a_learner_can_tell_that_it_misses_the_last_value_and_gets_it(
     assert cluster.agent(last).applied_slot() == 0
     learner = getattr(cluster.agent(last), "learner", cluster.agent(last))
     cluster.inject((0, 1, last, Heartbeat((1, 0), 50, 1, 0)))
-    assert (learner.known_commit, learner.learned) == (1, 0)
+    assert (learner.catch_up.known_commit, learner.chosen.learned) == (1, 0)
     cluster.fire(last, "catch_up")
     assert [packet.message for packet in cluster.under_way(kind=CatchUp)] == [CatchUp(1)]
     cluster.quiet()
@@ -194,9 +194,9 @@ def test_numbers_of_different_proposers_never_collide_whatever_their_process_ids
     for _ in range(4):
         for node in range(3):
             proposer = cluster.agent(node).proposer
-            rounds.append(proposer.next_ballot())
+            rounds.append(proposer.leadership.next_ballot())
             proposer.begin_phase_1()
-            proposer.step_down("again")
+            proposer.election.step_down("again")
     assert len(set(rounds)) == 12
 
 
@@ -209,7 +209,7 @@ def prepare(cluster: Any, node: int, *acceptors: int) -> None:
     cluster.now_ns += 2 * ELECTION_NS
     cluster.fire(node, "election")
     for acceptor in acceptors:
-        proposer.on_pre_vote_reply(acceptor, PreVoteReply(proposer.polled, True, (-1, -1)))
+        proposer.election.on_pre_vote_reply(acceptor, PreVoteReply(proposer.election.polled, True, (-1, -1)))
     cluster.sync(node)
     for packet in cluster.lose(kind=Prepare, source=node):
         if packet.target in acceptors:
@@ -233,8 +233,8 @@ def test_s1_an_accept_that_did_not_raise_the_promise_let_an_older_one_overwrite_
     cluster.request(0, Command(client, 0, 0, "open", ""))
     late = cluster.lose(kind=Accept)
     prepare(cluster, 1, a, b)
-    ballot = cluster.agent(1).ballot
-    assert ballot > cluster.agent(0).ballot
+    ballot = cluster.agent(1).leadership.ballot
+    assert ballot > cluster.agent(0).leadership.ballot
     cluster.request(1, *y)
     for packet in cluster.lose(kind=Accept, source=1):
         if packet.target != a:
@@ -301,7 +301,7 @@ def test_s5_a_proposer_that_comes_back_never_uses_a_ballot_again(hand_cluster: A
     cluster.now_ns += 2 * ELECTION_NS
     cluster.fire(0, "election")
     for acceptor in (0, 1):
-        proposer.on_pre_vote_reply(acceptor, PreVoteReply(proposer.polled, True, (-1, -1)))
+        proposer.election.on_pre_vote_reply(acceptor, PreVoteReply(proposer.election.polled, True, (-1, -1)))
     cluster.sync(0)
     cluster.deliver(kind=Prepare)
     duplicates = cluster.lose(kind=Promise)
@@ -316,16 +316,16 @@ def test_s5_a_proposer_that_comes_back_never_uses_a_ballot_again(hand_cluster: A
     cluster.wire.clear()
     cluster.kill(0) if death == "killed" else cluster.power_cut(0)
     cluster.start(0)
-    assert cluster.agent(0).proposer.next_ballot() > (1, 0)
+    assert cluster.agent(0).proposer.leadership.next_ballot() > (1, 0)
     cluster.now_ns += 2 * ELECTION_NS
     cluster.fire(0, "election")
     again = cluster.agent(0).proposer
     for acceptor in (1, 2):
-        again.on_pre_vote_reply(acceptor, PreVoteReply(again.polled, True, (-1, -1)))
+        again.election.on_pre_vote_reply(acceptor, PreVoteReply(again.election.polled, True, (-1, -1)))
     cluster.sync(0)
     for packet in duplicates:
         cluster.inject(packet)
-    assert again.state == "preparing"
+    assert again.leadership.state == "preparing"
     cluster.request(0, Command(client + 1, 0, 0, "open", ""))
     assert not cluster.under_way(kind=Accept)
     assert not cluster.violations
@@ -340,7 +340,7 @@ def test_a_second_value_for_a_decided_slot_is_a_crash_not_an_overwrite(hand_clus
     with pytest.raises(ProtocolViolation, match=r"slot 2: open .* is chosen, and now open .* too"):
         for acceptor in (2, 3):
             cluster.inject((acceptor, 1, 5, Vote((2, 1), 2, y)))
-    assert cluster.agent(5).decided == {2: x}
+    assert cluster.agent(5).chosen.decided == {2: x}
 
 
 def test_duplicates_are_counted_once(hand_cluster: Any, client: int) -> None:
@@ -351,4 +351,4 @@ def test_duplicates_are_counted_once(hand_cluster: Any, client: int) -> None:
     for _ in range(5):
         cluster.inject((2, 1, 0, Accepted((1, 0), 1)))
         cluster.inject((2, 1, 5, Vote((1, 0), 1, (Command(client, 0, 0, "open", ""),))))
-    assert cluster.agent(0).commit == 0 and cluster.agent(5).learned == 0
+    assert cluster.agent(0).slots.commit == 0 and cluster.agent(5).chosen.learned == 0

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from paxos_impl.learning.fetcher import PAGES_IN_FLIGHT
 from paxos_impl.messages import CatchUp, Command, FetchPage, Heartbeat, Learn, SnapshotPage
-from paxos_impl.snapshot_transfer import PAGES_ON_THE_WAY
 
 RETRANSMIT_NS = 40_000_000
 PAGE = 8
@@ -57,8 +57,8 @@ def test_several_pages_are_on_the_way_at_once_but_never_many(lagging: Any) -> No
     while lagging.wire:
         on_the_way.append(len(lagging.under_way(kind=FetchPage)) + len(lagging.under_way(kind=SnapshotPage)))
         lagging.deliver()
-    pages = -(-len(lagging.agent(0).learner.snapshot_data) // PAGE)
-    assert max(on_the_way) == PAGES_ON_THE_WAY < pages
+    pages = -(-len(lagging.agent(0).learner.snapshots.data) // PAGE)
+    assert max(on_the_way) == PAGES_IN_FLIGHT < pages
     assert lagging.agent(2).applied_slot() == 25
 
 
@@ -82,9 +82,9 @@ def test_an_installed_snapshot_survives_a_power_cut(lagging: Any) -> None:
 def test_crash_between_install_and_checkpoint_loses_nothing_reported(lagging: Any) -> None:
     """Until its checkpoint is durable the log does not vouch for the slots the snapshot covers."""
     tell_commit(lagging)
-    while lagging.agent(2).learner.installed_slot == 0:
+    while lagging.agent(2).learner.snapshots.installed_slot == 0:
         lagging.deliver(sync=False)
-    assert lagging.agent(2).learner.chosen_in_log() == 0
+    assert lagging.agent(2).learner.snapshots.chosen_in_log() == 0
     lagging.power_cut(2)
     lagging.start(2)
     assert lagging.agent(2).applied_slot() == 0
@@ -103,7 +103,7 @@ def test_duplicated_pages_do_not_multiply_requests(lagging: Any) -> None:
             lagging.wire.remove(packet)
             for _ in range(3):
                 lagging.inject(packet)
-    pages = -(-len(lagging.agent(0).learner.snapshot_data) // PAGE)
+    pages = -(-len(lagging.agent(0).learner.snapshots.data) // PAGE)
     assert lagging.agent(2).applied_slot() == 25
     assert asked <= 4 * pages
 
@@ -117,7 +117,7 @@ def test_a_lost_page_is_asked_for_again_from_the_same_peer(lagging: Any) -> None
     lagging.now_ns += RETRANSMIT_NS
     lagging.wake(2)
     lost = [(p.target, p.message) for p in lagging.lose(kind=FetchPage)]
-    assert lost == [(0, FetchPage(20, page)) for page in range(1, 1 + PAGES_ON_THE_WAY)]
+    assert lost == [(0, FetchPage(20, page)) for page in range(1, 1 + PAGES_IN_FLIGHT)]
     lagging.now_ns += RETRANSMIT_NS
     lagging.wake(2)
     lagging.quiet()
@@ -176,12 +176,12 @@ def test_an_older_snapshot_is_never_installed_over_newer_state(lagging: Any) -> 
     lagging.quiet()
     learner = lagging.agent(2).learner
     before = lagging.agent(2).state_digest()
-    data = lagging.agent(0).learner.snapshot_data
+    data = lagging.agent(0).learner.snapshots.data
     for page in range(first.message.pages):
         lagging.inject(
             (0, 1, 2, SnapshotPage(20, page, first.message.pages, data[page * PAGE : (page + 1) * PAGE])),
         )
-    assert learner.applied == 25 and lagging.agent(2).state_digest() == before
+    assert learner.applier.applied == 25 and lagging.agent(2).state_digest() == before
 
 
 def test_a_restarted_sender_begins_the_transfer_again(lagging: Any) -> None:

@@ -12,10 +12,12 @@ from harness.paxos.backends.simulated.simulation import Simulation, simulate
 from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from nemesis.faults import Fault
 from nemesis.plan import load_plan
-from paxos_impl.election import LEADING, MAX_BACKOFF
 from paxos_impl.messages import Command, Truncated
 from paxos_impl.parts import CORRECT
 from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.election import MAX_BACKOFF, Election
+from paxos_impl.proposing.leadership import LEADING
+from paxos_impl.proposing.requests import Requests
 
 WHAT_WENT_WRONG = {
     "empty-replica-without-a-link-to-the-leader": "A replica was expected to rejoin while its link to the leader stayed cut.",
@@ -101,14 +103,15 @@ def test_each_plan_says_what_went_wrong() -> None:
 
 
 class _GivesUp(Proposer):
-    """As it was: P50 gives up sooner, and for another reason."""
+    """The original bug. P50 steps down sooner, and for another reason."""
 
     def on_truncated(self, source: int, message: Truncated) -> None:
-        if self.state == LEADING and message.ballot == self.ballot and message.floor > self.commit:
-            self.on_floor(source, message.floor)
-            self.step_down(f"node {source} has cut its log up to slot {message.floor}")
+        leadership = self.leadership
+        if leadership.state == LEADING and message.ballot == leadership.ballot and message.floor > self.slots.commit:
+            self.learners.on_floor(source, message.floor)
+            self.election.step_down(f"node {source} has cut its log up to slot {message.floor}")
 
-    def pass_over(self, floor: int) -> None:
+    def leave_to_learners(self, floor: int) -> None:
         pass
 
 
@@ -118,8 +121,8 @@ def test_leaders_that_give_up_for_what_learners_know_still_do_so_for_ever_in_its
     assert [violation.rule for violation in world.run().violations] == ["liveness/unsettled"]
 
 
-class _SleepsLong(Proposer):
-    """As it was: after three lost tries up to sixteen election timeouts."""
+class _SleepsLong(Election):
+    """The original bug: after three lost elections, a node waits for up to sixteen election timeouts."""
 
     def backoff_factor(self) -> int:
         return 1 if self.failures == 0 else min(8, 1 + int(self.context.draw() * (1 << min(self.failures, 3))))
@@ -127,13 +130,13 @@ class _SleepsLong(Proposer):
 
 def test_a_backoff_of_eight_still_outlasts_the_time_to_settle_in_its_plan() -> None:
     plan = load_plan(Path(__file__).parent / "backoff-outlasts-the-time-to-settle.json")
-    world = Simulation(plan, parts=replace(CORRECT, proposer=_SleepsLong))
+    world = Simulation(plan, parts=replace(CORRECT, election=_SleepsLong))
     assert {violation.rule for violation in world.run().violations} == {"election/idle", "liveness/unsettled"}
     assert 2 * MAX_BACKOFF < SETTLED_TIMEOUTS
 
 
-class _TakesCopies(Proposer):
-    """As it was: only the command that came last was known to be in progress."""
+class _TakesCopies(Requests):
+    """The original bug: only the command that came last was known to be in progress."""
 
     def is_in_progress(self, command: Command) -> bool:
         return self.in_progress.get(command.client) == command.seq
@@ -141,7 +144,7 @@ class _TakesCopies(Proposer):
 
 def test_late_copies_of_commands_still_fill_the_queue_in_its_plan() -> None:
     plan = load_plan(Path(__file__).parent / "late-copies-of-commands-fill-the-queue.json")
-    world = Simulation(plan, parts=replace(CORRECT, proposer=_TakesCopies))
+    world = Simulation(plan, parts=replace(CORRECT, requests=_TakesCopies))
     assert "liveness/no-progress" in [violation.rule for violation in world.run().violations]
 
 

@@ -6,9 +6,9 @@ import inspect
 import re
 
 from harness.devtools.markdown import markdown_table
+from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import FAMILIES, Mutant, all_mutants
 from paxos_impl.mutants.rules import RULE_METHODS
-from paxos_impl.mutants.waiting import PAIRS
 from paxos_impl.parts import CORRECT
 
 _INTRO = """# Planted bugs

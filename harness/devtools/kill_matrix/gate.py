@@ -17,8 +17,8 @@ from harness.paxos.mutation.matrix import run_tasks
 from harness.paxos.mutation.state import Progress
 from harness.paxos.mutation.summary import MatrixRow
 from harness.paxos.mutation.trial import Task, is_equivalent
+from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import all_mutants, find
-from paxos_impl.mutants.waiting import PAIRS
 
 GATE_FACTOR = 13
 """The budget, as a multiple of the expected runs. Their distribution is roughly geometric, so the chance of a miss is e^-13."""

@@ -13,8 +13,8 @@ from harness.paxos.mutation.override_calls import sentence
 from harness.paxos.mutation.state import bare
 from harness.paxos.mutation.summary import MatrixRow
 from harness.paxos.mutation.trial import is_equivalent
+from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import Mutant, MutantError, find
-from paxos_impl.mutants.waiting import PAIRS
 from reports import page
 
 ALWAYS, SOMETIMES, NEVER, NOT_YET = "always", "sometimes", "never", "not yet"

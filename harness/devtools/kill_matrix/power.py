@@ -18,8 +18,8 @@ import msgspec
 from harness.devtools.markdown import markdown_table
 from harness.paxos.mutation.aim import PORTFOLIO
 from harness.paxos.mutation.trial import Trial, is_equivalent
+from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import all_mutants, find
-from paxos_impl.mutants.waiting import PAIRS
 
 RIVALS = {
     "jepsen": "Same clusters and loads, different faults",

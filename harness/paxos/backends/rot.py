@@ -39,13 +39,13 @@ def _damage(learner: Learner, part: str, seed: str) -> Evidence:
             return NOTHING
         key = draw.choice(keys)
         machine.store.data[key] = changed_anywhere(machine.store.data[key], draw)
-        return {"after": learner.applied, "key": key, "value": machine.store.data[key]}
+        return {"after": learner.applied_slot(), "key": key, "value": machine.store.data[key]}
     clients = sorted(client for client, session in machine.sessions.items() if session.result != FORGOTTEN)
     if not clients:
         return NOTHING
     session = machine.sessions[client := draw.choice(clients)]
     session.result = changed(session.result)
-    return {"after": learner.applied, "client": client, "seq": session.seq, "answer": session.result}
+    return {"after": learner.applied_slot(), "client": client, "seq": session.seq, "answer": session.result}
 
 
 def changed_anywhere(value: Any, draw: Random) -> Any:

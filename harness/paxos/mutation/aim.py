@@ -28,34 +28,36 @@ MODULES = {
 """Strategy -> modules of ``paxos_impl`` whose methods need it."""
 METHODS = {
     "members": (
-        "counts_vote", "heed_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_news", "may_try", "voters",
-        "has_pre_votes", "electors", "log_change",
+        "check_next_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_news", "has_pre_votes",
+        "log_change",
     ),
     "forgetful": (
-        "may_answer", "may_stand", "may_vote_in", "may_confirm", "floor_to_report", "knows_all_before", "rejoin", "on_join",
-        "on_join_due", "admit", "first_slot_of", "is_member", "note_incarnation", "begin_as_new_member",
+        "may_answer", "may_campaign_after_data_loss", "may_vote_in", "may_confirm", "floor_to_report", "knows_all_before",
+        "rejoin", "on_join", "on_join_due", "admit", "first_slot_of", "is_member", "note_incarnation",
+        "begin_as_new_member",
     ),
     "checksums": (
         "checksum_of", "checksum_of_rest", "clear", "is_checksum_due", "may_lead", "step_down_if_unsound", "withdraw_answers",
+        "is_usable", "discard_state", "forget_checksums", "on_rebuild_due", "may_send_snapshots",
     ),
+    "reads": ("confirm_reads", "note_vote", "is_quorum_of"),
     "epochs": ("begin_epoch", "epoch_has_begun", "bind"),
     "second_try": ("holds_since", "still_holds", "add_promise_page", "prepare_for"),
     "long_promise": ("is_same_promise", "add_promise_page", "prepare_for", "ask_for_more"),
     "heavy": (
         "is_large", "is_large_snapshot_due", "on_piece_due", "_write_piece", "has_room", "report_position",
-        "applied_by_a_learner",
-        "left_out_too_much", "stable_without_the_gone", "forget_long_results", "freeze", "thaw", "reads_frozen_entries",
-        "on_snapshot_taken", "fetch_pages", "send_page",
+        "applied_by_a_learner", "needs_skipped_slot", "stable_slot_of_reachable", "forget_long_results", "freeze", "thaw",
+        "reads_frozen_entries", "on_snapshot_taken", "fetch_pages", "send_page",
     ),
     "malformed": ("problem_with",),
-    PORTFOLIO: ("promise_quorum", "has_promises"),
+    PORTFOLIO: ("has_promises", "is_quorum", "is_chosen"),
 }  # fmt: skip
 """Strategy -> methods that need it, in any module."""
 USED = {
     "heavy": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
     "second_try": ("voted", "earlier_pages", "told_before"),
     "long_promise": ("floors",),
-    "reads": ("leased_until_ns", "leased_from_ns"),
+    "reads": ("leased_until_ns", "leased_from_ns", "answer_read"),
     "epochs": ("is_outdated", "epoch"),
     "forgetful": ("forgot", "votes_from"),
 }
@@ -81,12 +83,12 @@ def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str
 def _needs(mutant: Mutant) -> Iterator[list[str]]:
     """Candidate strategies from each kind of hint, the most reliable first."""
     for place, class_ in mutant.classes:
-        bases = getattr(CORRECT, place).__mro__[::-1]
         for name in vars(class_):
-            home = next((base.__module__.rpartition(".")[2] for base in bases if callable(vars(base).get(name))), None)
-            if home is not None:
-                yield [strategy for strategy, methods in METHODS.items() if name in methods]
-                yield [strategy for strategy, modules in MODULES.items() if home in modules]
+            method = getattr(getattr(CORRECT, place), name, None)  # for a released name, this is the current method
+            if isfunction(method):
+                module = method.__module__.rpartition(".")[2]
+                yield [strategy for strategy, methods in METHODS.items() if method.__name__ in methods]
+                yield [strategy for strategy, modules in MODULES.items() if module in modules]
     if mutant.family in FAMILIES:
         yield [FAMILIES[mutant.family]]
     functions = [unwrap(one) for _, class_ in mutant.classes for one in vars(class_).values() if isfunction(one)]

@@ -21,8 +21,8 @@ from harness.paxos.mutation.state import Progress, Search
 from harness.paxos.mutation.summary import MatrixResult, summarise
 from harness.paxos.mutation.trial import Task, Trial, is_equivalent, run_trial, run_trial_apart
 from harness.search.pool import Pool, WorkerDied, local_executor
+from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import MutantError, all_mutants, find
-from paxos_impl.mutants.waiting import PAIRS
 
 PORTFOLIO_TRIALS = 20
 OTHER_TRIALS = 5

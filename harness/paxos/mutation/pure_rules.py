@@ -14,31 +14,19 @@ from collections.abc import Callable
 from types import FunctionType
 from typing import Any
 
+from paxos_impl.parts import CORRECT
+
 HARMLESS = (
     ast.Return, ast.If, ast.Pass, ast.For, ast.Continue, ast.Break, ast.Assign, ast.AnnAssign, ast.BoolOp, ast.BinOp,
     ast.UnaryOp, ast.Compare, ast.IfExp, ast.NamedExpr, ast.Constant, ast.Name, ast.Attribute, ast.Subscript, ast.Slice,
     ast.Tuple, ast.List, ast.Set, ast.Dict, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp, ast.comprehension,
     ast.Call, ast.keyword, ast.boolop, ast.operator, ast.unaryop, ast.cmpop, ast.expr_context,
 )  # fmt: skip
-BUILTINS = {
-    "len",
-    "max",
-    "min",
-    "sum",
-    "any",
-    "all",
-    "sorted",
-    "abs",
-    "range",
-    "isinstance",
-    "bool",
-    "int",
-    "set",
-    "tuple",
-}
+BUILTINS = set("len max min sum any all sorted reversed abs range isinstance bool int set tuple".split())  # noqa: SIM905
 OF_MAPPINGS = {"get", "items", "keys", "values"}
 """Read-only methods. A test checks that no protocol class has a method with one of these names."""
 ANSWERS = {"bool", "int", "int | None"}
+_CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
 
 
 @functools.cache
@@ -95,4 +83,7 @@ def _is_harmless_call(called: ast.expr, found: FunctionType, class_: type, base:
     if of_super or ast.unparse(called.value) == "self":
         method = inspect.getattr_static(base if of_super else class_, called.attr, None)
         return _is_pure(method, class_, base, (*above, found))
-    return False
+    # A call into another part, such as `self.quorums.voters()` or `self.local.members().at(slot)`.
+    root, *path = ast.unparse(called.value).removesuffix("()").split(".")
+    part = _CLASS_OF_FIELD.get(path[-1]) if root == "self" else None
+    return part is not None and _is_pure(inspect.getattr_static(part, called.attr, None), part, part, (*above, found))

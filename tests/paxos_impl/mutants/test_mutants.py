@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import (
     FAMILIES,
     Mutant,
@@ -19,7 +20,6 @@ from paxos_impl.mutants.registry import (
     plant,
 )
 from paxos_impl.mutants.rules import RULE_METHODS
-from paxos_impl.mutants.waiting import PAIRS, WAITING
 from paxos_impl.parts import CORRECT
 
 ALL = all_mutants()
@@ -87,11 +87,6 @@ def test_pairs_are_of_known_mutants_and_one_of_each_is_harmless_alone() -> None:
         mutants = find(pair.ids)
         assert len(mutants) == 2 and pair.why
         assert plant(mutants) != CORRECT
-
-
-def test_waiting_bugs_are_not_planted() -> None:
-    assert not {one.id for one in WAITING} & set(ALL)
-    assert all(one.waits_for and one.about for one in WAITING)
 
 
 def test_user_mutant_loads_from_a_file(tmp_path: Path) -> None:

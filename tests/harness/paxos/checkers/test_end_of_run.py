@@ -12,7 +12,7 @@ from harness.record.results import Violation
 from harness.record.rows import Command, FaultEvent, Operation
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Limits, Plan
-from paxos_impl.snapshots import LARGE_BYTES
+from paxos_impl.learning.snapshots import LARGE_BYTES
 
 CLIENT = 7
 NAMES = {0: "r0", 1: "r1", 2: "r2"}

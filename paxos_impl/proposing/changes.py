@@ -1,4 +1,4 @@
-"""Membership changes: the part of a proposer that handles an operator's request to add or remove a member.
+"""Membership changes: a leader's handling of an operator's request to add or remove a member.
 
 Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
 * A node is added only when it has **caught up**, and is a learner until then. Otherwise slots would wait for its vote.
@@ -14,10 +14,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from paxos_impl.agent import Context
+from paxos_impl.agent import Component, Context
 from paxos_impl.decrees import MEMBER
-from paxos_impl.election import LEADING
-from paxos_impl.leases import Leases
 from paxos_impl.members import Change, Membership
 from paxos_impl.messages import (
     BUSY,
@@ -33,16 +31,33 @@ from paxos_impl.messages import (
     client_address,
     is_client,
 )
-from paxos_impl.promises import PromiseBook
+from paxos_impl.proposing.followers import Followers
+from paxos_impl.proposing.leadership import LEADING, Leadership
+from paxos_impl.proposing.quorums import Quorums
+from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.slots import Slots
 
-WISHES_KEPT = 1024
+REQUESTS_KEPT = 1024
 ANSWER_TIMEOUTS = 5
 """Election timeouts within which a live operator learns that its change is done."""
 
 
-class Changes(Leases):
-    def __init__(self, context: Context, promises: PromiseBook) -> None:
-        super().__init__(context, promises)
+class Changes(Component):
+    def __init__(
+        self,
+        context: Context,
+        leadership: Leadership,
+        slots: Slots,
+        quorums: Quorums,
+        followers: Followers,
+        requests: Requests,
+    ) -> None:
+        super().__init__(context)
+        self.leadership = leadership
+        self.slots = slots
+        self.quorums = quorums
+        self.followers = followers
+        self.requests = requests
         self.proposed: Command | None = None
         """The decree of the last change that this leader proposed."""
         self.newcomers: dict[int, int] = {}
@@ -57,55 +72,53 @@ class Changes(Leases):
         """(request, time) of the last change proposed here, until its operator has been told that it is done."""
         self.asked_after: dict[tuple[int, int], int] = {}
         """(operator, seq) -> the last heartbeat before this leader first saw the request."""
-        if self.config.by_decree:
-            self.handlers[Join] = self.on_join
-            self.handlers[ChangeMembers] = self.on_change_members
 
     def on_join(self, source: int, message: Join) -> None:
         """A node that lost its memory asks for readmission, which takes a decree. A non-member only announces itself."""
         members = self.local.members().latest
         if source not in members:
             self.newcomers[source] = message.since
-        if self.state != LEADING or source not in members or members[source] >= message.since:
+        if self.leadership.state != LEADING or source not in members or members[source] >= message.since:
             return
         decree = Command(0, message.since, 0, MEMBER, str(source), str(message.since))
         if not self.is_under_way(decree):
-            self.queue.append(decree)
+            self.requests.queue.append(decree)
 
     def is_under_way(self, decree: Command) -> bool:
         """The decree is queued, or proposed and not chosen yet."""
-        raise AssertionError("the proposer knows")
+        return decree in self.requests.queue or self.slots.is_pending(decree)
 
-    # -- what an operator asks for ------------------------------------------------------------------------------------
+    # -- operator requests --------------------------------------------------------------------------------------------
 
     def on_change_members(self, source: int, message: ChangeMembers) -> None:
         if not is_client(message.client):
             return
-        if self.state == LEADING:
-            self.asked_after.setdefault((message.client, message.seq), self.beat)
-            if len(self.asked_after) > WISHES_KEPT:
+        if self.leadership.state == LEADING:
+            self.asked_after.setdefault((message.client, message.seq), self.followers.beat)
+            if len(self.asked_after) > REQUESTS_KEPT:
                 del self.asked_after[next(iter(self.asked_after))]
         status, why = self.change_members(message)
         if status in (OK, MALFORMED) and not self.has_led_since_asked(message):
             status, why = BUSY, why or "no quorum has confirmed this leader yet"
         if status == OK and self.unanswered is not None and self.unanswered[0].client == message.client:
             self.unanswered = None
-        leader = self.leader if status == NOT_LEADER and self.leader != self.node else -1
+        leader = self.leadership.other_leader() if status == NOT_LEADER else -1
         of = self.local.members().last_change if status != NOT_LEADER else -1
         self.send(client_address(message.client), MembersReply(message.client, message.seq, status, of, why, leader))
 
     def beat_before(self, message: ChangeMembers) -> int:
-        return self.asked_after.get((message.client, message.seq), self.beat)
+        return self.asked_after.get((message.client, message.seq), self.followers.beat)
 
     def has_led_since_asked(self, message: ChangeMembers) -> bool:
         """A quorum has answered a heartbeat since the operator first asked. Otherwise another leader may have changed the
         members (Ongaro's thesis, section 6.4)."""
-        before = self.beat_before(message)
-        return self.is_quorum_of(self.commit + 1, [one for one, beat in self.beat_answered.items() if beat > before])
+        return self.followers.is_quorum_of(
+            self.slots.commit + 1, self.followers.answered_after(self.beat_before(message))
+        )
 
     def change_members(self, message: ChangeMembers) -> tuple[str, str]:
-        """Begin the change, or say why not: (status, reason)."""
-        if self.state != LEADING or not self.local.is_sound():
+        """Propose the change if that is safe. Returns (status, reason)."""
+        if self.leadership.state != LEADING or not self.local.is_sound():
             return NOT_LEADER, ""
         if not self.knows_latest_members():
             return BUSY, "this leader has not applied yet what it took over"
@@ -114,33 +127,36 @@ class Changes(Leases):
             return MALFORMED, problem
         members = self.local.members()
         if self.is_done(message, members.latest):
-            if self.commit < members.last_change - 1:
+            if self.slots.commit < members.last_change - 1:
                 return BUSY, f"in force from slot {members.last_change} on"
-            return (OK, "") if self.can_do_without_the_old() else (BUSY, "too few of the new members know of it yet")
+            return (OK, "") if self.new_members_know_change() else (BUSY, "too few of the new members know of it yet")
         change = Change(message.add, self.newcomers.get(message.add, 0), message.remove, message.of)
         if not members.is_current(change):
             return BUSY, f"the latest members are those since slot {members.last_change}"
-        if not members.is_settled(self.commit + 1) or (self.proposed is not None and self.is_under_way(self.proposed)):
+        if not members.is_settled(self.slots.commit + 1) or (
+            self.proposed is not None and self.is_under_way(self.proposed)
+        ):
             return BUSY, "another change is not in force yet"
         if self.would_undo(members.after(change)):
             return BUSY, "another operator still waits for the opposite"
         why = self.reason_to_wait(change, members.after(change))
         if why:
             return BUSY, why
-        if NO_BEAT < self.beat_of.get(change.add, NO_BEAT) <= self.beat_before(message):  # it may have a new disk since
+        if NO_BEAT < self.beat_of.get(change.add, NO_BEAT) <= self.beat_before(message):
+            # The node may have lost its disk since its last answer.
             return BUSY, f"{self.config.names[change.add]} has not answered since this was asked for"
         self.proposed = change.decree(message.client, message.seq)
-        self.queue.append(self.proposed)
+        self.requests.queue.append(self.proposed)
         self.unanswered = message, self.context.now_ns
         return BUSY, "proposed"
 
     def would_undo(self, members: Membership) -> bool:
-        """Whether these members undo a change before its operator has heard of it, so that both would retry forever."""
+        """Whether these members undo a change before its operator has heard of it. Both would retry forever."""
         if self.unanswered is None:
             return False
-        wish, since_ns = self.unanswered
+        request, since_ns = self.unanswered
         is_recent = 0 <= self.context.now_ns - since_ns < ANSWER_TIMEOUTS * self.config.election_timeout_ns
-        return is_recent and self.is_done(wish, self.local.members().latest) and not self.is_done(wish, members)
+        return is_recent and self.is_done(request, self.local.members().latest) and not self.is_done(request, members)
 
     def problem_with_change(self, message: ChangeMembers) -> str:
         """Why the change is invalid, or ""."""
@@ -157,27 +173,29 @@ class Changes(Leases):
         """Whether the members are as requested, no matter who caused the change."""
         return (message.add < 0 or message.add in members) and message.remove not in members
 
-    def can_do_without_the_old(self) -> bool:
+    def new_members_know_change(self) -> bool:
         """A quorum of the latest members knows all earlier slots as chosen, so it can elect a leader on its own."""
         members = self.local.members()
-        know = [one for one, (applied, _) in self.applied_by.items() if applied >= members.last_change - 1]
-        return self.is_quorum_among(members.latest, [one for one in know if self.can_vote(one, members.latest)])
+        informed = [one for one, (applied, _) in self.applied_by.items() if applied >= members.last_change - 1]
+        return self.quorums.is_quorum_among(
+            members.latest, [one for one in informed if self.can_vote(one, members.latest)]
+        )
 
     def can_vote(self, node: int, members: Membership) -> bool:
         """A node that lost its memory votes only after its readmission, which needs a quorum without it."""
         return node in members and self.beat_of.get(node) != NO_BEAT
 
     def knows_latest_members(self) -> bool:
-        """Every slot that this leader took over is applied. One of them may hold a change that an earlier leader proposed
+        """Every slot that this leader inherited is applied. One of them may hold a change that an earlier leader proposed
         (the bug of Raft's single-server changes, 2015)."""
         applied, _ = self.local.progress()
-        return applied >= self.last_open
+        return applied >= self.slots.last_open
 
     def reason_to_wait(self, change: Change, members: Membership) -> str:
         """Why the change must wait to keep the cluster available, or ""."""
         if change.add >= 0 and not self.has_caught_up(change.add):
             return f"{self.config.names[change.add]} has not caught up"
-        if not self.would_serve(members):
+        if not self.has_live_quorum(members):
             lost = "".join(
                 f"; {self.config.names[one]} has lost its memory and needs a quorum of others"
                 for one in members
@@ -186,10 +204,10 @@ class Changes(Leases):
             return f"too few of the new members are there{lost}"
         return ""
 
-    def would_serve(self, members: Membership) -> bool:
+    def has_live_quorum(self, members: Membership) -> bool:
         """A quorum of these members is reachable and has caught up."""
-        there = [node for node in members if self.has_caught_up(node) and self.can_vote(node, members)]
-        return self.is_quorum_among(members, there)
+        live = [node for node in members if self.has_caught_up(node) and self.can_vote(node, members)]
+        return self.quorums.is_quorum_among(members, live)
 
     def has_caught_up(self, node: int) -> bool:
         """The node has answered within the last election timeout, and has applied all inherited slots and all that was
@@ -198,31 +216,27 @@ class Changes(Leases):
             return True
         since_ns = self.context.now_ns - self.config.election_timeout_ns
         applied, heard_ns = self.applied_by.get(node, (-1, since_ns - 1))
-        return heard_ns >= since_ns and bool(self.commits) and applied >= max(self.commits[0][1], self.last_open)
+        return heard_ns >= since_ns and bool(self.commits) and applied >= max(self.commits[0][1], self.slots.last_open)
 
-    # -- what is known of the others ----------------------------------------------------------------------------------
+    # -- progress of the other nodes ----------------------------------------------------------------------------------
 
-    def begin_beat(self) -> None:
-        super().begin_beat()
-        if self.config.by_decree:
-            now_ns = self.context.now_ns
-            self.commits.append((now_ns, self.commit))
-            while self.commits[0][0] < now_ns - self.config.election_timeout_ns:
-                self.commits.popleft()
+    def note_heartbeat_sent(self) -> None:
+        now_ns = self.context.now_ns
+        self.commits.append((now_ns, self.slots.commit))
+        while self.commits[0][0] < now_ns - self.config.election_timeout_ns:
+            self.commits.popleft()
 
     def note_position(self, source: int, message: HeartbeatReply) -> None:
-        if message.ballot == self.ballot:
+        if message.ballot == self.leadership.ballot:
             self.applied_by[source] = (message.applied, self.context.now_ns)
             self.beat_of[source] = message.beat
 
     def on_stepped_down(self) -> None:
-        super().on_stepped_down()
         self.proposed = None
         self.applied_by, self.asked_after = {}, {}
         self.beat_of.clear()
         self.commits.clear()
 
     def on_clock_set_back(self, by_ns: int) -> None:
-        super().on_clock_set_back(by_ns)
         self.applied_by = {one: (slot, heard_ns - by_ns) for one, (slot, heard_ns) in self.applied_by.items()}
         self.commits = deque((at_ns - by_ns, commit) for at_ns, commit in self.commits)

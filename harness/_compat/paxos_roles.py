@@ -1,0 +1,120 @@
+"""Runs planted bugs that were written when ``Proposer`` and ``Learner`` each were a chain of base classes.
+
+Such a bug overrides a method of the role that now belongs to one of its parts; ``table.py`` says which. The role then makes
+that part from a subclass whose method calls the override. This module also stands in for the modules of the old base classes.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Collection
+from typing import Any
+
+from harness._compat import MovedMember, overridden_old_members
+from paxos_impl.agent import Context
+from paxos_impl.learner import Learner
+from paxos_impl.mutants.registry import all_mutants
+from paxos_impl.parts import CORRECT
+from paxos_impl.promises import PromiseBook
+from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.quorums import Quorums as NewQuorums
+from paxos_impl.proposing.slots import Proposal
+from paxos_impl.sessions import StateMachine
+from paxos_impl.tally import Tally
+
+
+def make(role: Any, part: type, *args: Any, **kwargs: Any) -> Any:
+    """``Agent.make`` for a role with overrides of old methods."""
+    base = getattr(role, "planted_parts", {}).get(part) or role.context.planted.get(part, part)
+    made: Any = object.__new__(_hooked(role.__class__, base))
+    made.old_role = role
+    made.__init__(role.context, *args, **kwargs)
+    return made
+
+
+@functools.cache
+def _hooked(role: type, part: type) -> type:
+    """A subclass of ``part`` whose methods call the role's overrides."""
+    overridden = overridden_old_members(Proposer if issubclass(role, Proposer) else Learner, role)
+    hooks: dict[str, Any] = {
+        member.name: _hook(old)
+        for old, member in overridden.items()
+        if isinstance(member, MovedMember)
+        and issubclass(part, getattr(CORRECT, member.field))
+        and callable(getattr(part, member.name, None))
+    }
+    if issubclass(part, NewQuorums):
+        hooks |= {"is_quorum": _is_quorum, "counts_vote": _counts_vote, "is_ready_for": _is_ready_for}
+    return type(part.__name__, (part,), {**hooks, "hooked_methods": frozenset(hooks)})
+
+
+def _hook(old: str) -> Callable[..., Any]:
+    return lambda part, *args, **kwargs: getattr(part.old_role, old)(*args, **kwargs)
+
+
+def unbound(member: MovedMember) -> Any:
+    """The value of ``Proposer.old_method``: a function that takes the role as its first argument."""
+    method = getattr(getattr(CORRECT, member.field, None), member.name, None)
+    if method is None:
+        return member  # an attribute of instances
+    return functools.wraps(method)(lambda role, *args, **kwargs: member.__get__(role, type(role))(*args, **kwargs))
+
+
+# The size of a quorum was an attribute of the role, set before each count. The other two methods were called only if the
+# members could change.
+
+
+def is_quorum(self: Any, members: Collection[int]) -> bool:
+    return bool(MovedMember("quorums", "is_quorum").__get__(self, type(self))(members, self.quorum_size))
+
+
+def _is_quorum(quorums: Any, nodes: Collection[int], size: int) -> Any:
+    quorums.old_role.quorum_size = size
+    return quorums.old_role.is_quorum(nodes)
+
+
+def _counts_vote(quorums: Any, source: int, slot: int, proposal: Proposal) -> Any:
+    quorums.old_role.quorum_size = quorums.votes_needed(proposal)
+    return quorums.fixed or quorums.old_role.counts_vote(source, slot, proposal)
+
+
+def _is_ready_for(quorums: Any, slot: int) -> Any:
+    return quorums.fixed or quorums.old_role.knows_members_of(slot)
+
+
+def bundled_bug(id_: str) -> type:
+    """A bundled bug that now replaces a part, as the subclass of its role that it used to be."""
+    place, bug = all_mutants()[id_].classes[-1]
+    part = getattr(CORRECT, place)
+    role = Proposer if part.__module__.startswith("paxos_impl.proposing.") else Learner
+    return type(bug.__name__, (role,), {"planted_parts": {part: bug}, "make": make})
+
+
+# The old base classes. Each is now the whole role.
+
+
+class _OnlyTheElectionsTimes:
+    """Bugs call ``Election.on_clock_set_back(self, ...)`` to skip the overrides in the other base classes."""
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is not None:
+            return Proposer.on_clock_set_back.__get__(instance)
+        return lambda self, by_ns: self.followers.on_clock_set_back(by_ns)
+
+
+class Election(Proposer):
+    on_clock_set_back = _OnlyTheElectionsTimes()
+
+
+class Quorums(Proposer):
+    def __init__(self, context: Context, promises: PromiseBook | Callable[[], PromiseBook]) -> None:
+        super().__init__(context, promises if callable(promises) else type(promises))
+
+
+class Applier(Learner):
+    def __init__(self, context: Context, machine: StateMachine, make_tally: Any = Tally) -> None:
+        super().__init__(context, machine, make_tally)
+
+
+Requests = Reads = Leases = Changes = OwnDecrees = LearnerWatch = Quorums
+Snapshots = SnapshotTransfer = Checksums = Applier

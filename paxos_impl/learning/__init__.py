@@ -1,0 +1,1 @@
+"""The parts of a learner. ``paxos_impl/learner.py`` connects them."""

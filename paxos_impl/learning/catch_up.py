@@ -1,0 +1,101 @@
+"""Catch-up client: notices that chosen values are missing, and requests them from the peers.
+
+Rules (Paxos Made Live, section 4.2)
+* Heartbeats carry the commit index, so a learner notices when it misses even **the last value**.
+* It requests missing values at a limited rate, from one peer after the other.
+"""
+
+from __future__ import annotations
+
+from paxos_impl.agent import Component, Context
+from paxos_impl.learning.chosen import ChosenValues
+from paxos_impl.learning.fetcher import SnapshotFetcher
+from paxos_impl.messages import CatchUp, Learn
+
+
+class CatchUpClient(Component):
+    def __init__(self, context: Context, chosen: ChosenValues, fetcher: SnapshotFetcher) -> None:
+        super().__init__(context)
+        self.chosen = chosen
+        self.fetcher = fetcher
+        self.known_commit = 0
+        """The highest commit index that any node has reported. ``commit_source`` is that node."""
+        self.commit_source = -1
+        self.asked = 0
+        """How many peers were asked in turn."""
+        self.learned_when_asked = 0
+        self.pages_received = 0
+        """Pages of chosen values received since the last request."""
+        self.progress_ns = 0
+        """When missing data last arrived, or a peer that has it became known."""
+        self.on_timer("catch_up", self.on_catch_up_due)
+
+    def is_behind(self) -> bool:
+        return self.chosen.learned < self.known_commit
+
+    def raise_commit(self, source: int, commit: int) -> None:
+        if commit > self.known_commit:
+            self.known_commit, self.commit_source = commit, source
+
+    def ask_soon(self) -> None:
+        """Values may still be in flight, so wait for a heartbeat interval before requesting them."""
+        if self.is_behind() and "catch_up" not in self.context.timers:
+            self.set_timer("catch_up", self.config.heartbeat_ns)
+
+    def ask_first(self, source: int, commit: int) -> None:
+        """Node ``source`` has a snapshot that covers ``commit``: ask it at once, before the others."""
+        if commit > self.chosen.learned:
+            self.known_commit, self.commit_source = max(self.known_commit, commit), source
+            self.asked = 0
+            self.note_progress()
+            self.set_timer("catch_up", 0)
+
+    def note_progress(self) -> None:
+        self.progress_ns = self.context.now_ns
+
+    def on_catch_up_due(self) -> None:
+        """Ask one peer after the other, once a retransmission interval, until nothing is missing."""
+        if self.is_behind() and not self.fetcher.retry():
+            self.ask_next_peer()
+
+    def ask_next_peer(self) -> None:
+        """Non-members get no Accepts, and must fetch every value. In strict rotation they would mostly ask each other, so
+        they return to the leader as long as they make progress."""
+        learned = self.chosen.learned
+        if learned > self.learned_when_asked and self.config.collapsed and self.node not in self.local.members().latest:
+            self.asked = 0
+        self.learned_when_asked = learned
+        self.asked += 1
+        self.ask_for_values(self.catch_up_peer())
+
+    def catch_up_peer(self) -> int:
+        """First ask the peer that sent the commit index, then all other learners in turn."""
+        peers = [peer for peer in self.config.learners if peer != self.node]
+        if self.commit_source in peers:
+            peers.remove(self.commit_source)
+        if self.commit_source not in (-1, self.node):
+            peers.insert(0, self.commit_source)
+        return peers[(self.asked - 1) % len(peers)] if peers else self.node
+
+    def ask_for_values(self, peer: int) -> None:
+        self.pages_received = 0
+        self.send_request(peer)
+
+    def send_request(self, peer: int) -> None:
+        self.send(peer, CatchUp(self.chosen.learned + 1))
+        self.set_timer("catch_up", self.config.retransmit_ns)
+
+    def count_if_out_of_order(self, message: Learn) -> None:
+        if message.slot > self.chosen.learned + 1 and message.slot not in self.chosen.decided:
+            self.pages_received += 1
+
+    def request_more_values(self, source: int, message: Learn) -> None:
+        """Send the next request once all pages of this one have arrived. A lost page is requested again after a timeout."""
+        self.pages_received += 1
+        if self.pages_received >= self.config.pages_at_once or message.slot + len(message.values) > message.commit:
+            self.ask_for_values(source)
+        else:
+            self.set_timer("catch_up", self.config.retransmit_ns)
+
+    def on_clock_set_back(self, by_ns: int) -> None:
+        self.progress_ns -= by_ns

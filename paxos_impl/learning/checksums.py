@@ -1,0 +1,238 @@
+"""Checksums: replicas compare their states after the same slot, to detect corrupted memory.
+
+Rules (Paxos Made Live, section 6.2)
+* The leader periodically proposes a **checksum decree** (``own_decrees.py``). Every learner computes the checksum of its
+  state after *exactly that slot* (``state_sum.py``) and sends it to all others.
+* A learner whose checksum differs from that of a **majority of the members** has a damaged state. It discards the state, and
+  rebuilds it from its peers and from the uncompacted part of its log.
+* If two checksums differ and neither has a majority yet, both learners are *in doubt*. They **wait for the others**.
+* If all learners are in doubt, each at a different slot, no leader proposes another decree. So a learner in doubt whose
+  **state has stopped advancing** computes a checksum of that state, and asks the others to do the same.
+* A learner that is damaged or in doubt answers no clients and does not lead; a damaged one also sends no snapshots. It keeps
+  voting, because promises and votes are not part of the state.
+* Snapshots are taken at checksum slots, and are written or sent **only after a majority has confirmed the checksum**. Damage
+  therefore never survives a restart. The exception is the snapshot with which a node rejoins after losing its disk. Damage
+  in that one is detected at the next decree, unless a majority has fetched it by then.
+* Logs therefore cannot be compacted without such a majority. A classic cluster needs three learners to tolerate a long
+  outage of one.
+
+With ``checksum_every`` 0, nothing is compared and snapshots are used immediately.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Mapping
+
+from paxos_impl.agent import Component, Context
+from paxos_impl.decrees import CHECKSUM
+from paxos_impl.image import PIECE_BYTES
+from paxos_impl.learning.applier import Applier
+from paxos_impl.learning.chosen import ChosenValues
+from paxos_impl.learning.scans import PIECES_PAUSE_NS, Scans
+from paxos_impl.messages import StateChecksum
+
+TIMES_SLOWER = 3
+"""A leader waits for a majority's checksums this many times as long as its own checksum took."""
+SLOTS_KEPT = 1024
+"""Checksums are kept for this many decrees. A learner that lags further compares nothing."""
+
+
+class Checksums(Component):
+    """Calls ``use_snapshot`` with each slot that a majority confirms, and ``discard_state`` when it finds damage."""
+
+    def __init__(
+        self,
+        context: Context,
+        chosen: ChosenValues,
+        applier: Applier,
+        scans: Scans,
+        use_snapshot: Callable[[int], None],
+        discard_state: Callable[[], None],
+    ) -> None:
+        super().__init__(context)
+        self.chosen = chosen
+        self.applier = applier
+        self.scans = scans
+        self.use_snapshot = use_snapshot
+        self.discard_state = discard_state
+        self.decree_slot = 0
+        self.summed_at = 0
+        """The applied slot when the last checksum was finished."""
+        self.sum_began_ns = 0
+        self.applied_when_asked = 0
+        """The applied slot when the peers were last asked for their checksums."""
+        self.reported: dict[int, dict[int, int]] = {}
+        """Slot -> learner -> checksum of its state after that slot."""
+        self.undecided = 0
+        """The last slot whose own checksum no majority has confirmed or refuted yet; 0: none."""
+        self.confirmed: list[int] = []
+        """The latest slots whose checksum a majority confirmed."""
+        self.damaged = 0
+        """The slot at which damage was detected; 0 once the state is rebuilt that far."""
+        self.doubted = 0
+        """The slot at which checksums differ without a majority; 0 if there is none."""
+        self.on_timer("checksum", self.on_piece_of_sum_due)
+        self.on_timer("compare", self.on_comparison_due)
+        self.on_timer("slower_sums", lambda: None)
+
+    def is_sound(self) -> bool:
+        """The state is neither damaged nor in doubt."""
+        return not self.damaged and not self.doubted
+
+    # -- computing ----------------------------------------------------------------------------------------------------
+
+    def note_decree(self, slot: int) -> bool:
+        """Record the slot if it holds a checksum decree, and return whether it does."""
+        has_decree = any(command.f == CHECKSUM for command in self.chosen.decided[slot])
+        if has_decree:
+            self.decree_slot = slot
+        return has_decree
+
+    def obey_decree(self, slot: int) -> None:
+        """Decrees are skipped during recovery, and while the last checksum of a large state is still being computed."""
+        if (self.scans.summing is None or self.is_needed_for(slot)) and not self.chosen.recovering:
+            self.begin_checksum()
+
+    def is_needed_for(self, slot: int) -> bool:
+        """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it. A member that
+        has lost its memory could not lead in their place, so it does not wait for two differing checksums."""
+        cannot_lead = self.context.forgot and self.node in self.checksum_voters()
+        return len(set(self.reported.get(slot, {}).values())) > (0 if cannot_lead else 1)
+
+    def may_be_confirmed(self, slot: int) -> bool:
+        """A checksum of the state after this slot is about to be computed."""
+        return slot == self.decree_slot and self.scans.summing is None and not (self.damaged or self.chosen.recovering)
+
+    def begin_checksum(self) -> None:
+        """The checksum covers the state between two slots."""
+        self.scans.begin_sum()
+        self.sum_began_ns = self.context.now_ns
+        self.on_piece_of_sum_due()
+
+    def on_piece_of_sum_due(self) -> None:
+        summing = self.scans.summing
+        if summing is None:
+            return  # the state was replaced
+        if not summing.go_on():
+            self.set_timer("checksum", PIECES_PAUSE_NS * max(1, summing.piece_bytes // PIECE_BYTES))
+            return
+        self.scans.summing, self.summed_at = None, self.applier.applied
+        if self.context.now_ns > self.sum_began_ns:
+            self.set_timer("slower_sums", TIMES_SLOWER * (self.context.now_ns - self.sum_began_ns))
+        self.scans.thaw_if_done()
+        self.trace("checksum", None, summing.slot, None, summing.total)
+        self.undecided = summing.slot
+        self.note_checksum(self.node, summing.slot, summing.total)
+        for learner in self.config.learners:
+            if learner != self.node:
+                self.send(learner, StateChecksum(summing.slot, summing.total))
+        self.set_timer("compare", self.config.retransmit_ns)
+        self.compare(summing.slot)
+
+    def awaits_checksums(self) -> bool:
+        """Whether this or a slower learner may be computing a checksum. It uses time, since reads may take no slots."""
+        return self.scans.summing is not None or (self.undecided > 0 and "slower_sums" in self.context.timers)
+
+    def last_checksum(self) -> int:
+        """The slot from which a leader counts to the next decree. It allows for slower learners: if each skipped different
+        decrees, they would have nothing to compare."""
+        if self.scans.summing is not None:
+            return self.applier.applied
+        margin = TIMES_SLOWER * (self.summed_at - self.undecided) if self.undecided else 0
+        return max(self.decree_slot, self.summed_at + margin)
+
+    # -- comparing ----------------------------------------------------------------------------------------------------
+
+    def note_checksum(self, learner: int, slot: int, checksum: int) -> None:
+        """Store a checksum by slot and learner, for the last ``SLOTS_KEPT`` slots."""
+        self.reported.setdefault(slot, {})[learner] = checksum
+        while len(self.reported) > SLOTS_KEPT:
+            del self.reported[min(self.reported)]
+
+    def on_peer_checksum(self, source: int, message: StateChecksum) -> None:
+        if source not in self.config.learners or not self.config.checksum_every:
+            return
+        self.note_checksum(source, message.slot, message.checksum)
+        reported = self.reported.get(message.slot, {})
+        if message.asks and self.node in reported:
+            self.send(source, StateChecksum(message.slot, reported[self.node]))
+        elif message.asks:
+            self.compute_skipped_checksum(message.slot)
+        self.compare(message.slot)
+
+    def compute_skipped_checksum(self, slot: int) -> None:
+        """A peer asks for a checksum that was skipped here: compute it if the state is still at that slot."""
+        if slot == self.applier.applied and self.scans.summing is None and not self.damaged:
+            self.begin_checksum()
+
+    def compare(self, slot: int) -> None:
+        """Compare this learner's checksum with the others' for the same slot."""
+        reported = self.reported.get(slot, {})
+        if self.node not in reported or slot <= (self.confirmed[-1] if self.confirmed else 0):
+            return
+        agreed = self.agreed_by_majority(reported)
+        if agreed is None:
+            return
+        if slot == self.undecided:
+            self.undecided = 0
+        if agreed == reported[self.node]:
+            self.on_confirmed(slot)
+        else:
+            self.on_damaged(slot, [reported[self.node], agreed])
+
+    def agreed_by_majority(self, told: Mapping[int, int]) -> int | None:
+        """The checksum of a majority of all learners, not just of those that have answered; None if there is none yet."""
+        voters = self.checksum_voters()
+        counts = Counter(checksum for learner, checksum in told.items() if learner in voters)
+        return next((one for one, count in counts.items() if count > len(voters) // 2), None)
+
+    def checksum_voters(self) -> Collection[int]:
+        """Whose majority counts: the current members, since a removed node may never return, or all classic learners."""
+        return self.applier.machine.members.latest if self.config.collapsed else self.config.learners
+
+    def on_comparison_due(self) -> None:
+        """Ask the silent learners until a majority agrees. If checksums differ meanwhile, the state is in doubt."""
+        reported, applied = self.reported.get(self.undecided, {}), self.applier.applied
+        if self.node not in reported:
+            return
+        if len(set(reported.values())) > 1 and not self.doubted:
+            self.doubted = self.undecided
+            self.context.gate.withdraw_answers()
+            self.trace("state_doubted", None, self.doubted, None, sorted(reported.items()))
+        for learner in self.config.learners:
+            if learner not in reported:
+                self.send(learner, StateChecksum(self.undecided, reported[self.node], asks=True))
+        self.set_timer("compare", self.config.election_timeout_ns)
+        is_stalled, self.applied_when_asked = self.applied_when_asked == applied, applied
+        if self.doubted and is_stalled and applied > self.undecided and self.scans.summing is None:
+            self.begin_checksum()
+
+    def on_confirmed(self, slot: int) -> None:
+        """A majority has confirmed the state after this slot."""
+        self.confirmed = [*self.confirmed[1 - SLOTS_KEPT :], slot]
+        if self.doubted and slot >= self.doubted:
+            self.doubted = 0
+            self.trace("state_trusted", None, slot)
+        self.use_snapshot(slot)
+
+    # -- repairing ----------------------------------------------------------------------------------------------------
+
+    def on_damaged(self, slot: int, checksums: list[int]) -> None:
+        """A majority has a different state after this slot: discard this one."""
+        self.damaged, self.doubted = slot, 0
+        self.context.gate.withdraw_answers()
+        self.trace("state_damaged", None, slot, None, checksums)
+        self.set_timer("rebuild", self.config.heartbeat_ns)
+        self.discard_state()
+
+    def forget_own(self) -> None:
+        self.scans.summing = None
+        self.undecided = 0
+        for reported in self.reported.values():
+            reported.pop(self.node, None)
+
+    def note_repair(self) -> None:
+        if self.damaged and self.applier.applied >= self.damaged:
+            self.damaged = 0
+            self.trace("state_trusted", None, self.applier.applied)

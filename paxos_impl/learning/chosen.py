@@ -1,0 +1,112 @@
+"""The chosen values that a learner knows, and their recovery from the log.
+
+Rules (Paxos Made Simple, section 2.3)
+* **A chosen value never changes**: a second, different value for a slot stops the agent. It is never overwritten.
+* The log of a replica holds each chosen value, either as its own vote or in a separate record.
+"""
+
+from __future__ import annotations
+
+from paxos_impl.agent import Component, Context, ProtocolViolation
+from paxos_impl.log import AnyRecord, Checkpoint, ChosenRecord, CommitRecord, VoteRecord
+from paxos_impl.messages import Ballot, Value, client_name
+from paxos_impl.tally import Tally
+
+
+class ChosenValues(Component):
+    def __init__(self, context: Context, tally: Tally) -> None:
+        super().__init__(context)
+        self.tally = tally
+        self.decided: dict[int, Value] = {}
+        """Chosen values above ``floor``."""
+        self.votes: dict[int, tuple[Ballot, Value]] = {}
+        """This node's votes. In a collapsed replica this is its acceptor's dictionary."""
+        self.floor = 0
+        """Slots up to this are compacted: a snapshot covers them."""
+        self.learned = 0
+        """Every slot up to this is known to be chosen, with its value, or is covered by a snapshot."""
+        self.recovering = False
+
+    def add(self, slot: int, ballot: Ballot | None, value: Value) -> bool:
+        """Record a chosen value. Returns whether it is new, and raises ProtocolViolation if another one was chosen."""
+        if slot <= self.floor:
+            return False
+        known = self.decided.get(slot)
+        if known is not None:
+            if known is not value and known != value:
+                self.on_second_value(slot, known, value)
+            return False
+        self.decided[slot] = value
+        self.trace("chosen", ballot, slot, value)
+        self.log_chosen(slot, value)
+        if slot == self.learned + 1:
+            self.advance_from(slot)
+        return True
+
+    def advance_from(self, slot: int) -> None:
+        """Every slot up to this one is known. Move ``learned`` to the first gap after it."""
+        while slot + 1 in self.decided:
+            slot += 1
+        self.learned = slot
+
+    def is_chosen_vote(self, vote: tuple[Ballot, Value], ballot: Ballot) -> bool:
+        """This node's vote is the chosen value only if it was cast in the ballot whose leader reports the slot as chosen."""
+        return vote[0] == ballot
+
+    def on_second_value(self, slot: int, known: Value, value: Value) -> None:
+        """At most one value is chosen in a slot (PMS section 2.1). An agent that sees two stops."""
+        raise ProtocolViolation(f"slot {slot}: {_brief(known)} is chosen, and now {_brief(value)} too")
+
+    def log_chosen(self, slot: int, value: Value) -> None:
+        """Log the chosen value if the log has another value for this slot, or none. Classic learners keep no log."""
+        if not self.config.collapsed or self.recovering:
+            return
+        vote = self.votes.get(slot)
+        if vote is None or (vote[1] is not value and vote[1] != value):
+            self.context.log.append(ChosenRecord(slot, value))
+
+    def cut(self, floor: int) -> None:
+        """Delete chosen values of slots up to ``floor``: a snapshot covers them."""
+        if floor <= self.floor:
+            return
+        self.floor = floor
+        self.context.discard(self.decided, floor)
+        self.tally.forget(floor)
+        self.trace("cut", None, floor)
+
+    def rewind(self) -> None:
+        """Start again at slot 1. The values that are not compacted are kept."""
+        self.learned = self.floor = 0
+
+    def recover_chosen(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> tuple[int, dict[int, Value]]:
+        """Read (commit index, value by slot) from the log. A slot's value is that of its ChosenRecord, or else the last
+        vote before a commit index first covered the slot. A later vote may be a late Accept for another value."""
+        commit = checkpoint.slot
+        values = {slot: value for slot, _, value in checkpoint.votes}
+        chosen = dict(checkpoint.chosen)
+
+        def confirm(known: int) -> int:
+            for slot in range(commit + 1, known + 1):
+                if slot not in chosen and slot in values:
+                    chosen[slot] = values[slot]
+            return max(commit, known)
+
+        commit = confirm(checkpoint.commit)
+        for record in records:
+            if isinstance(record, VoteRecord):
+                if record.commit > commit:
+                    commit = confirm(record.commit)
+                values[record.slot] = record.value
+            elif isinstance(record, ChosenRecord):
+                chosen[record.slot] = record.value
+            elif isinstance(record, CommitRecord):
+                commit = confirm(record.commit)
+        return commit, values | chosen
+
+
+def _brief(value: Value) -> str:
+    if not value:
+        return "a no-op"
+    first = value[0]
+    more = f" and {len(value) - 1} more" if len(value) > 1 else ""
+    return f"{first.f} {first.key} (client {client_name(first.client)}, operation {first.seq}){more}"

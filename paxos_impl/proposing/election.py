@@ -1,0 +1,184 @@
+"""Election: when a proposer campaigns, when it waits and when it steps down.
+
+Rules
+* Campaign only after an election timeout without a leader. Each timeout is random, or two candidates could disrupt each other
+  forever.
+* **Pre-vote**: ask a quorum whether it would promise before raising the round, so that a node that returns from a partition
+  does not depose a healthy leader.
+* **Caught up**: deny the pre-vote of a replica that lacks slots which the others have compacted. Otherwise all clients would
+  wait until it has fetched a snapshot.
+* **Backoff**: wait longer, at random, after each lost election (Paxos Made Simple, section 2.4). A failed pre-vote does not
+  count: it disrupts nobody, and a node that was partitioned should retry soon after the heal.
+* A leader or candidate that sees a higher ballot steps down.
+* A node that may have forgotten which ballots it used (``marker.py``) does not campaign.
+* A node whose state is damaged or in doubt (``checksums.py``) steps down, and does not campaign until its state is verified.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from paxos_impl.agent import Component, Context
+from paxos_impl.leases import BY_LEASE
+from paxos_impl.messages import NO_BALLOT, Ballot, Nack, PreVote, PreVoteReply
+from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARING, Leadership
+from paxos_impl.proposing.quorums import Quorums
+
+MAX_BACKOFF = 4
+"""A wait is below twice this many election timeouts, so ten timeouts without faults suffice to elect a leader."""
+
+
+class Election(Component):
+    """Calls ``begin_phase_1`` when it has won the pre-vote, and ``on_stepped_down`` when it gives up a ballot."""
+
+    def __init__(
+        self,
+        context: Context,
+        leadership: Leadership,
+        quorums: Quorums,
+        begin_phase_1: Callable[[], None],
+        on_stepped_down: Callable[[], None],
+    ) -> None:
+        super().__init__(context)
+        self.leadership = leadership
+        self.quorums = quorums
+        self.begin_phase_1 = begin_phase_1
+        self.on_stepped_down = on_stepped_down
+        self.polled = NO_BALLOT
+        """The ballot that the latest pre-vote asked about."""
+        self.pre_votes: set[int] = set()
+        self.failures = 0
+        self.wait_ns = 0
+        """The current random election timeout. It restarts whenever the leader is heard."""
+        self.on_timer("election", self.on_election_timeout)
+
+    # -- following ----------------------------------------------------------------------------------------------------
+
+    def await_leader(self) -> None:
+        self.wait_ns = self.election_wait_ns()
+        self.restart_timer()
+
+    def restart_timer(self) -> None:
+        self.set_timer("election", self.wait_ns)
+
+    def election_wait_ns(self) -> int:
+        """The timeout is random, and longer after each failed election."""
+        return self.randomised_ns(self.config.election_timeout_ns) * self.backoff_factor()
+
+    def backoff_factor(self) -> int:
+        """After failed elections, wait longer, for a random but bounded time (Paxos Made Simple, section 2.4)."""
+        if self.failures == 0:
+            return 1
+        return 1 + int(self.context.draw() * min(MAX_BACKOFF, 1 << min(self.failures, MAX_BACKOFF)))
+
+    def follow(self, ballot: Ballot) -> None:
+        """The leader of ``ballot`` was heard. Called for every Heartbeat, and in a collapsed replica for every Accept."""
+        leadership = self.leadership
+        if ballot == leadership.leader_ballot:
+            if leadership.state == FOLLOWING:
+                self.set_timer("election", self.wait_ns)
+            elif leadership.state == POLLING:
+                self.step_down("the leader lives")
+            return
+        if leadership.precedes(ballot, leadership.leader_ballot):
+            return
+        if leadership.state != FOLLOWING and ballot[1] != self.node:
+            if leadership.precedes(ballot, leadership.ballot) and leadership.state != POLLING:
+                return
+            self.step_down(f"ballot {ballot} leads")
+        leadership.note_round(ballot)
+        leadership.leader, leadership.leader_ballot = ballot[1], ballot
+        if leadership.state == FOLLOWING:
+            self.failures = 0
+            self.await_leader()
+
+    # -- campaigning --------------------------------------------------------------------------------------------------
+
+    def on_election_timeout(self) -> None:
+        state = self.leadership.state
+        if state == LEADING:
+            return
+        if state == PREPARING:
+            self.on_phase_1_timeout()
+        elif (state == FOLLOWING and not self.leadership.may_lead()) or (
+            self.context.forgot and not self.may_campaign_after_data_loss()
+        ):
+            self.await_leader()
+        elif not self.quorums.may_campaign():
+            self.local.ask_for_news()
+            self.await_leader()
+        else:
+            self.ask_for_pre_votes()
+
+    def may_campaign_after_data_loss(self) -> bool:
+        """A node that lost its disk must not campaign: it could reuse a ballot (PTP section 2.3, lastTried)."""
+        return False
+
+    def on_phase_1_timeout(self) -> None:
+        """Give up this ballot. The next attempt takes a higher one."""
+        self.step_down("phase 1 took an election timeout")
+
+    def ask_for_pre_votes(self) -> None:
+        """A node that was away must not raise its round before a quorum would promise (Ongaro's thesis, section 9.6)."""
+        self.leadership.state = POLLING
+        self.pre_votes = set()
+        self.polled = self.leadership.next_ballot()
+        for acceptor in self.quorums.electors():
+            self.send(acceptor, PreVote(self.polled, self.position()))
+        self.await_leader()
+
+    def position(self) -> int:
+        """The last slot learned here, which lets acceptors refuse a lagging candidate; -1 for a proposer without a learner."""
+        learned = self.local.learned()
+        return -1 if learned is None else learned
+
+    def on_pre_vote_reply(self, source: int, message: PreVoteReply) -> None:
+        """A granted pre-vote counts although it names a higher round: phase 1 then takes a round above that one."""
+        self.leadership.note_round(message.promised)
+        if self.counts_pre_vote(message):
+            self.pre_votes.add(source)
+            if self.has_pre_votes():
+                self.begin_phase_1()
+
+    def counts_pre_vote(self, message: PreVoteReply) -> bool:
+        """A pre-vote counts only if it is granted for the current ballot. The answer to an earlier request may be stale."""
+        return self.leadership.state == POLLING and message.granted and message.ballot == self.polled
+
+    def has_pre_votes(self) -> bool:
+        """A quorum would promise, and is not about to grant a lease to a candidate that this node has just backed."""
+        return self.quorums.could_elect(self.pre_votes) and not (
+            self.config.reads == BY_LEASE and self.local.backs_another()
+        )
+
+    def win(self) -> None:
+        leadership = self.leadership
+        leadership.state, leadership.leader, leadership.leader_ballot = LEADING, self.node, leadership.ballot
+        self.failures = 0
+        self.clear_timer("election")
+
+    # -- stepping down ------------------------------------------------------------------------------------------------
+
+    def is_refused(self, message: Nack) -> bool:
+        """The refusal is about this node's current ballot, not an earlier one."""
+        return self.leadership.state in (PREPARING, LEADING) and message.ballot == self.leadership.ballot
+
+    def must_yield(self, promised: Ballot) -> bool:
+        """There is a higher ballot, so this one cannot succeed any more."""
+        return self.leadership.precedes(self.leadership.ballot, promised)
+
+    def step_down_if_unsound(self) -> None:
+        if self.leadership.state != FOLLOWING and not self.leadership.may_lead():
+            self.step_down("its state is damaged, or may be")
+
+    def step_down(self, reason: str) -> None:
+        """Stop leading or preparing. The more attempts have failed, the longer the wait before the next one."""
+        leadership = self.leadership
+        was, leadership.state = leadership.state, FOLLOWING
+        if was in (PREPARING, LEADING):
+            self.trace("step_down", leadership.ballot, 0, None, reason)
+            self.failures = min(self.failures + 1, 6)
+            self.clear_timer("heartbeat")
+            self.clear_timer("retransmit")
+            self.on_stepped_down()
+        leadership.leader = leadership.other_leader()
+        self.await_leader()

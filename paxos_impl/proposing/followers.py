@@ -1,0 +1,82 @@
+"""Followers: what each acceptor has answered to this leader, and when.
+
+Rules (Ongaro's thesis, sections 6.2 and 6.4)
+* **Check-quorum**: a leader that does not hear from a quorum for an election timeout steps down.
+* An answer to a heartbeat, or a vote, proves that the acceptor had promised no higher ballot when the leader sent that
+  heartbeat or proposal. Reads, leases and membership changes rely on these proofs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from paxos_impl.agent import Component, Context
+from paxos_impl.messages import NO_BEAT, Accepted, HeartbeatReply
+from paxos_impl.proposing.leadership import LEADING, Leadership
+from paxos_impl.proposing.quorums import Quorums
+
+
+class Followers(Component):
+    def __init__(self, context: Context, leadership: Leadership, quorums: Quorums) -> None:
+        super().__init__(context)
+        self.leadership = leadership
+        self.quorums = quorums
+        self.beat = 0
+        """The number of the latest heartbeat, by which a reply identifies it."""
+        self.heard_ns: dict[int, int] = {}
+        self.beat_answered: dict[int, int] = {}
+        """Acceptor -> the latest heartbeat of this ballot that it has answered."""
+        self.slot_voted: dict[int, int] = {}
+        """Acceptor -> the highest slot in which it has voted at this ballot."""
+        self.answered_in: dict[int, int] = {}
+        """Acceptor -> the incarnation that sent its latest answer or vote."""
+
+    def begin(self, promised: Collection[int]) -> None:
+        """Start a new leadership, in which only the acceptors that have promised were heard so far."""
+        self.heard_ns = dict.fromkeys(promised, self.context.now_ns)
+        self.beat_answered, self.slot_voted = {}, {}
+
+    def is_sign_of_life(self, source: int, message: HeartbeatReply) -> bool:
+        """Check-quorum counts only acceptors that follow this very ballot. (Learners answer heartbeats too.)"""
+        follows = message.ballot == self.leadership.ballot and message.beat != NO_BEAT
+        return self.leadership.state == LEADING and follows and source in self.quorums.voters()
+
+    def hear(self, source: int) -> None:
+        self.heard_ns[source] = self.context.now_ns
+
+    def hears_quorum(self) -> bool:
+        """Check-quorum: a leader that can send but not hear must step down."""
+        since_ns, voters = self.context.now_ns - self.config.election_timeout_ns, self.quorums.voters()
+        heard = [node for node, heard_ns in self.heard_ns.items() if heard_ns >= since_ns and node in voters]
+        return self.quorums.is_quorum(heard, self.quorums.voters_needed())
+
+    def note_answer(self, source: int, beat: int) -> None:
+        self.beat_answered[source] = max(beat, self.beat_answered.get(source, 0))
+        self.answered_in[source] = self.local.incarnation_of(source)
+
+    def note_vote(self, source: int, message: Accepted) -> None:
+        """A vote in this ballot counts like the answer to a heartbeat sent with the proposal."""
+        self.slot_voted[source] = max(message.slot, self.slot_voted.get(source, 0))
+        self.answered_in[source] = self.local.incarnation_of(source)
+
+    def answered_after(self, beat: int) -> set[int]:
+        return {node for node, answered in self.beat_answered.items() if answered > beat}
+
+    def voted_from(self, slot: int) -> set[int]:
+        return {node for node, voted in self.slot_voted.items() if voted >= slot}
+
+    def is_quorum_of(self, slot: int, nodes: Collection[int]) -> bool:
+        """Whether ``nodes`` is a quorum of the members of ``slot``, the latest at which another leader would have begun. If
+        that slot is already applied, the next unapplied one counts, because old members may never answer again. These
+        members must also have promised, or an earlier leader may have chosen more among them."""
+        quorums = self.quorums
+        if quorums.fixed:
+            return quorums.is_quorum(nodes, quorums.fixed_size)
+        members = self.local.members().at(max(slot, self.local.progress()[0] + 1))
+        return quorums.promised_by(members) and quorums.is_quorum_among(
+            members, [one for one in nodes if quorums.is_member(one, self.answered_in[one], members)]
+        )
+
+    def on_clock_set_back(self, by_ns: int) -> None:
+        """Otherwise a node heard "in the future" would count as alive until then, although it may be dead."""
+        self.heard_ns = {node: heard_ns - by_ns for node, heard_ns in self.heard_ns.items()}

@@ -1,0 +1,93 @@
+"""The decrees that a leader proposes on its own initiative: checksums and epochs.
+
+Rules
+* When ``checksum_every`` slots have passed since the last **checksum decree** that is known here, the next one goes before
+  the commands of a batch (Paxos Made Live, section 6.2). An idle cluster has none.
+* Reads may bypass the log. So the next decree is also due after ``checksum_every`` heartbeat intervals with such reads,
+  counted from when the last checksums are compared or overdue. Local reads do not reach the leader, and do not count.
+* The first new value that a leader proposes contains the decree that begins its **epoch** (Paxos Made Live, section 5.3).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from paxos_impl.agent import Component, Context
+from paxos_impl.decrees import CHECKSUM, CHECKSUMS, EPOCH, EPOCHS
+from paxos_impl.messages import BUSY, OK, Command, Value
+from paxos_impl.proposing.leadership import LEADING, Leadership
+from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.slots import Slots
+
+
+class OwnDecrees(Component):
+    """``learners_busy`` says whether a learner in another process is still computing the last checksum."""
+
+    def __init__(
+        self,
+        context: Context,
+        leadership: Leadership,
+        slots: Slots,
+        requests: Requests,
+        learners_busy: Callable[[], bool],
+    ) -> None:
+        super().__init__(context)
+        self.leadership = leadership
+        self.slots = slots
+        self.requests = requests
+        self.learners_busy = learners_busy
+        self.checksum_asked = 0
+        """The slot of the last checksum decree that this leader proposed."""
+        self.read_intervals: set[int] = set()
+        """The heartbeat intervals since that decree in which a read bypassed the log."""
+        self.epoch = 0
+        """This leader's epoch; 0 if it has none."""
+
+    def on_leading(self) -> None:
+        self.checksum_asked = 0
+        if self.config.epochs:
+            self.begin_epoch()
+
+    # -- epochs -------------------------------------------------------------------------------------------------------
+
+    def begin_epoch(self) -> None:
+        """The epoch decree goes into the leader's first new slot, before any client command (Paxos Made Live, section 5.3)."""
+        self.epoch = self.slots.next_slot
+        self.requests.queue.appendleft(Command(EPOCHS, self.leadership.ballot[0] << 8 | self.node, 0, EPOCH, ""))
+
+    def epoch_has_begun(self) -> bool:
+        """The epoch begins when its decree is chosen."""
+        return self.slots.commit >= self.epoch
+
+    def answer_epoch_query(self, command: Command) -> None:
+        if self.leadership.state != LEADING:
+            self.requests.refuse(command)
+        elif self.epoch_has_begun():
+            self.requests.reply(command, OK, self.epoch)
+        else:
+            self.requests.reply(command, BUSY)
+
+    # -- checksums ----------------------------------------------------------------------------------------------------
+
+    def next_batch(self) -> Value:
+        """The value for the slot just taken is a batch of waiting commands, after a checksum decree if one is due."""
+        slot = self.slots.next_slot - 1
+        if self.config.checksum_every and self.is_checksum_due(slot):
+            self.ask_for_checksum(slot)
+        return self.requests.take_batch()
+
+    def is_checksum_due(self, slot: int) -> bool:
+        """``checksum_every`` slots have passed since the last decree. An earlier leader's decree counts only once applied,
+        since it may be lost. None is due while a learner is busy, or learners would skip different decrees."""
+        last = max(self.checksum_asked, self.local.last_checksum())
+        return slot != self.epoch and slot > last + self.config.checksum_every and not self.learners_busy()
+
+    def ask_for_checksum(self, slot: int) -> None:
+        self.checksum_asked, self.read_intervals = slot, set()
+        self.requests.queue.appendleft(Command(CHECKSUMS, slot, 0, CHECKSUM, ""))
+
+    def note_read(self) -> None:
+        if self.config.checksum_every and not self.local.awaits_checksums():
+            self.read_intervals.add(self.context.now_ns // self.config.heartbeat_ns)
+            if len(self.read_intervals) > self.config.checksum_every and not self.requests.queue:
+                self.ask_for_checksum(self.slots.next_slot)

@@ -1,0 +1,197 @@
+"""The two phases of Paxos: a candidate runs phase 1 once for all open slots, then phase 2 for one slot after the other.
+
+Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3)
+* **Phase 1** asks a quorum about all slots that are not known to be chosen. Promises are collected by sender and ballot. A
+  long promise arrives in pages, and counts only when it is complete.
+* **P2c**: in each slot, propose the value of the highest-ballot vote reported. Only a slot without any reported vote is free.
+* **Gaps** below the highest reported slot are closed with no-ops before anything new is proposed after them.
+* A new command takes the next slot above everything known, but none further than ``window`` from the first open one.
+* Proposals in flight, inherited ones included, are also bounded **in bytes**, because heartbeats queue behind them.
+* A slot is **chosen** when a quorum of acceptors, counted by sender, has accepted it in this ballot.
+* **Retransmission** repeats the same value in the same slot and ballot. Of large values, only the first few are resent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from paxos_impl.agent import Component, Context
+from paxos_impl.messages import NO_OP, Accept, Accepted, PastVote, Promise, Value
+from paxos_impl.proposing.collector import PromiseCollector
+from paxos_impl.proposing.leadership import LEADING, PREPARING, Leadership
+from paxos_impl.proposing.learner_watch import LearnerWatch
+from paxos_impl.proposing.quorums import Quorums
+from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.slots import Proposal, Slots
+
+RECOVERY_WINDOW = 64
+"""The most inherited slots in flight. They were all open before, so a small window would only slow the failover."""
+FLIGHT_BYTES = 1 << 18
+"""No new slot is started while the values in flight have this many bytes."""
+REPEATED_BYTES = 1 << 16
+"""The approximate number of bytes that are resent per retransmission interval."""
+
+
+class Phases(Component):
+    """``next_batch`` removes waiting commands from ``requests``, and returns them as the value for a new slot."""
+
+    def __init__(
+        self,
+        context: Context,
+        leadership: Leadership,
+        slots: Slots,
+        collector: PromiseCollector,
+        quorums: Quorums,
+        learners: LearnerWatch,
+        requests: Requests,
+        next_batch: Callable[[], Value],
+    ) -> None:
+        super().__init__(context)
+        self.leadership = leadership
+        self.slots = slots
+        self.collector = collector
+        self.quorums = quorums
+        self.learners = learners
+        self.requests = requests
+        self.next_batch = next_batch
+
+    # -- phase 1 ------------------------------------------------------------------------------------------------------
+
+    def prepare(self) -> None:
+        """Phase 1a: take a new ballot, and ask the acceptors to promise it."""
+        self.leadership.begin_ballot()
+        self.slots.commit, self.slots.chosen_above = self.learners.known_prefix(), set()
+        self.slots.first_slot = self.first_slot_to_prepare()
+        self.collector.begin()
+        self.trace("prepare", self.leadership.ballot, self.slots.first_slot)
+        self.collector.send_prepare(self.quorums.electors())
+
+    def first_slot_to_prepare(self) -> int:
+        """Phase 1 covers every slot not known to be chosen, gaps included (Paxos Made Simple, section 3)."""
+        return self.slots.commit + 1
+
+    def counts_promise(self, message: Promise) -> bool:
+        """Only promises for the ballot being prepared count."""
+        return self.leadership.state == PREPARING and message.ballot == self.leadership.ballot
+
+    def add_promise(self, source: int, message: Promise) -> bool:
+        """Phase 1b: record a promise that counts. Returns whether a quorum has promised, which ends phase 1."""
+        self.collector.add(source, message)
+        return self.quorums.has_promises()
+
+    def inherit(self) -> None:
+        """Take over every slot that phase 1 found open. New slots begin after them."""
+        slots, reported = self.slots, self.collector.book.votes
+        slots.drop_proposals()
+        top = self.top_slot(reported)
+        for slot in self.slots_to_close(reported, top):
+            votes = reported.get(slot, [])
+            chosen = next((vote.value for vote in votes if vote.chosen), None)
+            if chosen is not None and self.local.learn(slot, None, chosen):
+                slots.chosen_above.add(slot)
+            else:
+                slots.inherited.append((slot, self.value_to_propose(slot, votes)))
+        slots.next_slot = top + 1
+        slots.advance_commit()
+
+    def top_slot(self, reported: dict[int, list[PastVote]]) -> int:
+        """New commands go above every slot that is chosen or for which a vote was reported."""
+        return max([self.slots.commit, *reported])
+
+    def slots_to_close(self, reported: dict[int, list[PastVote]], top: int) -> Iterable[int]:
+        """Every slot up to ``top`` that is not known to be chosen gets a value, even if nobody reported it: a gap would
+        block the log forever (Paxos Made Simple, section 3)."""
+        return range(self.slots.commit + 1, top + 1)
+
+    def value_to_propose(self, slot: int, votes: list[PastVote]) -> Value:
+        """P2c: propose a reported chosen value, or else the value of the highest-ballot vote, or else a no-op."""
+        if not votes:
+            return NO_OP
+        best = votes[0]
+        for vote in votes[1:]:
+            if vote.chosen or (not best.chosen and self.leadership.precedes(best.ballot, vote.ballot)):
+                best = vote
+        return best.value
+
+    # -- phase 2 ------------------------------------------------------------------------------------------------------
+
+    def fill_window(self) -> None:
+        """Propose the inherited slots first, then batches of waiting commands."""
+        slots, window = self.slots, self.config.window
+        while slots.inherited:
+            has_window = len(slots.proposals) < max(window, RECOVERY_WINDOW)
+            if not (has_window and self.has_room() and self.quorums.is_ready_for(slots.inherited[0][0])):
+                return
+            self.propose(*slots.inherited.popleft())
+        queue = self.requests.queue
+        while queue and len(slots.proposals) < window and self.may_begin(slots.next_slot) and self.has_room():
+            self.propose(slots.take_next(), self.next_batch())
+
+    def may_begin(self, slot: int) -> bool:
+        """No slot is begun further than ``window`` from the first one that is not known to be chosen (Paxos Made Simple,
+        section 3: a leader may be alpha commands ahead). This limits how many slots can wait behind a slow one."""
+        return self.quorums.is_ready_for(slot) and slot <= self.slots.commit + self.config.window
+
+    def has_room(self) -> bool:
+        """Limit the bytes in flight, or the acceptors would be busy for so long that the leader considers them dead."""
+        size = 0
+        for proposal in self.slots.proposals.values():
+            size += proposal.size_bytes
+        return size < FLIGHT_BYTES
+
+    def propose(self, slot: int, value: Value) -> None:
+        """Phase 2a: ask the acceptors to accept the value."""
+        ballot = self.leadership.ballot
+        proposal = self.slots.proposals[slot] = self.quorums.make_proposal(slot, value)
+        self.trace("propose", ballot, slot, value)
+        message = Accept(ballot, slot, value, self.slots.commit)
+        for acceptor in self.quorums.acceptors_of(proposal):
+            self.send(acceptor, message)
+
+    def counts_accepted(self, message: Accepted) -> bool:
+        """Only votes for the ballot in which this node leads count."""
+        return self.leadership.state == LEADING and message.ballot == self.leadership.ballot
+
+    def add_vote(self, source: int, message: Accepted) -> None:
+        """Phase 2b: record a vote that counts. The vote that completes a quorum chooses the value."""
+        for slot in self.slots_acknowledged(message):
+            proposal = self.slots.proposals.get(slot)
+            if proposal is not None and self.quorums.counts_vote(source, slot, proposal):
+                proposal.accepted_by.add(source)
+                if self.quorums.is_chosen(proposal):
+                    self.on_chosen(slot, proposal.value)
+
+    def slots_acknowledged(self, message: Accepted) -> Iterable[int]:
+        """A vote is for one slot and says nothing about lower ones."""
+        return (message.slot,)
+
+    def on_chosen(self, slot: int, value: Value) -> None:
+        del self.slots.proposals[slot]
+        self.slots.chosen_above.add(slot)
+        self.requests.finish(value)
+        self.learn_chosen(slot, value)
+        self.slots.advance_commit()
+
+    def learn_chosen(self, slot: int, value: Value) -> None:
+        """The learner in this process takes the value at once. Without one, the value is kept for learners that miss it."""
+        self.learners.deliver(slot, self.leadership.ballot, value)
+
+    # -- retransmission -----------------------------------------------------------------------------------------------
+
+    def retransmit(self) -> None:
+        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer. Large values
+        are more often delayed than lost, and resending all of them would delay them further."""
+        before_ns, room = self.context.now_ns - self.config.retransmit_ns, REPEATED_BYTES
+        for slot, proposal in self.slots.proposals.items():
+            if proposal.sent_ns <= before_ns and room > 0:
+                room -= proposal.size_bytes
+                proposal.sent_ns = self.context.now_ns
+                value = self.value_to_retransmit(slot, proposal)
+                message = Accept(self.leadership.ballot, slot, value, self.slots.commit)
+                for acceptor in self.quorums.acceptors_of(proposal):
+                    if acceptor not in proposal.accepted_by:
+                        self.send(acceptor, message)
+
+    def value_to_retransmit(self, slot: int, proposal: Proposal) -> Value:
+        """A ballot has one value in a slot, however often it is sent (PTP section 2.1, B1)."""
+        return proposal.value

@@ -1,0 +1,90 @@
+"""Planted bugs that subclass the whole ``Proposer`` or ``Learner``, as in 0bcf380, behave like bugs in the parts."""
+
+from pathlib import Path
+
+import pytest
+
+from harness._compat import MovedMember
+from harness.paxos.backends.simulated.simulation import Simulation
+from harness.paxos.mutation.trial import plan_for
+from paxos_impl.learner import Learner
+from paxos_impl.mutants.registry import MutantError, all_mutants, find, load_file, plant
+from paxos_impl.parts import CORRECT
+from paxos_impl.proposer import Proposer
+from tests.paxos_impl.conftest import HandCluster
+
+OLD_BUGS = Path(__file__).with_name("programs") / "planted_bugs_0bcf380.py"
+P01_OF_0BCF380 = "69ffed34f6898fa4c5353fe1a3e78f9f3c623e09726bd8f4768a01f4a2e64feb"
+P01_WITH_A01_OF_0BCF380 = "d56e5599ef0a1ae7240f9778209d0582b68cd07cbc1663ae0f9a6be812c0e57c"
+
+
+def run(name, seed):
+    mutants = find(name)
+    return Simulation(plan_for("portfolio", seed, mutants), parts=plant(mutants), stop_at_first=True).run()
+
+
+@pytest.mark.parametrize(("id_", "seed"), [("P38", 0), ("P14", 0), ("E17", 5), ("L29", 0), ("N02", 1), ("R07", 0)])
+def test_old_bug_fails_exactly_like_its_port(id_, seed):
+    old, new = run(f"{OLD_BUGS}:{id_}", seed), run(id_, seed)
+    assert old.violations
+    assert old.digest == new.digest
+
+
+@pytest.mark.parametrize("role", [Proposer, Learner])
+def test_every_old_member_exists_in_its_part(role):
+    cluster = HandCluster()
+    cluster.start()
+    made = getattr(cluster.agent(0), role.role)
+    assert [name for name, one in vars(role).items() if isinstance(one, MovedMember) and not hasattr(made, name)] == []
+
+
+def test_old_overrides_of_two_bugs_and_a_new_part_combine():
+    calls = []
+
+    class First(Proposer):
+        def next_ballot(self):
+            calls.append("first")
+            return super().next_ballot()
+
+    class Second(Proposer):
+        def next_ballot(self):
+            calls.append("second")
+            return Proposer.next_ballot(self)
+
+    class Both(First, Second):
+        pass
+
+    skips_rounds = plant(find("EQ3"))
+    cluster = HandCluster(parts=type(CORRECT)(proposer=Both, leadership=skips_rounds.leadership))
+    cluster.start()
+    cluster.elect(0)
+    assert calls[:2] == ["first", "second"]
+    assert cluster.agent(0).proposer.ballot == (3, 0)
+
+
+def test_bundled_bug_under_its_old_name_is_still_a_role():
+    from paxos_impl.mutants.election import SkipsRounds
+
+    cluster = HandCluster(parts=type(CORRECT)(proposer=SkipsRounds))
+    cluster.start()
+    cluster.elect(0)
+    assert cluster.agent(0).proposer.ballot == (3, 0)
+
+
+def test_no_bundled_bug_needs_the_compatibility_layer():
+    assert [one.id for one in all_mutants().values() for _, class_ in one.classes if "make" in vars(class_)] == []
+
+
+def test_plans_with_released_hashes_still_find_their_bugs():
+    assert find("P01", P01_OF_0BCF380) and find("P01+A01", P01_WITH_A01_OF_0BCF380)
+    with pytest.raises(MutantError, match="the plan was made with"):
+        find("P10", P01_OF_0BCF380)
+    with pytest.raises(MutantError, match="the plan was made with"):
+        find(f"{OLD_BUGS}:P01", P01_OF_0BCF380)
+
+
+@pytest.mark.parametrize(
+    "file", sorted((Path(__file__).parents[1] / "blind_bugs").glob("set_*.py")), ids=lambda p: p.stem
+)
+def test_blind_bugs_of_0bcf380_load(file):
+    assert load_file(file)
