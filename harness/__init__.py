@@ -46,7 +46,7 @@ __all__ = [
     "shrink",
     "simulate",
 ]
-_HOMES = {
+_EXPORTS = {
     "harness.api.checking": ("check",),
     "harness.api.listener": ("Interrupted",),
     "harness.api.reproducing": ("replay", "shrink"),
@@ -66,10 +66,10 @@ class _Package(ModuleType):
     """``run``, ``replay`` and ``shrink`` were released as modules, so these names are both function and module."""
 
     def __getattr__(self, name: str) -> object:
-        home = next((home for home, names in _HOMES.items() if name in names), None)
-        if home is None:
+        module = next((module for module, names in _EXPORTS.items() if name in names), None)
+        if module is None:
             raise AttributeError(f"module 'harness' has no attribute {name!r}")
-        value = getattr(import_module(home), name)
+        value = getattr(import_module(module), name)
         old = _compat.table.MODULES.get(f"harness.{name}")
         vars(self)[name] = value if old is None else _compat.FunctionAndModule(value, old)
         return vars(self)[name]

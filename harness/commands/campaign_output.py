@@ -8,11 +8,7 @@ from typing import Any
 
 import click
 
-from harness.commands.output import (
-    LONGEST_SENTENCE,
-    print_headline,
-    print_warnings,
-)
+from harness.commands.output import LONGEST_SENTENCE, print_headline, print_warnings
 from harness.commands.progress import pace
 from harness.search.tally import CampaignResult
 from nemesis.strategies.names import descriptive

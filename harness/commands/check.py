@@ -11,11 +11,7 @@ import click
 
 from harness.commands.control_characters import one_line
 from harness.commands.options import Choice, Name, json_option
-from harness.commands.output import (
-    emit,
-    emit_result,
-    print_headline,
-)
+from harness.commands.output import emit, emit_result, print_headline
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 

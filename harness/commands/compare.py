@@ -9,10 +9,7 @@ import click
 
 from harness.commands.gate_output import finish
 from harness.commands.options import Duration, comparisons_option, jobs_option, json_option, only_with
-from harness.commands.output import (
-    emit_result,
-    progress_printer,
-)
+from harness.commands.output import emit_result, progress_printer
 
 
 @click.command()

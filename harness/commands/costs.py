@@ -8,10 +8,7 @@ import click
 import msgspec
 
 from harness.commands.options import json_option
-from harness.commands.output import (
-    Counter,
-    emit_result,
-)
+from harness.commands.output import Counter, emit_result
 
 
 @click.command()

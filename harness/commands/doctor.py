@@ -5,9 +5,7 @@ from __future__ import annotations
 import click
 
 from harness.commands.options import json_option
-from harness.commands.output import (
-    emit_result,
-)
+from harness.commands.output import emit_result
 
 
 @click.command()

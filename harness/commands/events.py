@@ -8,10 +8,7 @@ import click
 import msgspec
 
 from harness.commands.options import Duration, json_option
-from harness.commands.output import (
-    emit_result,
-    print_warnings,
-)
+from harness.commands.output import emit_result, print_warnings
 from harness.errors import UserError
 
 

@@ -21,10 +21,7 @@ from harness.commands.options import (
     store_option,
     system_option,
 )
-from harness.commands.output import (
-    Counter,
-    emit_result,
-)
+from harness.commands.output import Counter, emit_result
 from harness.errors import UserError
 
 if TYPE_CHECKING:

@@ -9,10 +9,7 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
-from harness.commands.output import (
-    emit_result,
-    print_headline,
-)
+from harness.commands.output import emit_result, print_headline
 from harness.errors import UserError
 
 if TYPE_CHECKING:

@@ -15,9 +15,7 @@ import msgspec
 
 from harness.commands.control_characters import one_line
 from harness.commands.options import json_option
-from harness.commands.output import (
-    emit_result,
-)
+from harness.commands.output import emit_result
 from harness.errors import UserError
 from harness.systems.image import Image
 

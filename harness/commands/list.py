@@ -9,9 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from harness.commands.options import Name, json_option, store_option
-from harness.commands.output import (
-    emit_result,
-)
+from harness.commands.output import emit_result
 
 if TYPE_CHECKING:
     from harness.systems.system import System

@@ -15,10 +15,7 @@ import psutil
 
 from harness.commands.maelstrom_plan import FAULTS, LEVELS, maelstrom_plan
 from harness.commands.options import Choice, Duration, json_option, store_option
-from harness.commands.output import (
-    emit,
-    print_warnings,
-)
+from harness.commands.output import emit, print_warnings
 from harness.errors import UserError
 from harness.maelstrom.command_line import ProgramError, maelstrom_words
 from harness.maelstrom.setting import LATENCIES, MESSAGES_LOG

@@ -63,10 +63,8 @@ def _line(code: int, title: str, describe: Callable[[], str]) -> str:
 
 def _describe_run(code: int, results: Results) -> str:
     if code == EXIT_CODES[Verdict.PASS]:
-        succeeded, faults = (
-            results.counts["by_type"]["ok"],
-            count(sum(fault.landed for fault in results.faults), "fault"),
-        )
+        succeeded = results.counts["by_type"]["ok"]
+        faults = count(sum(fault.landed for fault in results.faults), "fault")
         return f"{succeeded:,} operations succeeded while {faults} hit the cluster, and no rule was broken."
     if code == EXIT_CODES[Verdict.FAIL]:
         return f"a rule was broken. {results.sentence}\n{'':15}Reproduce: {results.reproduce}"

@@ -10,19 +10,8 @@ import click
 import msgspec
 
 from harness.commands.matrix_output import ProgressPrinter, print_gate, print_matrix, print_power, state_line, summary
-from harness.commands.options import (
-    Duration,
-    Name,
-    StrategyName,
-    asked_for,
-    jobs_option,
-    json_option,
-    only_with,
-)
-from harness.commands.output import (
-    emit,
-    emit_result,
-)
+from harness.commands.options import Duration, Name, StrategyName, asked_for, jobs_option, json_option, only_with
+from harness.commands.output import emit, emit_result
 from harness.search.time_limit import loading
 
 if TYPE_CHECKING:

@@ -1,4 +1,8 @@
-"""The output of `torture matrix`, as text and as JSON: progress, the table and a summary."""
+"""The output of `torture matrix`, as text and as JSON: progress, the table and a summary.
+
+A *schedule* is one simulated run, and a planted bug is *killed* when a run detects it. ``own`` is the user's file of planted
+bugs (``--mutants``), if there is one.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +15,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
-from harness.commands.output import (
-    print_headline,
-    verdict_of,
-)
+from harness.commands.output import print_headline, verdict_of
 from reports.wording import count
 
 if TYPE_CHECKING:
@@ -46,9 +47,8 @@ class ProgressPrinter:
     def begin(self, round_: Round) -> None:
         if round_.of == 1:
             return
-        text = (
-            f"round {round_.number} of {round_.of}, up to {round_.up_to:,} schedules: {count(round_.trials, 'trial')}"
-        )
+        trials = count(round_.trials, "trial")
+        text = f"round {round_.number} of {round_.of}, up to {round_.up_to:,} schedules: {trials}"
         if round_.before:
             most_s = round_.most * (time.monotonic() - self._start_s) / round_.before
             text += f", at most {time_text(most_s)} at the current pace"
@@ -57,7 +57,8 @@ class ProgressPrinter:
     def show(self, trial: Trial, done: int, total: int) -> None:
         unfinished = done == self._done
         self._done = done
-        if time.monotonic() < self._next_s and (unfinished or FEW_TRIALS < total != done):
+        always_shown = not unfinished and (total <= FEW_TRIALS or done == total)
+        if time.monotonic() < self._next_s and not always_shown:
             return
         self._next_s = time.monotonic() + PLAIN_EVERY_S
         if trial.unsteady:

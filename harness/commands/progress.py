@@ -10,9 +10,7 @@ from typing import TYPE_CHECKING, Self
 import click
 
 from harness.api.listener import Listener
-from harness.commands.output import (
-    PLAIN_EVERY_S,
-)
+from harness.commands.output import PLAIN_EVERY_S
 from reports.wording import count
 
 if TYPE_CHECKING:

@@ -7,18 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from harness.commands.options import (
-    Duration,
-    api_options,
-    backend_option,
-    json_option,
-    mutant_option,
-    settings_option,
-)
-from harness.commands.output import (
-    LONGEST_SENTENCE,
-    emit_result,
-)
+from harness.commands.options import Duration, api_options, backend_option, json_option, mutant_option, settings_option
+from harness.commands.output import LONGEST_SENTENCE, emit_result
 from harness.commands.progress import Terminal
 
 if TYPE_CHECKING:

@@ -7,10 +7,7 @@ from pathlib import Path
 import click
 
 from harness.commands.options import json_option
-from harness.commands.output import (
-    emit_result,
-    print_warnings,
-)
+from harness.commands.output import emit_result, print_warnings
 
 
 @click.command()

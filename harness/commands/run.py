@@ -26,12 +26,7 @@ from harness.commands.options import (
     strategy_option,
     system_option,
 )
-from harness.commands.output import (
-    LONGEST_SENTENCE,
-    MARKS,
-    emit,
-    print_headline,
-)
+from harness.commands.output import LONGEST_SENTENCE, MARKS, emit, print_headline
 from harness.commands.progress import Terminal
 
 if TYPE_CHECKING:

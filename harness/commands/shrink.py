@@ -8,19 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from harness.commands.options import (
-    Duration,
-    api_options,
-    backend_option,
-    jobs_option,
-    json_option,
-    mutant_option,
-)
-from harness.commands.output import (
-    LONGEST_SENTENCE,
-    emit,
-    print_warnings,
-)
+from harness.commands.options import Duration, api_options, backend_option, jobs_option, json_option, mutant_option
+from harness.commands.output import LONGEST_SENTENCE, emit, print_warnings
 from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
 from reports.wording import count

@@ -22,9 +22,7 @@ from harness.commands.options import (
     strategy_option,
     system_option,
 )
-from harness.commands.output import (
-    emit,
-)
+from harness.commands.output import emit
 from harness.commands.progress import Terminal
 from harness.commands.run import faults_option, mix_option, plan_option, workload_option
 from harness.errors import UserError

@@ -67,18 +67,18 @@ def confirm(
     trial: Trial, *, tries: int = REAL_TIME_TRIES, in_lockstep: Runner = lockstep, freely: Runner = free
 ) -> Confirmation:
     """Shrink the killing plan, and run it on real processes."""
-    whole = killing_plan(trial)
-    shrunk = shrink(whole, budget=SHRINK_BUDGET)
+    original = killing_plan(trial)
+    shrunk = shrink(original, budget=SHRINK_BUDGET)
     if shrunk.rule is None:
         raise UserError(f"{trial.mutant}: seed {trial.seed} no longer finds this bug; run the matrix again")
     in_simulator, on_processes = simulated(shrunk.plan), in_lockstep(shrunk.plan)
     why_not = why_not_in_real_time(trial.mutant)
-    made, rule = (
+    tries_made, rule = (
         (0, "") if why_not or not tries else _try_in_real_time(*plans_for_real_time(trial, shrunk), tries, freely)
     )
     return Confirmation(
         trial.mutant, trial.source_hash, shrunk.rule, shrunk.plan, shrunk.faults_before, shrunk.faults_after,
-        in_simulator.rule == on_processes.rule and in_simulator.digest == on_processes.digest, made, rule, why_not,
+        in_simulator.rule == on_processes.rule and in_simulator.digest == on_processes.digest, tries_made, rule, why_not,
     )  # fmt: skip
 
 
@@ -94,26 +94,26 @@ def plans_for_real_time(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan,
     """Find a plan whose violation is detectable in real time, or else use the trial's. Returns (shrunk, original, rule)."""
     parts = plant(find(trial.mutant))
     for seed in range(trial.seed, trial.seed + RECORDED_SCHEDULES):
-        whole = killing_plan(msgspec.structs.replace(trial, seed=seed))
-        found, _ = first_violation(whole, parts, as_recorded=True)
+        original = killing_plan(msgspec.structs.replace(trial, seed=seed))
+        found, _ = first_violation(original, parts, as_recorded=True)
         if found is not None and not found.rule.startswith("harness/"):
-            recorded = shrink(whole, budget=SHRINK_BUDGET, as_recorded=True)
+            recorded = shrink(original, budget=SHRINK_BUDGET, as_recorded=True)
             if recorded.rule is not None:
-                return recorded.plan, whole, recorded.rule
+                return recorded.plan, original, recorded.rule
     return shrunk.plan, killing_plan(trial), shrunk.rule or ""
 
 
-def _try_in_real_time(shrunk: Plan, whole: Plan, rule: str, tries: int, run: Runner) -> tuple[int, str]:
+def _try_in_real_time(shrunk: Plan, original: Plan, rule: str, tries: int, run: Runner) -> tuple[int, str]:
     counts_liveness = rule.startswith("liveness/")
     longer = msgspec.structs.replace(
         shrunk,
         duration_ns=max(shrunk.duration_ns, MIN_DURATION_NS),
-        settle_ns=whole.settle_ns,
-        final_power_cut=whole.final_power_cut,
+        settle_ns=original.settle_ns,
+        final_power_cut=original.final_power_cut,
         workload=msgspec.structs.replace(shrunk.workload, operations=0),
     )
     for number in range(1, tries + 1):
-        plan = longer if number % 2 else whole
+        plan = longer if number % 2 else original
         plan = msgspec.structs.replace(plan, seed=plan.seed + number)
         shown = next((one for one in run(plan).rules if counts_liveness or not one.startswith("liveness/")), "")
         if shown and not run(msgspec.structs.replace(plan, mutant=None)).rules:
@@ -193,12 +193,5 @@ def table(confirmations: Sequence[Confirmation]) -> str:
 
 def _cells(one: Confirmation) -> tuple[object, ...]:
     result = one.free_rule or one.not_free or ("not seen" if one.free_tries else "not tried")
-    return (
-        one.mutant,
-        one.rule,
-        one.faults_before,
-        one.faults,
-        "yes" if one.lockstep else "no",
-        one.free_tries or "-",
-        result,
-    )
+    same_digest = "yes" if one.lockstep else "no"
+    return one.mutant, one.rule, one.faults_before, one.faults, same_digest, one.free_tries or "-", result

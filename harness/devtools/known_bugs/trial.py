@@ -29,6 +29,7 @@ from harness.search.shrink import BUDGET as VIRTUAL_BUDGET
 from harness.search.shrink import Shrinker
 from harness.systems.find import load, must_have_packages, named
 from nemesis.plan import load_plan
+from reports.wording import count
 
 REAL_TIME_RUNS = 3
 """The maximum number of runs in a real-time trial of a bug."""
@@ -166,7 +167,7 @@ def find_smallest(
         shrinker = Shrinker(
             load_plan(run / "plan.json"),
             VIRTUAL_BUDGET if row.search_s else max(1, min(BUDGET, BUDGET_S // (row.duration_s or DEFAULT_DURATION_S))),
-            lambda plan, runs: progress(f"{runs} runs: {len(plan.faults)} faults are enough"),
+            lambda plan, runs: progress(f"shrunk to {count(len(plan.faults), 'fault')} in {count(runs, 'run')}"),
             runner=runner,
             tactics=tactics,
             seconds=min(VIRTUAL_S if row.search_s else math.inf, deadline - time.monotonic()),
