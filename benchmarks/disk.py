@@ -17,7 +17,7 @@ from harness.backends.boxes.disk.control import DiskControl
 from harness.backends.boxes.disk.mount import mount
 from harness.backends.boxes.disk.server import serve
 from harness.backends.boxes.machine import abilities
-from harness.backends.boxes.namespaces import Space, become_root_of_new_users, unshare
+from harness.backends.boxes.namespaces import Space, enter_user_namespace, unshare
 
 RECORD = b"x" * 100
 PAGE, LARGE = bytes(4096), bytes(1 << 20)
@@ -63,7 +63,7 @@ def _measure_in_child(folder: Path, scale: int, simulated: bool) -> list[float]:
 
 def _serve(folder: Path) -> tuple[Path, DiskControl]:
     """Mount a simulated disk below ``folder``, and start its server."""
-    become_root_of_new_users()
+    enter_user_namespace()
     unshare(Space.MOUNTS)
     place, backing = folder / "disk", folder / "bytes"
     place.mkdir()

@@ -143,6 +143,7 @@ MODULES = {
     "harness.verdict": "harness.checkers.verdict",
     "harness.workloads.mixed": "harness.paxos.workload",
     "harness.worlds": "harness.backends",
+    "harness.worlds.boxed.orders": "harness.backends.boxes.messages",
     "harness.worlds.lockstep.talk": "harness.paxos.backends.lockstep.messages",
     "harness.worlds.lockstep.world": "harness.paxos.backends.lockstep.simulation",
     "harness.worlds.simulated.operator": "harness._compat.simulator",
@@ -192,22 +193,39 @@ NAMES = {
     | _now_in("harness.search.blackbox_tactics", "AFTERWARDS_NS GAP_NS WARM_UP_NS earlier")
     | _now_in("harness.search.recorded_runner", "DATA KINDS NO_DATA NO_RECOVERY")
     | _now_in("msgspec.structs", "replace"),
-    "harness.backends.boxes.backend": {"BoxedWorld": "BoxesBackend", "ServedWorld": "BoxesBackend"}
+    "harness.backends.boxes.backend": _renamed("BoxedWorld=BoxesBackend ServedWorld=BoxesBackend")
     | _now_in("harness._compat.backends", "GONE_S")
     | _now_in("harness.backends.endings", "BUG_LINES"),
+    "harness.backends.boxes.disk.control": _renamed("Order=Command decode_order=decode_command"),
+    "harness.backends.boxes.disk.plain_folder": _renamed("give_back=export_folder take_in=import_folder"),
+    "harness.backends.boxes.namespaces": _renamed(
+        "become_root_of_new_users=enter_user_namespace leave_the_machine=unshare_all name_this_process=set_process_name"
+    ),
+    "harness.backends.boxes.netlink": _renamed("lengthen_queue=set_queue_length make_cable=make_veth_pair"),
     "harness.backends.boxes.node": {"SCRATCH_PLACES": "harness.backends.boxes.private_files:PRIVATE"}
     | _now_in("harness._compat.retired", "have_own_scratch")
     | _now_in("harness.systems.incarnation", "PROXIES"),
-    "harness.backends.boxes.orders": _now_in("harness.backends.launcher", "LONG MESSAGE_BYTES_MAX"),
+    "harness.backends.boxes.messages": _renamed(
+        "Began=ClockStarted Help=StartHelper Order=Request Place=NodeSetup Renew=ResetNetwork Said=LogEvent "
+        "decode_order=decode_request"
+    )
+    | _now_in("harness.backends.launcher", "LONG MESSAGE_BYTES_MAX"),
     "harness.backends.boxes.supervisor": {"SCRATCH": "harness.backends.boxes.private_files:SCRATCH_OPTIONS"}
     | _now_in("harness.backends.launcher", "FDS_MAX")
     | _now_in("harness.ipc.children", "EXIT_CRASHED"),
     "harness.backends.client_processes": _now_in("harness._compat.backends", "WithLoad"),
-    "harness.backends.maelstrom.backend": {"MaelstromWorld": "MaelstromBackend"},
-    "harness.backends.real_time": {
-        "ProcessWorld": "RealTimeBackend",
-        "WorldError": "harness.backends.contract:BackendError",
-    },
+    "harness.backends.maelstrom.backend": _renamed("Family=ProcessGroup LOOK_S=POLL_S MaelstromWorld=MaelstromBackend"),
+    "harness.backends.maelstrom.host": _renamed(
+        "OwnDelay=HostDelay PREFERRED=NICE_BOOST READS_NS=READ_POLL_NS SPEAKS_NS=FIRST_OUTPUT_NS "
+        "be_served_first=raise_priority"
+    ),
+    "harness.backends.maelstrom.program": _renamed(
+        "FIRST_LOOK_NS=FIRST_POLL_NS LAST_LOOK_NS=LONGEST_POLL_NS LAST_WORDS=FINAL_READS LOOKED_AT=SEARCHED_LINES "
+        "said_last=last_output"
+    ),
+    "harness.backends.maelstrom.silence": _renamed("Stillness=IdleDetector is_at_work=is_busy"),
+    "harness.backends.real_time": _renamed("ProcessWorld=RealTimeBackend")
+    | {"WorldError": "harness.backends.contract:BackendError"},
     "harness.checkers.blackbox.consistency": _now_in("harness._compat.retired", "LATE_COUNTER"),
     "harness.checkers.blackbox.facts": {"LAST_BLOWS": "FINAL_FAULTS", "last_blow": "final_fault"},
     "harness.checkers.blackbox.protocol": {
@@ -286,7 +304,7 @@ NAMES = {
         "REFUSALS": "USER_DISK_ERRORS",
         "ReaderGone": "OutputClosed",
     },
-    "harness.clients.black_box": {"ForeignClients": "BlackBoxClients"},
+    "harness.clients.black_box": _renamed("ForeignClients=BlackBoxClients"),
     "harness.clients.processes": _now_in("harness._compat.retired", "opened"),
     "harness.commands.ascii_fallback": {
         "NAME": "HANDLER_NAME",
@@ -405,26 +423,27 @@ NAMES = {
     "harness.maelstrom.command_line": {"BYTE_ORDER_MARK": "BOM_UTF8"},
     "harness.maelstrom.messages": {"why_wrong": "explain_malformed"},
     "harness.maelstrom.setting": {"USUAL": "DEFAULTS"},
-    "harness.paxos.backends.lockstep.simulation": {"LockstepWorld": "LockstepSimulation"},
+    "harness.paxos.backends.lockstep.simulation": _renamed("LockstepWorld=LockstepSimulation"),
     "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
     "harness.paxos.backends.real.orders": _now_in("harness.backends.launcher", "MESSAGE_BYTES_MAX")
     | _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
     "harness.paxos.backends.real.power": _now_in(
         "harness.backends.boxes.disk.unsynced", "GARBAGE_BYTES_MAX SECTOR_BYTES"
     ),
-    "harness.paxos.backends.real.switchboard": _now_in("harness.backends.link_proxy", "ANSWER_S Line"),
+    "harness.paxos.backends.real.switchboard": {"Line": "harness.backends.link_proxy:ProxyConnection"}
+    | _now_in("harness.backends.link_proxy", "ANSWER_S"),
     "harness.paxos.backends.simulated.cluster": _now_in(
         "harness.paxos.backends.simulated.observer", "NETWORK Recording UNRECORDED"
     ),
     "harness.paxos.backends.simulated.faults": _now_in("harness._compat.simulator", "FaultyCluster")
     | _now_in("harness.paxos.backends.simulated.cluster", "RESTART_NS"),
-    "harness.paxos.backends.simulated.seen_messages": {"Hearsay": "SeenMessages"},
+    "harness.paxos.backends.simulated.seen_messages": _renamed("Hearsay=SeenMessages"),
     "harness.paxos.backends.simulated.simulation": _now_in("harness._compat.simulator", "SimulatedWorld"),
-    "harness.paxos.backends.simulated.trial_restarts": {"Rehearsals": "TrialRestarts"},
+    "harness.paxos.backends.simulated.trial_restarts": _renamed("Rehearsals=TrialRestarts"),
     "harness.paxos.checkers.durability": _now_in("harness.paxos.checkers.positions", "position_after"),
     "harness.paxos.checkers.end_of_run": {"judge": "check_end_of_run"},
     "harness.paxos.checkers.memory_damage": {"CURED": "REPAIRS", "RottenTimes": "DamagePeriods"},
-    "harness.paxos.hypothesis_machine": {"SteppedWorld": "SteppedSimulation"},
+    "harness.paxos.hypothesis_machine": _renamed("SteppedWorld=SteppedSimulation"),
     "harness.paxos.mutation.matrix": {
         "PORTFOLIO_BASES": "PORTFOLIO_TRIALS",
         "SINGLE_BASES": "OTHER_TRIALS",
@@ -463,7 +482,7 @@ NAMES = {
     "harness.devtools.revisions": {"ANSWER_S": "PROBE_TIMEOUT_S"},
     "harness.regression.text": {"BROKEN_AT_MOST": "MAX_VIOLATIONS"},
     "harness.runs.black_box": _now_in("harness._compat.runs", "SystemRun"),
-    "harness.runs.checking": {"judge_run": "check_run"},
+    "harness.runs.checking": _renamed("judge_run=check_run"),
     "harness.runs.run": _now_in("harness._compat.runs", "run_real")
     | _now_in("harness.backends.real_time", "STEP_S STOPPED_NS")
     | _now_in("harness.backends.registry", "BOXED")
@@ -600,6 +619,15 @@ NAMES = {
 ``module:function(text)`` if it must be made."""
 
 MEMBERS = {
+    "harness.backends.boxes.disk.control": _renamed("DiskControl.let_go=release_all"),
+    "harness.backends.boxes.disk.requests": _renamed("Requests.tell_room=report_space"),
+    "harness.backends.boxes.disk.server": _renamed(
+        "Server.let_go=release_all Server.obey=handle_command Server.tell=send Server.tell_closed=confirm_closed"
+    ),
+    "harness.backends.maelstrom.host": _renamed("Host.look_after=watch_load HostDelay.told=quantiles"),
+    "harness.backends.maelstrom.program": _renamed("Program.give=send Program.give_more=send_backlog"),
+    "harness.backends.maelstrom.silence": _renamed("IdleDetector.look=poll"),
+    "harness.backends.set_up": _renamed("SetUp.hear=record_exit"),
     "harness.checkers.case": _renamed(
         "Case.floors_before_cut=compacted_before_cut Case.misled=excused Case.places=clients"
     ),
@@ -625,7 +653,7 @@ MEMBERS = {
         "LockstepSimulation.__getattr__": "harness._compat.simulator:in_parts"
     },
     "harness.paxos.backends.simulated.simulation": {"Simulation.__getattr__": "harness._compat.simulator:in_parts"},
-    "harness.paxos.hypothesis_machine": {"ClusterMachine.world": "simulation"},
+    "harness.paxos.hypothesis_machine": _renamed("ClusterMachine.world=simulation"),
     "harness.paxos.oracles.ballots": {"Ballots.show": "mark_seen"},
     "harness.paxos.oracles.catch_ups": {"CatchUps.on_turns": "on_new_role"},
     "harness.paxos.oracles.decisions": {"Decisions.standing": "progress"},

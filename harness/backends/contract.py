@@ -1,4 +1,4 @@
-"""The contract between a run and a backend: the thing that hosts the nodes and their clients, and owns the clock.
+"""The contract between a run and a backend: the backend hosts the nodes and their clients, and owns the clock.
 
 A backend is one class that satisfies ``Backend`` (``BlackBoxBackend`` to run users' programs) and one line in ``registry.py``.
 ``tests/harness/backends/test_contract.py`` runs against every registered backend.
@@ -6,7 +6,7 @@ A backend is one class that satisfies ``Backend`` (``BlackBoxBackend`` to run us
 Rules
 * The run reads no clock but the backend's, so it is a deterministic function of what the backend answers.
 * Queries (``now_ns``, ``agents``, ``leader``, ``client_totals``, ...) do not change the run. How often they are called
-  depends on whether somebody watches the progress.
+  depends on whether progress is displayed.
 * A fault that the backend cannot inject raises ``NotSupported``. A program that it cannot run raises ``CannotRun``. A
   failure of its own raises ``BackendError``. None of them is ever reported as a failure of the system under test.
 """
@@ -30,7 +30,7 @@ Note = Callable[[str, tuple[str, ...], Evidence], None]
 
 
 class BackendError(HarnessFault):
-    """The backend's own processes failed, and the run cannot go on. The message says which one, and where to look."""
+    """The backend's own processes failed, and the run cannot continue. The message says which one, and where to look."""
 
 
 class CannotRun(UserError, EndsTheRun):
@@ -109,7 +109,7 @@ class Backend(World, Protocol):
 
     @property
     def events(self) -> deque[WatchedEvent]:
-        """Watched events that the run has not taken yet."""
+        """The watched events that the run has not handled yet."""
 
     def watch(self, kinds: Iterable[str]) -> None:
         """Report these kinds of event, and no others."""
@@ -120,12 +120,12 @@ class Backend(World, Protocol):
     # Clients.
 
     def order_clients(self, word: str) -> None:
-        """``start`` the load, ``mark`` (count progress from here), ``stop`` it, ``read_back`` the final state, or ``finish``
-        (returns when the history is written)."""
+        """Send a command to the clients: ``start`` the load, ``mark`` (count progress from here), ``stop`` it,
+        ``read_back`` the final state, or ``finish`` (returns when the history is written)."""
 
     def client_totals(self) -> dict[str, int] | None:
         """Counts of the load: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since ``mark``). None
-        until the clients have reported after the last order."""
+        until the clients have reported after the last command."""
 
 
 @runtime_checkable
@@ -142,7 +142,7 @@ class HasDisks(Protocol):
 @runtime_checkable
 class MeasuresCoverage(Protocol):
     def fault_begins(self) -> None:
-        """Lines that first run from now on have run only under faults."""
+        """Count the lines that first run from now on as reached only under faults."""
 
 
 class ClientStatus(Protocol):

@@ -1,4 +1,4 @@
-"""When a program counts as ended, and what the run records about its end. Shared by boxes and virtual time.
+"""The rules for when a program counts as exited, and what the run records about that. Boxes and virtual time share them.
 
 A program whose first process exits with code 0 has gone into the background and lives as long as any of its processes. If
 the first process fails, or a process in the background crashes, the backend kills the others, as an init system would.
@@ -21,5 +21,5 @@ CRASHES = frozenset(-one for one in (signal.SIGSEGV, signal.SIGABRT, signal.SIGB
 def exit_evidence(code: int | None, lines: list[str], bug_line: str, process: str) -> Evidence:
     """``lines``: the last ``BUG_LINES`` of the program's output. ``process``: its name, if the node runs several."""
     evidence: Evidence = {"code": code, "said": "\n".join(lines[-SAID_LINES:])}
-    admitted = [line for line in lines if bug_line and re.search(bug_line, line)]
-    return evidence | ({"bug": admitted[-1]} if admitted else {}) | ({"process": process} if process else {})
+    bugs = [line for line in lines if bug_line and re.search(bug_line, line)]
+    return evidence | ({"bug": bugs[-1]} if bugs else {}) | ({"process": process} if process else {})

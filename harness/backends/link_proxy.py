@@ -27,30 +27,30 @@ Message = TypeVar("Message")
 
 
 class LinkProxy(Generic[Message]):
-    """The link faults in force, and the messages that they delay. ``orders``: the owner's further orders, by word."""
+    """The active link faults, and the messages that they delay. ``orders`` maps additional commands to their handlers."""
 
     def __init__(self, seed: int, orders: Mapping[str, Callable[..., Evidence | None]]) -> None:
         self.links = Links(seed)
         self.delayed: list[tuple[int, int, Message]] = []
         self._number = 0
-        self._orders = {
+        self._handlers = {
             "add_links": lambda rules: self.links.add(msgspec.convert(rules, list[LinkRule])),
             "remove_links": self.links.remove,
             "links_so_far": self.links.so_far,
             **orders,
         }
 
-    def obey(self, word: str, *arguments: Any) -> Evidence:
-        if word not in self._orders:
-            return {"error": f"unknown order {word!r}"}
-        return self._orders[word](*arguments) or {}
+    def execute(self, word: str, *arguments: Any) -> Evidence:
+        if word not in self._handlers:
+            return {"error": f"unknown command {word!r}"}
+        return self._handlers[word](*arguments) or {}
 
     def delay(self, message: Message, until_ns: int) -> None:
         self._number += 1
         heapq.heappush(self.delayed, (until_ns, self._number, message))
 
     def timeout_s(self) -> float:
-        """For ``epoll.poll``: until the next message is due."""
+        """Return the time until the next message is due, in the form that ``epoll.poll`` takes."""
         return max(0.0, (self.delayed[0][0] - time.monotonic_ns()) / 1e9) if self.delayed else -1
 
     def due(self) -> Iterator[Message]:
@@ -62,21 +62,22 @@ def answer_frames(number: int, result: Evidence) -> list[bytes]:
     return encode_frames(SWITCHBOARD_ADDRESS, 0, (CONTROL_ADDRESS,), ("answer", number, result))
 
 
-class Line:
-    """The harness's end: gives orders to the proxy and, through it, to nodes and clients; hears their reports."""
+class ProxyConnection:
+    """The harness's connection to the proxy. It sends commands to the proxy and, through it, to nodes and clients, and
+    receives their reports."""
 
     def __init__(self, queue_: SeqQueue) -> None:
         self.queue = queue_
         self._number = 0
-        self.heard: deque[tuple[int, int, list[Any]]] = deque()
-        """(source, incarnation, content) of reports not yet taken."""
+        self.pending: deque[tuple[int, int, list[Any]]] = deque()
+        """The (source, incarnation, content) of each report that has not been handled."""
 
     def order(self, target: int, *content: Any) -> None:
         for frame in encode_frames(CONTROL_ADDRESS, 0, (target,), content):
             self.queue.put(frame, timeout=ANSWER_S)
 
     def call(self, word: str, *arguments: Any, timeout_s: float = ANSWER_S) -> Any:
-        """An order to the switchboard, answered. Raises TimeoutError, EOFError."""
+        """Send a command to the proxy, and return its reply. Raises TimeoutError or EOFError."""
         self._number += 1
         self.order(SWITCHBOARD_ADDRESS, word, self._number, *arguments)
         until = time.monotonic() + timeout_s
@@ -85,21 +86,21 @@ class Line:
                 frame = self.queue.get(timeout=max(0.0, until - time.monotonic()))
             except queue.Empty:
                 raise TimeoutError(f"the message proxy did not answer {word!r} within {timeout_s:g} s") from None
-            source, content = self._take(frame)
+            source, content = self._decode(frame)
             if source == SWITCHBOARD_ADDRESS and content[1] == self._number:
                 return content[2]
 
     def listen(self) -> None:
-        """Move all reports that are at hand to ``heard``. Raises EOFError if the switchboard is gone."""
+        """Move all pending reports to ``pending``. Raises EOFError if the proxy is gone."""
         try:
             while True:
-                self._take(self.queue.get_nowait())
+                self._decode(self.queue.get_nowait())
         except queue.Empty:
             return
 
-    def _take(self, frame: bytes) -> tuple[int, list[Any]]:
+    def _decode(self, frame: bytes) -> tuple[int, list[Any]]:
         source, incarnation, *_ = HEAD.unpack_from(frame)
         content = decode_control(frame)
         if source != SWITCHBOARD_ADDRESS:
-            self.heard.append((source, incarnation, content))
+            self.pending.append((source, incarnation, content))
         return source, content

@@ -31,7 +31,7 @@ def memory_directory() -> Iterator[Path]:
         fcntl.flock(lock, fcntl.LOCK_EX)
         made = made.rename(
             base / made.name.replace(".new-", LOCKED)
-        )  # only now: a directory of that name is locked, or left behind
+        )  # renamed only after locking, so that an unlocked directory of that name is a leftover
         yield made
     finally:
         shutil.rmtree(made, ignore_errors=True)
@@ -39,9 +39,9 @@ def memory_directory() -> Iterator[Path]:
 
 
 def _sweep(base: Path) -> None:
-    """Remove the directories that nobody uses any more."""
+    """Remove the directories that are no longer locked."""
     for path in base.glob(f"{LOCKED}*"):
-        with suppress(OSError):  # it is in use, somebody else's, or another sweep was faster
+        with suppress(OSError):  # it is in use, belongs to another user, or is already gone
             lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

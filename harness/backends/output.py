@@ -4,7 +4,7 @@
 marker shows the gap.
 
 Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last block.
-Standard error is a pipe: nobody buffers it, and logging libraries that write there change their format for a terminal.
+Standard error is a pipe: programs do not buffer it, and logging libraries that write there change their format for a terminal.
 """
 
 from __future__ import annotations
@@ -22,16 +22,17 @@ from harness.record.log_lines import COLOUR, LOAD_BEGINS, LONGEST_LINE, STAMP
 from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
 
 FIRST_BYTES = 8 << 20
-"""Kept from the beginning."""
+"""How much of the beginning of a log is kept."""
 LAST_BYTES = 8 << 20
-"""Kept at the end, at most."""
+"""How much of the end of a log is kept, at most."""
 CHUNK_BYTES = 1 << 20
 LEFT_OUT = f"{LEFT_OUT_TEXT}\n".encode()
 _COLOUR = re.compile(COLOUR.pattern.encode())
 
 
 def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
-    """(descriptors to read a program's output from, its three standard streams). Its input is a pipe that never ends."""
+    """Return the descriptors from which to read a program's output, and its three standard streams. Its standard input is
+    an empty pipe that stays open."""
     ends = os.pipe()
     silent = os.open(f"/proc/self/fd/{ends[0]}", os.O_RDWR)
     for end in ends:
@@ -56,7 +57,7 @@ class OutputLog:
         self._format = f"{{:{decimals + 6}.{decimals}f}} ".format
         self._path = path
         self.on_lines: Callable[[bytes], None] = lambda _: None
-        """Gets all complete lines, without colours."""
+        """Called with all complete lines, without colour codes."""
         self._unfinished: dict[int, bytes] = {}
         """The last line of each stream, if it has not ended."""
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
@@ -68,7 +69,7 @@ class OutputLog:
 
     @started_ns.setter
     def started_ns(self, value: int) -> None:
-        """Move time 0, also for the lines so far."""
+        """Move time 0, and rewrite the timestamps of the existing lines."""
         shift_s = (value - self._started_ns) / 1e9
         self._started_ns = value
         text = STAMP.sub(
@@ -76,35 +77,35 @@ class OutputLog:
         )
         os.ftruncate(self._file, 0)
         self._size = os.write(self._file, text.encode("latin-1"))
-        self._keep(LOAD_BEGINS.encode() + b"\n")
+        self._append(LOAD_BEGINS.encode() + b"\n")
 
     def take(self, data: bytes, stream: int = 0) -> list[str]:
-        """Keep what the program has printed; returns the events of its complete lines, in their order."""
+        """Append output of the program. Returns the events that its complete lines match, in order."""
         whole, newline, rest = (self._unfinished.pop(stream, b"") + data).rpartition(b"\n")
         if rest and (newline or len(rest) < LONGEST_LINE):
             self._unfinished[stream], rest = rest, b""
         if not newline and not rest:
             return []
         lines = (whole if newline else rest) + b"\n"
-        self._keep(lines)
+        self._append(lines)
         lines = _COLOUR.sub(b"", lines) if b"\x1b" in lines else lines
         self.on_lines(lines)
-        return self._found(lines)
+        return self._matching_events(lines)
 
     def end(self) -> None:
-        """Nothing more will come: keep the unfinished lines as one, without a newline, which marks it as cut off."""
+        """Append the unfinished lines as one line without a newline, which marks it as cut off."""
         if self._unfinished:
-            self._keep(b" ".join(self._unfinished.values()))
+            self._append(b" ".join(self._unfinished.values()))
             self._unfinished.clear()
 
     def note(self, line: str) -> None:
-        """Keep a line of ours between those of the program."""
-        self._keep(line.encode() + b"\n")
+        """Append a line from the harness."""
+        self._append(line.encode() + b"\n")
 
     def close(self) -> None:
         os.close(self._file)
 
-    def _keep(self, lines: bytes) -> None:
+    def _append(self, lines: bytes) -> None:
         stamp = self._format(max(0, self._now_ns() - self._started_ns) / 1e9).encode()
         stamped = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
         if self._size > FIRST_BYTES + LAST_BYTES:
@@ -113,7 +114,7 @@ class OutputLog:
             stamped = b"\n" + LEFT_OUT + stamped
         self._size += os.write(self._file, stamped)
 
-    def _found(self, lines: bytes) -> list[str]:
+    def _matching_events(self, lines: bytes) -> list[str]:
         if not any(pattern.search(lines) for pattern in self._events.values()):
             return []
         return [name for line in lines.splitlines() for name, pattern in self._events.items() if pattern.search(line)]
@@ -134,7 +135,7 @@ class NodeOutput(OutputLog):
         return self._readable.fileno()
 
     def read(self) -> list[str] | None:
-        """``take`` what is at hand. None: nothing will come any more."""
+        """Append the available output, and return its events. Returns None once all streams are closed."""
         events: list[str] = []
         for fd in list(self._fds):
             try:

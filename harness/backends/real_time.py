@@ -1,6 +1,6 @@
-"""What the real-time backends have in common: the clock, signals to processes, link faults, and the final heal.
+"""The base class of the real-time backends: the clock, signals to processes, link faults, and the final heal.
 
-Each of them adds how its processes start, and which other faults it can inject.
+A subclass defines how its processes start, and which other faults it can inject.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Any, ClassVar, Generic, TypeVar
 import psutil
 
 from harness.backends.contract import BackendError, Note, WatchedEvent
-from harness.backends.link_proxy import Line
+from harness.backends.link_proxy import ProxyConnection
 from harness.errors import HarnessFault
 from nemesis.faults import Parameter, steps_as
 from nemesis.faults.steps import Slowdown
@@ -52,7 +52,7 @@ class Member:
 
     @property
     def up(self) -> bool:
-        """Its process is alive, and has reported that it started."""
+        """Whether its process is alive, and has reported that it started."""
         return self.alive and self.victim is not None
 
     def begin_incarnation(self) -> None:
@@ -80,10 +80,10 @@ class RealTimeBackend(Generic[AnyMember]):
         self._watched: frozenset[str] = frozenset()
         self._faults = ProcessFaults()
         self._links_on: set[int] = set()
-        self._line: Line | None = None
+        self._proxy: ProxyConnection | None = None
         self.heartbeats = 0
         self.silent_probes = 0
-        """Probes since the clients' last report; they report ten times a second."""
+        """The number of probes since the clients' last report. They report ten times a second."""
         self._clock_runs = False
         self._suspended_ns = 0
         self._awake_ns = self._probed_ns = time.monotonic_ns()
@@ -108,7 +108,7 @@ class RealTimeBackend(Generic[AnyMember]):
         raise NotImplementedError
 
     def _probe(self) -> None:
-        """Ask the processes that carry the system's traffic for an answer."""
+        """Check that the processes that carry the system's traffic still respond."""
         self.network()
 
     def _announce_start(self) -> None:
@@ -174,10 +174,10 @@ class RealTimeBackend(Generic[AnyMember]):
                 with suppress(psutil.NoSuchProcess, psutil.AccessDenied):
                     process.kill()
 
-    def _close_line(self) -> None:
-        if self._line is not None:
-            self._line.queue.close()
-            self._line = None
+    def _close_proxy(self) -> None:
+        if self._proxy is not None:
+            self._proxy.queue.close()
+            self._proxy = None
 
     def _on_event(self, agent: int, kind: str, number: int) -> None:
         if kind in self._watched:
@@ -277,9 +277,9 @@ class RealTimeBackend(Generic[AnyMember]):
         return self._call("counters")
 
     def _call(self, word: str, *arguments: Any) -> Evidence:
-        assert self._line is not None
+        assert self._proxy is not None
         try:
-            answer: Evidence = self._line.call(word, *arguments)
+            answer: Evidence = self._proxy.call(word, *arguments)
         except (TimeoutError, EOFError, queue.Full) as error:
             raise BackendError(f"{error}; see {self.directory / 'logs' / self.switch_log}") from error
         return answer

@@ -11,10 +11,12 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def python(module: str) -> list[str]:
-    """The command that runs ``module`` as a program and finds modules where this process does. (With ``python -m`` alone, a
-    folder ``harness`` in the current directory would come first. PYTHONPATH would reach the programs under test, too.)"""
-    places = [place for place in sys.path if place]
-    if not any(os.path.realpath(place) == str(ROOT) for place in places):
-        places.insert(0, str(ROOT))
-    begin = f"import runpy, sys; sys.path[:] = {places!r}; runpy.run_module({module!r}, run_name='__main__', alter_sys=True)"
-    return [sys.executable, "-P", "-c", begin]
+    """Return the command that runs ``module`` with this process's module search path. With ``python -m`` alone, a directory
+    ``harness`` in the current directory would come first, and PYTHONPATH would also reach the programs under test."""
+    paths = [path for path in sys.path if path]
+    if not any(os.path.realpath(path) == str(ROOT) for path in paths):
+        paths.insert(0, str(ROOT))
+    code = (
+        f"import runpy, sys; sys.path[:] = {paths!r}; runpy.run_module({module!r}, run_name='__main__', alter_sys=True)"
+    )
+    return [sys.executable, "-P", "-c", code]

@@ -28,7 +28,7 @@ from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 from nemesis.port import Evidence
 
 LISTENS = "0A"
-"""State of a listening socket in /proc/net/tcp."""
+"""The state of a listening socket in /proc/net/tcp."""
 ANYWHERE = ("0.0.0.0", "::")
 NOT_THERE = re.compile(r"not found|could not find", re.IGNORECASE)
 """Matches the message with which a shell or Java reports a missing program."""
@@ -42,7 +42,7 @@ CHANGES_USER = re.compile(r"chown|setgroups|set(res|e)?[ug]id|switching to|su-ex
 ERROR_LINES = 200
 """How much of the end of a log is searched for an error."""
 REPORT_S = 5.0
-HOPELESS = (SETUP_IS_WRONG, CLIENT_IS_WRONG, NotImplementedError.__name__)
+PERMANENT_FAILURES = (SETUP_IS_WRONG, CLIENT_IS_WRONG, NotImplementedError.__name__)
 """Prefixes of the states of a node that waiting will not change."""
 
 
@@ -58,19 +58,19 @@ class SetUp:
         self.ended: dict[str, Evidence] = {}
         """Node -> how its program ended before it was ready."""
         self.background: dict[str, Evidence] = {}
-        """Node -> what was left when its program's first process ended."""
+        """Node -> the processes that remained when its program's first process exited."""
 
-    def hear(self, kind: str, node: str, evidence: Evidence) -> None:
+    def record_exit(self, kind: str, node: str, evidence: Evidence) -> None:
         """Record an exit. If a node's first process fails, the start has failed, even if other processes remain."""
         (self.ended if kind == "exit" or evidence.get("code") else self.background).setdefault(node, evidence)
 
     def not_started(self, error: Exception) -> UserError:
-        """The error for a program that could not be executed, usually because it is not installed."""
-        return UserError(f"{self.name}: {error}{self._install(str(error))}")
+        """Return the error for a program that could not be executed, usually because it is not installed."""
+        return UserError(f"{self.name}: {error}{self._install_advice(str(error))}")
 
-    def _install(self, said: str) -> str:
-        """Installation advice, if the error shows that a program is missing."""
-        return f"; install it: {self.system.missing}" if self.system.missing and NOT_THERE.search(said) else ""
+    def _install_advice(self, output: str) -> str:
+        """Return installation advice, if the error shows that a program is missing."""
+        return f"; install it: {self.system.missing}" if self.system.missing and NOT_THERE.search(output) else ""
 
     def all_listen(self) -> bool:
         """Whether every node listens on a TCP port that others can reach, or one has ended."""
@@ -82,7 +82,7 @@ class SetUp:
     def settled(self) -> bool:
         """Whether start-up is over: all nodes are up and one serves clients, or it is clear that this will not happen."""
         self._report_errors()
-        wrong = any(state.startswith(HOPELESS) for state in self.backend.clients.nodes.values())
+        wrong = any(state.startswith(PERMANENT_FAILURES) for state in self.backend.clients.nodes.values())
         return bool(self.ended) or wrong or self._ready()
 
     def _ready(self) -> bool:
@@ -101,7 +101,7 @@ class SetUp:
                 self._report_s = math.inf
 
     def _last_error(self, node: str, process: str = "") -> str:
-        """The last line of its logs that looks like an error; empty if there is none."""
+        """Return the last line of the node's logs that looks like an error, or ""."""
         logs = sorted(self.logs.glob(f"{node}.{process}*.log"))
         lines = [
             line
@@ -119,7 +119,7 @@ class SetUp:
             raise UserError("\n  ".join(lines))
 
     def _certificate_advice(self) -> list[str]:
-        """The complaint may come from any node, or from a client."""
+        """A certificate error may be in any node's log, or come from a client."""
         logged = (line for log in self.logs.glob("*.log") for line in last_lines(log, ERROR_LINES))
         rejected = any(map(CERTIFICATE_DATE.search, chain(self.backend.clients.nodes.values(), logged)))
         start_date = getattr(self.backend, "start_date", "")
@@ -130,10 +130,10 @@ class SetUp:
             return self._how_it_ended(node, how)
         waited = f"not ready within {self.system.start_timeout_s:g} s (start_timeout_s)"
         for node, state in self.backend.clients.nodes.items():
-            if state.startswith(HOPELESS):
+            if state.startswith(PERMANENT_FAILURES):
                 return state
             if state not in ("ready", "refuses"):
-                more = self._look_at(node) if self.backend.nodes_listen else f"; see {self.logs}"
+                more = self._describe_unreachable(node) if self.backend.nodes_listen else f"; see {self.logs}"
                 error = self._last_error(node)
                 last = f"\n  its last error: {error}{self._advice(error)}" if error else ""
                 return f"{node} was {waited}: {state}{more}{last}"
@@ -151,18 +151,18 @@ class SetUp:
         who = f"process {process} of {node}" if process else node
         return f"{who} exited with code {how.get('code')} before it was ready{last}{self._advice(last)}"
 
-    def _advice(self, said: str) -> str:
-        if REFUSES_ROOT.search(said) and not self.system.refuses_root:
+    def _advice(self, output: str) -> str:
+        if REFUSES_ROOT.search(output) and not self.system.refuses_root:
             return "\n  if it refuses to run as root, add refuses_root = True to the class"
-        if CHANGES_USER.search(said) and images_of(self.system):
+        if CHANGES_USER.search(output) and images_of(self.system):
             return (
                 '\n  a node has only one user, so start as the one that the program switches to: Image(…, user="NAME")'
             )
-        if "read-only file system" in said.lower() and self.system.isolated:
+        if "read-only file system" in output.lower() and self.system.isolated:
             return "\n  with isolated = True it can write only to node.folder, /tmp, /var, /run, /dev/shm and its home"
-        return self._install(said).replace("; ", "\n  ") if self.ended else ""
+        return self._install_advice(output).replace("; ", "\n  ") if self.ended else ""
 
-    def _look_at(self, name: str) -> str:
+    def _describe_unreachable(self, name: str) -> str:
         """Describe what an unreachable node's program is doing, such as where it listens."""
         node = next(node for node in self.backend.cluster.nodes if node.name == name)
         if name in self.background:
@@ -170,16 +170,16 @@ class SetUp:
                 f"\n  its program went into the background (its first process ended with code "
                 f"{self.background[name].get('code')}): start it in the foreground; see {self.logs}"
             )
-        places = self.backend.listening(name)
-        if not places:
+        endpoints = self.backend.listening(name)
+        if not endpoints:
             return f"\n  its program runs but listens on no TCP port; it must listen on {node.address}; see {self.logs}"
-        if not any(address in (node.address, *ANYWHERE) for address, _ in places):
-            where = ", ".join(f"{address}:{port}" for address, port in sorted(set(places)))
+        if not any(address in (node.address, *ANYWHERE) for address, _ in endpoints):
+            where = ", ".join(f"{address}:{port}" for address, port in sorted(set(endpoints)))
             return (
                 f"\n  its program listens on {where}, where no client can reach it; make it listen on "
                 f"{node.address}, its node.address"
             )
-        ports = ", ".join(str(port) for port in sorted({port for _, port in places}))
+        ports = ", ".join(str(port) for port in sorted({port for _, port in endpoints}))
         return f"\n  its program listens on port {ports}; check that your client uses that port, and see {self.logs}"
 
     def disks(self) -> dict[str, Any]:
@@ -202,7 +202,7 @@ class SetUp:
         return found
 
     def floods(self) -> list[str]:
-        """Nodes that printed more than is kept."""
+        """Return the nodes that printed more than a log can hold."""
         logs = {node.name: self.logs.glob(f"{node.name}.*.log") for node in self.backend.cluster.nodes}
         return [name for name, paths in logs.items() if any(path.stat().st_size > FIRST_BYTES for path in paths)]
 
@@ -212,8 +212,8 @@ def _printable(line: str) -> str:
 
 
 def listening(pid: int) -> list[tuple[str, int]]:
-    """(address, port) of every TCP socket that listens in the network namespace of that process."""
-    places = []
+    """Return the (address, port) of every listening TCP socket in the process's network namespace."""
+    endpoints = []
     for name, family in (("tcp", socket.AF_INET), ("tcp6", socket.AF_INET6)):
         try:
             lines = Path(f"/proc/{pid}/net/{name}").read_text().splitlines()[1:]
@@ -224,12 +224,12 @@ def listening(pid: int) -> list[tuple[str, int]]:
             if state == LISTENS:
                 address, port = local.split(":")
                 words = [int(address[at : at + 8], 16) for at in range(0, len(address), 8)]
-                places.append((socket.inet_ntop(family, struct.pack(f"={len(words)}I", *words)), int(port, 16)))
-    return places
+                endpoints.append((socket.inet_ntop(family, struct.pack(f"={len(words)}I", *words)), int(port, 16)))
+    return endpoints
 
 
 def written_elsewhere(pids: list[int], folder: Path) -> list[str]:
-    """Ordinary files outside of the folder that these processes hold open for writing."""
+    """Return the regular files outside the folder that these processes have open for writing."""
     found = set()
     for pid in pids:
         try:

@@ -1,1 +1,1 @@
-"""How the processes of a run are started and talk to each other. It depends on nothing else in this project."""
+"""Starts the processes of a run and carries their messages. This package depends on nothing else in the project."""

@@ -22,7 +22,7 @@ class Children(Generic[Label]):
 
     def __init__(self) -> None:
         self.labels: dict[int, Label] = {}
-        """By process id."""
+        """The labels by pid."""
         self.wake, self._wake_far = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.signal(signal.SIGCHLD, lambda *_: None)
         signal.set_wakeup_fd(self._wake_far, warn_on_full_buffer=False)
@@ -50,7 +50,8 @@ class Children(Generic[Label]):
         return pid
 
     def reap(self) -> Iterator[tuple[int, Label, int]]:
-        """(process id, label, exit code or minus the signal) of those that have exited. Call it when ``wake`` is readable."""
+        """Yield (pid, label, exit code or minus the signal) for each child that has exited. Call it when ``wake`` is
+        readable."""
         os.read(self.wake, 4096)
         while True:
             try:

@@ -1,7 +1,7 @@
 """Addressed frames of msgpack, as they travel through a ``SeqQueue``.
 
 Frame: ``source u32 | incarnation u32 | messages u16 | targets u16 | target u32, once for each``, little endian, then one
-msgpack array of messages. The network reads the head and nothing else.
+msgpack array of messages. The network reads the header and nothing else.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from harness.ipc.seq_queue import MAX_FRAME_BYTES
 HEAD = struct.Struct("<IIHHI")
 """Source, incarnation, number of messages, number of targets, the first target."""
 CONTROL_ADDRESS = 0xFFFF_FFFF
-"""The supervisor's address. Its orders and reports are plain msgpack, not messages."""
+"""The harness's address. Its commands and reports are plain msgpack, not protocol messages."""
 _encode = msgspec.msgpack.Encoder().encode
 _decode_any = msgspec.msgpack.Decoder().decode
 COUNTS = struct.Struct("<IIHH")
-"""The head without its targets."""
+"""The header without its targets."""
 TARGETS_AT = COUNTS.size
 
 
@@ -33,7 +33,7 @@ def _addresses(count: int) -> struct.Struct:
 
 
 def encode_frames(source: int, incarnation: int, targets: Sequence[int], messages: Sequence[Any]) -> list[bytes]:
-    """As few frames as hold the messages, in order. One message alone may exceed MAX_FRAME_BYTES."""
+    """Encode the messages, in order, into as few frames as possible. A single message may exceed MAX_FRAME_BYTES."""
     body = _encode(messages)
     if len(body) > MAX_FRAME_BYTES and len(messages) > 1:
         half = len(messages) // 2

@@ -2,8 +2,8 @@
 
 Rules
 * SOCK_SEQPACKET: a packet is sent in one call and arrives whole or not at all; the other end sees EOF when its peer dies.
-* A kernel refuses packets above the socket's buffer, which may be small. A frame that is too long for one packet goes in
-  pieces, and the receiver drops what it has of a frame whose sender died or gave up before the last piece.
+* A kernel refuses packets above the socket's buffer, which may be small. A frame that is too long for one packet is sent in
+  pieces, and the receiver drops an incomplete frame whose sender died or gave up before the last piece.
 * A dead peer that had unread input shows as ECONNRESET once, *before* what it had sent; reading continues after that error.
 """
 
@@ -38,15 +38,15 @@ class SeqQueue:
     def __init__(self, sock: socket.socket) -> None:
         sock.setblocking(False)
         self._socket = sock
-        room = sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) - KERNEL_BYTES - PIECE.size
-        self.packet_bytes = min(MAX_PACKET_BYTES, room // 2)
+        space = sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) - KERNEL_BYTES - PIECE.size
+        self.packet_bytes = min(MAX_PACKET_BYTES, space // 2)
         """The longest packet that is a whole item; every longer one is a piece. Both ends have buffers of one size."""
         self.send_packet = sock.send
         """Sends an item of at most ``packet_bytes``, without waiting; raises the errors of the socket."""
         self._buffer = memoryview(bytearray(PIECE.size + 2 * self.packet_bytes))
-        self._cut = 0
+        self._split_number = 0
         """The number of the last item that this end split."""
-        self._begun = 0
+        self._joining_number = 0
         """The number of the item being reassembled in ``_pieces``."""
         self._pieces: list[bytes] = []
 
@@ -70,10 +70,12 @@ class SeqQueue:
         self.__init__(socket.socket(fileno=duplicate.detach()))  # type: ignore[misc]
 
     def put(self, item: bytes, block: bool = True, timeout: float | None = None) -> None:
-        """Send. Raises queue.Full if there is no room in time, EOFError if the peer is gone, ValueError if it is too long.
+        """Raises queue.Full if there is no space in time, EOFError if the peer is gone, and ValueError if the item is too
+        long.
 
-        An item that is longer than the socket's buffer has room only while the peer reads; what was sent of it is dropped there
-        if ``put`` gives up."""
+        An item that exceeds the socket's buffer can be sent only while the peer reads. If ``put`` times out, the peer drops
+        the part that it has received.
+        """
         if not item:
             raise ValueError("an empty frame would look like the end of the queue")
         try:
@@ -94,17 +96,19 @@ class SeqQueue:
                         raise
 
     def packets(self, item: bytes) -> list[bytes]:
-        """The item's packets: itself if it fits, or else pieces longer than any whole item. Raises ValueError if too long."""
+        """Return the item itself if it fits, or else pieces that are longer than any whole item. Raises ValueError if too
+        long."""
         length, whole = len(item), self.packet_bytes
         if length <= whole:
             return [item]
         if length > LONGEST_BYTES:
             raise ValueError(f"a frame of {length} bytes is too long; at most {LONGEST_BYTES}")
         count = -(-length // (2 * whole))
-        self._cut = (self._cut + 1) & 0xFFFF_FFFF
-        cuts = [place * length // count for place in range(count + 1)]
+        self._split_number = (self._split_number + 1) & 0xFFFF_FFFF
+        cuts = [index * length // count for index in range(count + 1)]
         return [
-            PIECE.pack(self._cut, place, count) + item[start:end] for place, (start, end) in enumerate(pairwise(cuts))
+            PIECE.pack(self._split_number, index, count) + item[start:end]
+            for index, (start, end) in enumerate(pairwise(cuts))
         ]
 
     def get(self, block: bool = True, timeout: float | None = None) -> bytes:
@@ -119,7 +123,7 @@ class SeqQueue:
 
     def receive(self) -> bytes:
         """A fast ``get``: raises BlockingIOError if no complete item is available, and EOFError at the end."""
-        # Into a buffer and out again: sock.recv(2 * MAX_PACKET_BYTES) would take several times as long.
+        # Copy through a buffer, because sock.recv(2 * MAX_PACKET_BYTES) would take several times as long.
         while True:
             try:
                 size = self._socket.recv_into(self._buffer)
@@ -135,13 +139,13 @@ class SeqQueue:
 
     def _join(self, size: int) -> bytes | None:
         """Add the piece in the buffer, and return the item if it is complete. Missing pieces never arrive later."""
-        number, place, count = PIECE.unpack_from(self._buffer)
-        if place == 0:
-            self._begun, self._pieces = number, []
-        if number != self._begun or place != len(self._pieces):
+        number, index, count = PIECE.unpack_from(self._buffer)
+        if index == 0:
+            self._joining_number, self._pieces = number, []
+        if number != self._joining_number or index != len(self._pieces):
             return None
         self._pieces.append(bytes(self._buffer[PIECE.size : size]))
-        if place + 1 < count:
+        if index + 1 < count:
             return None
         pieces, self._pieces = self._pieces, []
         return b"".join(pieces)
@@ -162,7 +166,7 @@ class SeqQueue:
         self._socket.close()
 
     def _wait(self, event: int, until: float | None) -> bool:
-        """``until``: a ``time.monotonic()`` deadline, or None."""
+        """``until`` is a ``time.monotonic()`` deadline, or None."""
         poll = select.poll()
         poll.register(self._socket, event)
         return bool(poll.poll(None if until is None else max(0.0, (until - time.monotonic()) * 1000)))

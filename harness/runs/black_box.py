@@ -85,7 +85,7 @@ class BlackBoxProcedure:
 
     def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         if self._run.phase == "start" and kind in ("exit", "background"):
-            self._set_up.hear(kind, names[0], evidence)
+            self._set_up.record_exit(kind, names[0], evidence)
         return not (kind == "background" and self._run.phase == "stop")  # one of several processes ended first
 
     def start(self) -> None:

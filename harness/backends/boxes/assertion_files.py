@@ -17,7 +17,7 @@ from harness.record import assertions
 
 
 class AssertionFiles:
-    """For a process that has a wake-up descriptor for signals. Call ``serve`` whenever that becomes readable."""
+    """The process must have a wake-up descriptor for signals. Call ``serve`` whenever that becomes readable."""
 
     def __init__(self) -> None:
         self._leases: dict[Path, tuple[int, int]] = {}

@@ -34,13 +34,13 @@ from harness.backends.boxes.host import BoxHost
 from harness.backends.boxes.image_root import written_to_image
 from harness.backends.boxes.machine import abilities
 from harness.backends.boxes.members import BoxedNode, NamedProcess
+from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
 from harness.backends.boxes.network import NODES_MAX, node_address
 from harness.backends.boxes.node import write_files
-from harness.backends.boxes.orders import Began, Order, Place, Renew, Setup, Survey, Watch
 from harness.backends.client_processes import ClientProcesses, Helper, reports_of
 from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
 from harness.backends.endings import SAID_LINES
-from harness.backends.link_proxy import Line
+from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
 from harness.backends.set_up import listening
 from harness.clients.context import call_in_context
@@ -120,7 +120,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
                 member.container.root.fill(self._folders.backing(member.name))
             write_files(self._folders.backing(member.name), member.describe(empty_disk=True).files)
         near, far = SeqQueue.pair()
-        self._line = Line(near)
+        self._proxy = ProxyConnection(near)
         far_ends: list[SeqQueue | socket.socket] = [far]
         if not abilities().disks:
             far_ends += [self.disks.connect(member.id) for member in self._members]
@@ -137,7 +137,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             seed=self.plan.seed,
             directory=str(self.directory),
             nodes=tuple(
-                Place(
+                NodeSetup(
                     member.name,
                     member.node.address,
                     folder=str(member.node.folder),
@@ -174,7 +174,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             for member in self._select(self.disks.close()):
                 self.note("disk_not_closed", (member.name,), {"files_by_number_in": f"data/{member.name}/{STORE}"})
         finally:
-            self._close_line()
+            self._close_proxy()
             if host is not None:
                 host.close()
             self._faults.heal()
@@ -183,7 +183,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def listen(self, timeout_s: float = 0.0) -> None:
         if (host := self._host) is None:
             return
-        timeout_s = 0.0 if self.disks.has_events() or host.supervisor.heard else timeout_s
+        timeout_s = 0.0 if self.disks.has_events() or host.supervisor.pending else timeout_s
         sources: list[Any] = [host.supervisor.control, *self.disks.controls.values()]
         self.events += self.disks.read_events(select.select(sources, [], [], timeout_s)[0])
         host.poll()
@@ -194,9 +194,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         if self.clients.poll_load():
             self.silent_probes = 0
 
-    def _send(self, order: Order) -> None:
+    def _send(self, request: Request) -> None:
         assert self._host is not None
-        self._host.supervisor.tell(order)
+        self._host.supervisor.tell(request)
 
     def _root_pid(self) -> int | None:
         host = self._host
@@ -208,7 +208,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def _announce_start(self) -> None:
         if self._host is not None:
-            self._send(Began(self.started_ns))
+            self._send(ClockStarted(self.started_ns))
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
@@ -261,7 +261,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         host = self._host
         assert host is not None
         host.sightings = None
-        self._send(Survey())
+        self._send(ListSites())
         self._wait(lambda: host.sightings is not None, START_S)
         return [*(host.sightings or ()), *self.disks.sites_seen()]
 
@@ -276,12 +276,14 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         chosen = self._select(agents)
         self.kill([member.id for member in chosen if member.alive and member.expected_to_die])
         down = [member for member in chosen if not member.alive]
-        evidence = {member.name: seen for member in chosen if member.alive and (seen := self._revive(member))}
+        evidence = {
+            member.name: seen for member in chosen if member.alive and (seen := self._restart_processes(member))
+        }
         began = time.monotonic()
         failures = self._replace_wiped(down)
         with self._unblocked(member for member in down if member.wiped):  # the system's files are written again
             for member in down:
-                self._send(member.start_order(self.plan.seed))
+                self._send(member.start_request(self.plan.seed))
             self._await_start(down)
         for member in down:
             self._must_run(member)
@@ -312,12 +314,12 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             return f"replace() did not return within {REPLACE_S + END_S:g} s"
         return str(next(reports_of(helper), f"the process that ran replace() died; see {self.directory / 'logs'}"))
 
-    def _revive(self, member: BoxedNode) -> Evidence:
-        orders = member.revive_orders()
-        started = [member.processes[order.program.name] for order in orders]
-        with self._unblocked([member] if orders else []):
-            for order in orders:
-                self._send(order)
+    def _restart_processes(self, member: BoxedNode) -> Evidence:
+        requests = member.restart_requests()
+        started = [member.processes[request.program.name] for request in requests]
+        with self._unblocked([member] if requests else []):
+            for request in requests:
+                self._send(request)
             self._await_start(started)
         self._must_run(member)
         return {"started": [one.name for one in started]} if started else {}
@@ -352,7 +354,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             lost = self.disks.controls[member.id].power_cut(unsynced, f"{seed}/{member.name}")
             evidence[member.name] = {**killed.get(member.name, {"state": "gone"}), **lost}
             member.boots += 1
-            self._send(Renew(member.id))
+            self._send(ResetNetwork(member.id))
         return evidence
 
     # -- graceful stops, and faults of one named process ---------------------------------------------------------------
@@ -410,7 +412,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         evidence: Evidence = {}
         for member, _ in self._parts(agents, process):
             member.processes[process].kept_down = False
-            if member.up and not member.expected_to_die and (seen := self._revive(member)):
+            if member.up and not member.expected_to_die and (seen := self._restart_processes(member)):
                 evidence[member.name] = seen
         return self.clients.after_restart(evidence)
 

@@ -66,7 +66,7 @@ class Disks:
         disks = [self.controls[node] for node in nodes if node in self.controls]
         for disk in disks:
             disk.watch(())
-            disk.let_go()
+            disk.release_all()
         yield
         for disk in disks:
             disk.watch(self._watched)

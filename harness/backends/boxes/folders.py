@@ -17,8 +17,8 @@ class Folders:
     has spaces or other special characters, the nodes see their folders in a temporary directory instead."""
 
     def __init__(self, data: Path, own_disks: bool, images: bool = False) -> None:
-        """``own_disks``: each folder is the mount point of a disk of ours. ``images``: nodes run in images, where the path
-        of ``data`` could collide with a volume."""
+        """``own_disks``: each folder is the mount point of a simulated disk. ``images``: nodes run in images, where the
+        path of ``data`` could collide with a volume."""
         self.data = data
         self._own_disks = own_disks
         self._names: list[str] = []
@@ -28,7 +28,7 @@ class Folders:
         """A mount point for what the nodes write to private directories."""
 
     def backing(self, name: str) -> Path:
-        """Where the bytes of a node's folder are kept during the run."""
+        """Return the directory that stores a node's files during the run."""
         return self.data / (f".{name}" if self._own_disks else name)
 
     def make(self, names: list[str]) -> None:
@@ -37,7 +37,7 @@ class Folders:
             folder.mkdir(parents=True, exist_ok=True)
 
     def finish(self) -> None:
-        """Call it when nothing runs any more. Idempotent."""
+        """Move the files to ``data/NAME``, once all processes have exited. Idempotent."""
         names, self._names = self._names, []
         if names:
             self.scratch.rmdir()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import psutil
 
-from harness.backends.boxes import orders as messages
+from harness.backends.boxes import messages
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.client_processes import Helper
@@ -32,14 +32,14 @@ class BoxHost:
         self.ready = False
         """The network and the disks are set up."""
         self.sightings: list[Sighting] | None = None
-        """The answer to the last ``Survey``."""
+        """The answer to the last ``ListSites``."""
         self._helpers: list[Helper] = []
 
     def start_helper(self, function: Callable[..., object], arguments: tuple[object, ...]) -> Helper:
         near, far = SeqQueue.pair()
         helper = Helper(len(self._helpers), near)
         self._helpers.append(helper)
-        self.supervisor.tell(messages.Help(helper.number, pickle.dumps((function, arguments))), (far.fileno(),))
+        self.supervisor.tell(messages.StartHelper(helper.number, pickle.dumps((function, arguments))), (far.fileno(),))
         far.close()
         return helper
 
@@ -51,8 +51,8 @@ class BoxHost:
     def poll(self) -> None:
         """Apply all pending notices. Raises BackendError."""
         self.supervisor.listen()
-        while self.supervisor.heard:
-            pid, notice = self.supervisor.heard.popleft()
+        while self.supervisor.pending:
+            pid, notice = self.supervisor.pending.popleft()
             match notice:
                 case messages.Started(role="helper"):
                     self._helpers[notice.number].pid = pid
@@ -70,11 +70,11 @@ class BoxHost:
                     self._on_ended(self._nodes[notice.number], notice)
                 case messages.Exited():
                     self._on_exited(self._nodes[notice.number], notice)
-                case messages.Said():
+                case messages.LogEvent():
                     self._on_event(notice.number, f"said:{notice.event}", 0)
-                case messages.Reached():
+                case messages.SiteReached():
                     self._on_event(notice.number, notice.site, 0)
-                case messages.Surveyed():
+                case messages.SitesListed():
                     self.sightings = notice.sightings
                 case messages.Failed() if notice.number < 0:
                     raise BackendError(notice.text)

@@ -43,8 +43,8 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
         (place := resolve_in(top, str(path))).mkdir(parents=True, exist_ok=True)
         return place
 
-    with pinned(Path(root.files)) as files, pinned(scratch) as lasting, pinned(volatile) as until_reboot:
-        overlay(top, files, lasting / "layer")
+    with pinned(Path(root.files)) as files, pinned(scratch) as persistent, pinned(volatile) as until_reboot:
+        overlay(top, files, persistent / "layer")
         with pinned(run if (run := resolve_in(files.readlink(), "/run")).is_dir() else directory("/run")) as lower:
             overlay(directory("/run"), lower, until_reboot / "run")
     protect_kernel_settings()
@@ -75,7 +75,7 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
 
 
 def mount_volumes(root: Root, folder: Path) -> None:
-    """After ``enter_image``, at each start: a power cut replaces the directories of the disk. Raises OSError."""
+    """Call this after ``enter_image`` at each start, because a power cut replaces the disk's directories. Raises OSError."""
     for volume, place in root.volumes.items():
         bind(folder / place, Path(volume))
     for number, path in sorted(enumerate(root.mounts), key=lambda mount: mount[1]):
@@ -93,8 +93,8 @@ def _mount_point(path: Path, like: Path) -> Path:
 
 
 def written_to_image(pid: int | None, scratch: Path) -> list[str]:
-    """Some files that a node has written outside its disk and its temporary directories. Power cuts do not affect them.
-    ``pid``: a process that sees ``scratch``."""
+    """Return some of the files that a node has written outside its disk and its temporary directories. Power cuts do not
+    affect them. ``pid`` is a process that can see ``scratch``."""
     changes, found = Path(f"/proc/{pid}/root{scratch}/layer/written"), list[str]()
     for directory, below, names in os.walk(changes):
         here = Path(directory).relative_to(changes)

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.boxes.namespaces import Space, leave_the_machine, mount, unmount, unshare
+from harness.backends.boxes.namespaces import Space, mount, unmount, unshare, unshare_all
 from harness.backends.boxes.network import make_box, make_hub, node_address
 from harness.backends.boxes.node import mount_processes
 from harness.backends.boxes.private_files import boot_id, make_private, mount_scratch
@@ -32,7 +32,7 @@ DEBIAN = Path("/proc/sys/kernel/unprivileged_userns_clone")
 
 
 class Abilities(msgspec.Struct, frozen=True):
-    """What is missing, each with what to do about it; empty: it works."""
+    """Each field describes a missing feature and how to enable it. It is empty if the feature works."""
 
     boxes: str = ""
     """Namespaces: without them there are no boxes at all."""
@@ -50,7 +50,7 @@ class Abilities(msgspec.Struct, frozen=True):
 
 @cache
 def abilities() -> Abilities:
-    """Tried once; takes some 100 ms."""
+    """Probe the machine once, which takes about 100 ms."""
     if sys.platform != "linux":
         return Abilities(boxes=f"{sys.platform} has no namespaces: boxes need Linux")
     try:
@@ -63,20 +63,20 @@ def abilities() -> Abilities:
         )
         return msgspec.json.decode(done.stdout, type=Abilities)
     except subprocess.CalledProcessError as error:
-        said = (error.stderr.strip().splitlines() or ["no word"])[-1]
-        return Abilities(boxes=f"the namespace probe failed: {said}")
+        output = (error.stderr.strip().splitlines() or ["no output"])[-1]
+        return Abilities(boxes=f"the namespace probe failed: {output}")
     except (subprocess.TimeoutExpired, msgspec.DecodeError) as error:
         return Abilities(boxes=f"the namespace probe failed: {error}")
 
 
 def why_no_boxes() -> str:
-    """Empty if programs can run in boxes here."""
+    """Return why programs cannot run in boxes here, or ""."""
     return abilities().boxes
 
 
 def _try() -> Abilities:
     try:
-        leave_the_machine()
+        unshare_all()
     except OSError as error:
         return Abilities(boxes=f"{error.strerror}; {_advice(error)}")
     answer, far_end = os.pipe()
@@ -159,10 +159,10 @@ def _in_container() -> bool:
 
 
 def _advice(error: OSError) -> str:
-    """How to enable user namespaces on this machine."""
-    if _reads(APPARMOR, "1"):
+    """Return advice on how to enable user namespaces on this machine."""
+    if _contains(APPARMOR, "1"):
         return f"AppArmor restricts user namespaces: sudo sysctl -w kernel.{APPARMOR.name}=0"
-    if _reads(DEBIAN, "0"):
+    if _contains(DEBIAN, "0"):
         return f"user namespaces are off: sudo sysctl -w kernel.{DEBIAN.name}=1"
     if error.errno == errno.ENOSPC:
         return f"user namespaces are off: sudo sysctl -w user.{MOST_USERS.name}=10000"
@@ -184,7 +184,7 @@ def _device_advice(device: str, module: str) -> str:
     return f"the kernel does not let this user use {device}"
 
 
-def _reads(path: Path, text: str) -> bool:
+def _contains(path: Path, text: str) -> bool:
     try:
         return path.read_text().strip() == text
     except OSError:

@@ -1,4 +1,4 @@
-"""The harness's state for each node and its named processes, and the commands that start them."""
+"""The harness's state for each node and its named processes, and the requests that start them."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.backends.boxes.image_root import ASSERTIONS
-from harness.backends.boxes.orders import Program, Revive, Start
+from harness.backends.boxes.messages import Program, RestartProcess, Start
 from harness.backends.boxes.private_files import boot_id
 from harness.backends.contract import CannotRun
 from harness.backends.endings import SAID_LINES
@@ -24,17 +24,16 @@ from nemesis.port import Evidence
 
 
 class NamedProcess(Member):
-    """``incarnation`` counts its starts over all incarnations of its node."""
+    """One of a node's named processes. ``incarnation`` counts its starts over all incarnations of the node."""
 
     def __init__(self, node: int, name: str) -> None:
         super().__init__(node, name, "process")
         self.kept_down = False
-        """A fault has stopped it, and has not ended."""
+        """An active fault has stopped it."""
 
 
 class BoxedNode(Member):
     def __init__(self, role: str, node: Node, system: System, cluster: Cluster, directory: Path) -> None:
-        """``directory``: of the run."""
         super().__init__(node.number, node.name, role)
         self.node = node
         self._system, self._cluster, self._directory = system, cluster, directory
@@ -49,11 +48,11 @@ class BoxedNode(Member):
         """How often its machine was restarted."""
 
     def part(self, process: str) -> Member:
-        """That named process, or the whole node."""
+        """Return the named process, or the whole node if the name is empty."""
         return self.processes[process] if process else self
 
     def or_first(self, process: str) -> str:
-        """The name given, or else that of its first process."""
+        """Return the given name, or else the name of the first process."""
         return process or next(iter(self.processes), "")
 
     def log(self, process: str) -> Path:
@@ -77,7 +76,7 @@ class BoxedNode(Member):
         return {**seen, "pid": self.victim.process.pid}
 
     def describe(self, empty_disk: bool) -> Incarnation:
-        """Raises CannotRun, which ends the run as the user's mistake also in the middle of a fault."""
+        """Raises CannotRun, which ends the run as a user error even in the middle of a fault."""
         try:
             inherited = {} if self.container else os.environ
             return incarnation(
@@ -91,8 +90,9 @@ class BoxedNode(Member):
         except UserError as error:
             raise CannotRun(str(error)) from error
 
-    def start_order(self, seed: int) -> Start:
-        """Begins the next incarnation. The files of the first are on the disk already, and are no writes of the program."""
+    def start_request(self, seed: int) -> Start:
+        """Begin the next incarnation. The first one's files are already on the disk, so they do not count as the program's
+        writes."""
         self.begin_incarnation()
         self.node = replace(self.node, incarnation=self.incarnation)
         described = self.describe(empty_disk=self.wiped or self.incarnation == 1)
@@ -107,11 +107,11 @@ class BoxedNode(Member):
             self.id, self.incarnation, programs, files, *account, boot, described.isolated, described.root, wiped
         )
 
-    def revive_orders(self) -> list[Revive]:
-        """For its named processes that are down, except those that a fault keeps down."""
+    def restart_requests(self) -> list[RestartProcess]:
+        """Return a request for each named process that is down, unless a fault keeps it down."""
         down = {name for name, one in self.processes.items() if not one.alive and not one.kept_down}
         processes = self.describe(empty_disk=False).processes if down else ()
-        return [Revive(self.id, self.incarnation, self._program(one)) for one in processes if one.name in down]
+        return [RestartProcess(self.id, self.incarnation, self._program(one)) for one in processes if one.name in down]
 
     def _program(self, process: Process) -> Program:
         if process.name:

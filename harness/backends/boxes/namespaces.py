@@ -1,4 +1,4 @@
-"""The system calls that Python 3.11 does not offer: namespaces and mounts, by ctypes.
+"""ctypes wrappers for the namespace and mount system calls that Python 3.11 lacks.
 
 An unprivileged process can create all of these namespaces from inside a *user* namespace, where it counts as root.
 """
@@ -24,7 +24,7 @@ _HOST_CAPABILITIES = (2, 16, 17, 21, 22, 25, 27)
 
 
 class Space(IntFlag):
-    """What a process can have of its own (CLONE_NEW…)."""
+    """The kinds of namespace (CLONE_NEW…)."""
 
     MOUNTS = 0x00020000
     HOST_NAME = 0x04000000
@@ -46,12 +46,12 @@ class Mount(IntFlag):
 
 
 def unshare(spaces: Space) -> None:
-    """Give this process new ones; new PROCESSES count for its next children. Raises OSError."""
+    """Move this process into new namespaces. A new pid namespace applies only to later children. Raises OSError."""
     _check(_libc.unshare(int(spaces)), f"cannot create a namespace for {_names(spaces)}")
 
 
 def enter(fd: int, space: Space) -> None:
-    """Move into the namespace behind a descriptor of /proc/PID/ns/…; PROCESSES: for the next children. Raises OSError."""
+    """Enter the namespace that a descriptor of /proc/PID/ns/… refers to, like ``unshare``. Raises OSError."""
     _check(_libc.setns(fd, int(space)), f"cannot enter the namespace for {_names(space)}")
 
 
@@ -62,12 +62,12 @@ def mount(source: str, target: Path, kind: str = "", flags: int = 0, options: st
 
 
 def unmount(target: Path) -> None:
-    """At once, also if somebody uses it. Raises OSError."""
+    """Detach the mount even if it is busy. Raises OSError."""
     _check(_libc.umount2(os.fsencode(target), _DETACH), f"unmount {target}")
 
 
 def set_read_only(target: Path, on: bool, recursive: bool = False) -> None:
-    """Of the mount at ``target``, in this mount namespace only. Needs Linux 5.12. Raises OSError."""
+    """Change the mount at ``target``, in this mount namespace only. Needs Linux 5.12. Raises OSError."""
     change = struct.pack("=4Q", _READ_ONLY if on else 0, 0 if on else _READ_ONLY, 0, 0)
     flags = _RECURSIVE if recursive else 0
     result = _libc.syscall(_MOUNT_SETATTR, _HERE, os.fsencode(target), flags, change, ctypes.c_size_t(len(change)))
@@ -75,31 +75,31 @@ def set_read_only(target: Path, on: bool, recursive: bool = False) -> None:
 
 
 def drop_host_capabilities() -> None:
-    """Programs that this process runs cannot undo its mounts or reach the host's devices and clock. Raises OSError."""
+    """Prevent programs that this process runs from undoing its mounts or reaching the host's devices and clock."""
     for capability in _HOST_CAPABILITIES:
         _check(_libc.prctl(_PR_DROP_CAPABILITY, ctypes.c_ulong(capability)), "drop a capability")
 
 
 def adopt_orphans() -> None:
-    """Descendants whose parents die become children of this process. Raises OSError."""
+    """Make this process the parent of its orphaned descendants. Raises OSError."""
     _check(_libc.prctl(_PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)), "become a subreaper")
 
 
 def die_with_parent() -> None:
-    """Be killed when the thread that started this process ends. A parent that is gone already is for the caller to see."""
+    """Have this process killed when the thread that started it ends. The caller must check that it has not ended yet."""
     _check(_libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL), "set the parent-death signal")
 
 
-def name_this_process(name: str) -> None:
-    """What ``ps`` and ``top`` call it (15 letters at most)."""
+def set_process_name(name: str) -> None:
+    """Set the name that ``ps`` and ``top`` show (at most 15 bytes)."""
     _libc.prctl(_PR_SET_NAME, name.encode()[:15])
 
 
-def leave_the_machine() -> None:
-    """New namespaces of every kind for this process and its children; what it mounts is seen nowhere else. To real root this is
-    possible also where user namespaces are forbidden. Raises OSError."""
+def unshare_all() -> None:
+    """Move this process and its future children into new namespaces of every kind, with private mounts. For root this works
+    even where user namespaces are forbidden. Raises OSError."""
     try:
-        become_root_of_new_users()
+        enter_user_namespace()
     except OSError:
         if os.getuid():
             raise
@@ -107,26 +107,26 @@ def leave_the_machine() -> None:
     mount("none", Path("/"), flags=Mount.RECURSIVE | Mount.PRIVATE)
 
 
-def become_root_of_new_users() -> None:
-    """Enter a new user namespace as its root. Outside everything is still done as who this process was.
+def enter_user_namespace() -> None:
+    """Enter a new user namespace as its root. On the host, the process keeps its user id.
 
-    An ordinary user is the only one there; to root all users of the machine are there as they were. Raises OSError.
+    An ordinary user is the only user in that namespace. For root, all users keep their ids. Raises OSError.
     """
     user, group = os.getuid(), os.getgid()
     maps = {"uid": f"0 {user} 1", "gid": f"0 {group} 1"}
     if user == 0:
-        maps = {name: _same(Path(f"/proc/self/{name}_map").read_text()) for name in maps}
-    ready, tell_ready = os.pipe()
-    mapper = os.fork()  # many users are mapped from outside only
+        maps = {name: _identity_map(Path(f"/proc/self/{name}_map").read_text()) for name in maps}
+    ready, signal_ready = os.pipe()
+    mapper = os.fork()  # only a process outside the namespace can map several users
     if mapper == 0:
-        os.close(tell_ready)
+        os.close(signal_ready)
         os._exit(_write_maps(os.getppid(), maps, groups_too=user == 0) if os.read(ready, 1) else 1)
     try:
         unshare(Space.USERS)
-        os.write(tell_ready, b"x")
+        os.write(signal_ready, b"x")
     finally:
         os.close(ready)
-        os.close(tell_ready)
+        os.close(signal_ready)
         _, status = os.waitpid(mapper, 0)
     if status:
         code = os.waitstatus_to_exitcode(status)
@@ -134,7 +134,7 @@ def become_root_of_new_users() -> None:
 
 
 def become_user(user: int, group: int) -> None:
-    """From root of a user namespace to an ordinary user, for programs that refuse to run as root. Raises OSError."""
+    """Switch from root of a user namespace to an ordinary user, for programs that refuse to run as root. Raises OSError."""
     unshare(Space.USERS)
     Path("/proc/self/setgroups").write_text("deny")
     Path("/proc/self/uid_map").write_text(f"{user} 0 1")
@@ -145,14 +145,14 @@ def _names(spaces: Space) -> str:
     return ", ".join((space.name or "").lower().replace("_", " ") for space in spaces)
 
 
-def _same(existing: str) -> str:
-    """A map in which everybody who is there now keeps his number."""
+def _identity_map(existing: str) -> str:
+    """Return an id map that maps every existing id to itself."""
     rows = [line.split() for line in existing.splitlines()]
     return "\n".join(f"{inside} {inside} {count}" for inside, _, count in rows)
 
 
 def _write_maps(pid: int, maps: dict[str, str], groups_too: bool) -> int:
-    """0, or the number of the error."""
+    """Return 0, or the error number."""
     try:
         if not groups_too:
             Path(f"/proc/{pid}/setgroups").write_text("deny")

@@ -21,44 +21,44 @@ _UNICAST, _BLACKHOLE = 1, 6
 _STATIC, _LINK_SCOPE, _TO_TABLE = 4, 253, 1
 
 
-def make_cable(name: str, far_name: str, far_namespace: int, mac: bytes, mtu_bytes: int) -> None:
-    """A pair of devices: what goes in at one comes out at the other, which is in the namespace behind that descriptor. Both
-    have the same hardware address, so that nobody needs to ask for one."""
+def make_veth_pair(name: str, far_name: str, far_namespace: int, mac: bytes, mtu_bytes: int) -> None:
+    """Create a veth pair with one end in the namespace ``far_namespace``. Both ends have the same MAC address, so no ARP is
+    needed."""
     common = _attribute(_LINK_ADDRESS, mac) + _attribute(_LINK_MTU, struct.pack("I", mtu_bytes))
     far = _LINK + _text(_LINK_NAME, far_name) + common + _attribute(_LINK_NAMESPACE, struct.pack("i", far_namespace))
     info = _text(_INFO_KIND, "veth") + _attribute(_INFO_DATA, _attribute(_PEER, far))
     body = _LINK + _text(_LINK_NAME, name) + common + _attribute(_LINK_INFO, info)
-    _ask(_NEW_LINK, body, _CREATE | _EXCLUSIVE, f"no cable (veth) {name}")
+    _request(_NEW_LINK, body, _CREATE | _EXCLUSIVE, f"cannot create the veth pair {name}")
 
 
 def remove_device(name: str) -> None:
-    _ask(_DELETE_LINK, _LINK + _text(_LINK_NAME, name), 0, f"cannot remove {name}")
+    _request(_DELETE_LINK, _LINK + _text(_LINK_NAME, name), 0, f"cannot remove {name}")
 
 
-def lengthen_queue(name: str, packets: int) -> None:
-    """Of packets that wait for whoever reads the device."""
+def set_queue_length(name: str, packets: int) -> None:
+    """Set the length of the device's transmit queue."""
     body = _LINK + _text(_LINK_NAME, name) + _attribute(_LINK_QUEUE, struct.pack("I", packets))
-    _ask(_NEW_LINK, body, 0, f"cannot set the queue length of {name}")
+    _request(_NEW_LINK, body, 0, f"cannot set the queue length of {name}")
 
 
 def add_route(address: str, bits: int, device: str, table: int = MAIN_TABLE) -> None:
-    """To all addresses that begin with so many bits of that one; without a device they are dropped in silence."""
+    """Add a route to ``address/bits``. Without a device, it is a blackhole route."""
     kind = _UNICAST if device else _BLACKHOLE
     body = struct.pack("BBBBBBBBI", socket.AF_INET, bits, 0, 0, table, _STATIC, _LINK_SCOPE if device else 0, kind, 0)
     if bits:
         body += _attribute(_ROUTE_TARGET, socket.inet_aton(address))
     if device:
         body += _attribute(_ROUTE_DEVICE, struct.pack("I", socket.if_nametoindex(device)))
-    _ask(_NEW_ROUTE, body, _CREATE, f"no route to {address}/{bits}")
+    _request(_NEW_ROUTE, body, _CREATE, f"no route to {address}/{bits}")
 
 
 def add_rule(priority: int, table: int, from_device: str = "") -> None:
-    """Packets (that came in there) are routed by that table; the lowest priority is asked first."""
-    _ask(_NEW_RULE, _rule(priority, table, from_device), _CREATE | _EXCLUSIVE, "cannot add a routing rule")
+    """Route packets by this table, optionally only those from one device. Rules with a lower priority number come first."""
+    _request(_NEW_RULE, _rule(priority, table, from_device), _CREATE | _EXCLUSIVE, "cannot add a routing rule")
 
 
 def remove_rule(priority: int, table: int) -> None:
-    _ask(_DELETE_RULE, _rule(priority, table, ""), 0, "cannot remove a routing rule")
+    _request(_DELETE_RULE, _rule(priority, table, ""), 0, "cannot remove a routing rule")
 
 
 def _rule(priority: int, table: int, from_device: str) -> bytes:
@@ -80,8 +80,8 @@ def _text(kind: int, value: str) -> bytes:
     return _attribute(kind, value.encode() + b"\0")
 
 
-def _ask(kind: int, body: bytes, flags: int, failure: str) -> None:
-    """Raises OSError with that text if the kernel refuses."""
+def _request(kind: int, body: bytes, flags: int, failure: str) -> None:
+    """Send a request. Raises OSError with the text ``failure`` if the kernel refuses it."""
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as netlink:
         netlink.send(struct.pack("IHHII", 16 + len(body), kind, flags | _REQUEST | _ACKNOWLEDGE, 1, 0) + body)
         (error,) = struct.unpack_from("i", netlink.recv(4096), 16)

@@ -1,12 +1,13 @@
-"""Boxes and the network between them: a hub that the kernel runs, and a detour through the harness for link faults.
+"""Creates the boxes' network. Each box is connected by a veth pair (its *cable*) to a *hub* namespace, which routes
+packets.
 
-    box n1 (net0) ──cable── hub ──cables── n2, n3, clients
-                             └─ detour: a TUN device whose other end the switch holds
+    box n1 (net0) ──veth── hub ──veth── n2, n3, clients
+                            └─ detour: a TUN device that the switch reads and writes
 
-While no link fault is active, the kernel forwards packets without the harness. Otherwise one routing rule sends
-all packets into the detour, where the switch reads them, applies the faults, and writes them back.
+While no link fault is active, the kernel forwards packets without the harness. Otherwise one routing rule sends all packets
+into the detour, where the switch reads them, applies the faults, and writes them back.
 
-No packet leaves the machine: the hub is a network namespace without any other device.
+No packet leaves the machine, because the hub has no other device.
 """
 
 from __future__ import annotations
@@ -27,14 +28,14 @@ CLIENTS_ADDRESS = f"{NETWORK}.250"
 NODES_MAX = 249
 DEVICE, DETOUR = "net0", "detour"
 MTU_BYTES = 65_000
-"""Bulk data then takes few packets, each of which costs us about the same."""
+"""A large MTU reduces the number of packets, and the switch's cost is per packet."""
 QUEUE_PACKETS = 10_000
-"""Packets that wait for the switch; the kernel's 500 would lose some on a busy machine."""
+"""The length of the switch's queue. The kernel's default of 500 would drop packets on a busy machine."""
 
 _DETOUR_TABLE, _BACK_PRIORITY, _DETOUR_PRIORITY = 77, 10, 20
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 _SET_ADDRESS, _SET_NETMASK, _SET_MTU, _SET_FLAGS = 0x8916, 0x891C, 0x8922, 0x8914
-_UP, _NO_QUESTIONS = 0x1 | 0x40, 0x80
+_UP, _NO_ARP = 0x1 | 0x40, 0x80
 
 
 def node_address(number: int) -> str:
@@ -42,29 +43,31 @@ def node_address(number: int) -> str:
 
 
 def mac_address(address: str) -> bytes:
-    """A locally administered one that contains the IP address. Programs derive node ids from it."""
+    """Return a locally administered MAC address that contains the IP address. Some programs derive node ids from it."""
     return b"\x02\x00" + socket.inet_aton(address)
 
 
 def make_hub() -> int:
-    """Make a hub of this process's network namespace, which must be new; returns our end of the detour. Raises OSError."""
+    """Turn this process's network namespace, which must be new, into the hub. Returns the TUN descriptor. Raises OSError."""
     settings = Path("/proc/sys/net/ipv4")
     (settings / "ip_forward").write_text("1")
     detour = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
     fcntl.ioctl(detour, _TUNSETIFF, struct.pack("16sH22x", DETOUR.encode(), _IFF_TUN | _IFF_NO_PI))
     for name in ("all", DETOUR):
-        (settings / "conf" / name / "rp_filter").write_text("0")  # packets come back from where nobody lives
+        (settings / "conf" / name / "rp_filter").write_text(
+            "0"
+        )  # packets return from the detour with other hosts' addresses
     _set(_SET_MTU, DETOUR, struct.pack("i", MTU_BYTES))
-    netlink.lengthen_queue(DETOUR, QUEUE_PACKETS)
-    _switch_on(DETOUR)
-    netlink.add_route(NETWORK + ".0", NETWORK_BITS, device="")  # a machine without power does not even refuse
+    netlink.set_queue_length(DETOUR, QUEUE_PACKETS)
+    _set_up(DETOUR)
+    netlink.add_route(NETWORK + ".0", NETWORK_BITS, device="")  # a machine without power sends no ICMP error
     netlink.add_route("0.0.0.0", 0, DETOUR, _DETOUR_TABLE)
     netlink.add_rule(_BACK_PRIORITY, netlink.MAIN_TABLE, from_device=DETOUR)
     return detour
 
 
 def take_detour(on: bool) -> None:
-    """From now on all packets pass through us, or none. Raises OSError."""
+    """Route all packets through the switch, or none. Raises OSError."""
     if on:
         netlink.add_rule(_DETOUR_PRIORITY, _DETOUR_TABLE)
     else:
@@ -72,20 +75,20 @@ def take_detour(on: bool) -> None:
 
 
 def make_box(address: str) -> int:
-    """A new box with that address at the hub, which is this process's network; returns its namespace. Raises OSError."""
+    """Create a box and connect it to the hub, this process's network namespace. Returns the box's namespace. Raises OSError."""
     hub = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
         unshare(Space.NETWORK)
         box = os.open("/proc/self/ns/net", os.O_RDONLY)
-        _switch_on("lo")
+        _set_up("lo")
         enter(hub, Space.NETWORK)
         cable = _cable(address)
-        netlink.make_cable(cable, DEVICE, box, mac_address(address), MTU_BYTES)
-        _switch_on(cable, _NO_QUESTIONS)
+        netlink.make_veth_pair(cable, DEVICE, box, mac_address(address), MTU_BYTES)
+        _set_up(cable, _NO_ARP)
         netlink.add_route(address, 32, cable)
         enter(box, Space.NETWORK)
-        _give_address(DEVICE, address)
-        _switch_on(DEVICE, _NO_QUESTIONS)
+        _set_address(DEVICE, address)
+        _set_up(DEVICE, _NO_ARP)
         return box
     finally:
         enter(hub, Space.NETWORK)
@@ -93,27 +96,27 @@ def make_box(address: str) -> int:
 
 
 def cut_cable(address: str) -> None:
-    """The box with that address sends and hears nothing any more, and notices nothing. Raises OSError."""
+    """Disconnect a box silently. Raises OSError."""
     try:
         _set(_SET_FLAGS, _cable(address), struct.pack("H", 0))
     except OSError as error:
-        if error.errno != errno.ENODEV:  # it had no power before, and is gone
+        if error.errno != errno.ENODEV:  # an earlier power cut has already removed it
             raise
 
 
 def remove_cable(address: str) -> None:
-    """Before another box takes the address. Raises OSError."""
+    """Remove a box's veth pair, so that a new box can take the address. Raises OSError."""
     netlink.remove_device(_cable(address))
 
 
 def make_shared_network(addresses: list[str]) -> int:
-    """Where link faults are not possible: one network namespace that has all addresses, for all boxes. Raises OSError."""
+    """Create one network namespace with all addresses, for machines without TUN. Raises OSError."""
     before = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
         unshare(Space.NETWORK)
-        _switch_on("lo")
-        for place, address in enumerate(addresses):
-            _give_address(f"lo:{place}", address)
+        _set_up("lo")
+        for index, address in enumerate(addresses):
+            _set_address(f"lo:{index}", address)
         return os.open("/proc/self/ns/net", os.O_RDONLY)
     finally:
         enter(before, Space.NETWORK)
@@ -121,16 +124,16 @@ def make_shared_network(addresses: list[str]) -> int:
 
 
 def _cable(address: str) -> str:
-    """The hub's end."""
+    """Return the name of the veth device in the hub."""
     return "to-" + address.rpartition(".")[2]
 
 
-def _give_address(device: str, address: str) -> None:
+def _set_address(device: str, address: str) -> None:
     for request, value in ((_SET_ADDRESS, address), (_SET_NETMASK, "255.255.255.0")):
         _set(request, device, struct.pack("H2s4s", socket.AF_INET, b"", socket.inet_aton(value)))
 
 
-def _switch_on(device: str, flags: int = 0) -> None:
+def _set_up(device: str, flags: int = 0) -> None:
     _set(_SET_FLAGS, device, struct.pack("H", _UP | flags))
 
 

@@ -19,8 +19,19 @@ import socket
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
-from harness.backends.boxes import orders
+from harness.backends.boxes import messages
 from harness.backends.boxes.image_root import ASSERTIONS, enter_image, mount_volumes
+from harness.backends.boxes.messages import (
+    Ended,
+    Exited,
+    Failed,
+    Notice,
+    Program,
+    RestartProcess,
+    Setup,
+    Start,
+    Started,
+)
 from harness.backends.boxes.namespaces import (
     Mount,
     Space,
@@ -32,7 +43,6 @@ from harness.backends.boxes.namespaces import (
     unmount,
     unshare,
 )
-from harness.backends.boxes.orders import Ended, Exited, Failed, Notice, Program, Revive, Setup, Start, Started
 from harness.backends.boxes.private_files import make_private
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
 from harness.backends.endings import CRASHES
@@ -41,9 +51,9 @@ from harness.ipc.children import Children
 from harness.record import assertions
 
 CANNOT_RUN = 127
-"""Exit code of a program that could not be run, as in a shell."""
+"""The exit code of a program that could not be run, as in a shell."""
 
-Tell = Callable[[Notice], None]
+Notify = Callable[[Notice], None]
 
 
 def run_node(
@@ -51,17 +61,18 @@ def run_node(
     order: Start,
     network: int,
     output: int | Sequence[int],
-    tell: Tell,
+    tell: Notify,
     channel: socket.socket | None = None,
 ) -> int:
-    """In a child of the supervisor that begins a process namespace: run the node until nothing of it is left.
+    """Run a node until all its processes have exited. This is called in process 1 of a new pid namespace.
 
-    ``output``: the standard input, output and error of each program.
-    ``tell``: to the harness. ``channel``: to the supervisor, about named programs."""
+    ``output`` holds the standard input, output and error of each program. ``tell`` sends a notice to the harness.
+    ``channel`` exchanges messages about named programs with the supervisor.
+    """
     fds = [os.open(os.devnull, os.O_RDONLY), os.dup(output), output] if isinstance(output, int) else output
-    outputs = [fds[place : place + 3] for place in range(0, len(fds), 3)]
+    outputs = [fds[at : at + 3] for at in range(0, len(fds), 3)]
     try:
-        _make_machine(setup, order, network)
+        _enter_box(setup, order, network)
     except OSError as error:
         name = setup.nodes[order.node].name
         tell(Failed(f"cannot create the box of {name}: {error}"))
@@ -72,32 +83,32 @@ def run_node(
     return CANNOT_RUN if pid is None else _wait_for_all(order, "", pid, tell)
 
 
-def _make_machine(setup: Setup, order: Start, network: int) -> None:
-    place = setup.nodes[order.node]
-    folder = Path(place.folder)
+def _enter_box(setup: Setup, request: Start, network: int) -> None:
+    own = setup.nodes[request.node]
+    folder = Path(own.folder)
     unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
     enter(network, Space.NETWORK)
-    socket.sethostname(order.root.hostname if order.root else place.name)
+    socket.sethostname(request.root.hostname if request.root else own.name)
     mount_processes()
     shared = [folder, *map(Path, setup.shared)]
-    for other in (Path(one.folder) for one in setup.nodes if one is not place):
-        if not order.isolated:
+    for other in (Path(one.folder) for one in setup.nodes if one is not own):
+        if not request.isolated:
             shared.append(other)
         elif setup.disks:
             unmount(other)
-    if order.root is None:
-        make_private(Path(place.scratch), shared, order.boot_id, order.isolated)
+    if request.root is None:
+        make_private(Path(own.scratch), shared, request.boot_id, request.isolated)
         os.chdir(folder)
     else:
-        if order.wiped:
-            order.root.fill(folder)
+        if request.wiped:
+            request.root.fill(folder)
             sync_disk(disk := os.open(folder, os.O_RDONLY))
             os.close(disk)
         directory = Path(setup.directory)
         inside = {folder: folder, ASSERTIONS: directory / assertions.FOLDER}
-        enter_image(order.root, Path(place.scratch), inside, order.boot_id, (directory / "hosts").read_text())
-        mount_volumes(order.root, folder)
-    write_files(folder, order.files)
+        enter_image(request.root, Path(own.scratch), inside, request.boot_id, (directory / "hosts").read_text())
+        mount_volumes(request.root, folder)
+    write_files(folder, request.files)
     if setup.disks and setup.sync_calls:
         forward_syncs(folder)
 
@@ -105,33 +116,33 @@ def _make_machine(setup: Setup, order: Start, network: int) -> None:
 class _NamedPrograms:
     """The init of a node with named programs. It lives until it is killed, because the harness may start any of them again."""
 
-    def __init__(self, order: Start, channel: socket.socket, tell: Tell) -> None:
-        self._order = order
+    def __init__(self, request: Start, channel: socket.socket, notify: Notify) -> None:
+        self._request = request
         self._channel = channel
-        self._tell = tell
+        self._notify = notify
         self._parents: Children[str] = Children()
 
     def run(self, outputs: Sequence[Sequence[int]]) -> int:
-        for program, output in zip(self._order.programs, outputs, strict=True):
+        for program, output in zip(self._request.programs, outputs, strict=True):
             self._start(program, output)
-        self._tell(Started("node", self._order.node, self._order.incarnation))
+        self._notify(Started("node", self._request.node, self._request.incarnation))
         while True:
             if self._parents.wake in select.select([self._parents.wake, self._channel.fileno()], [], [])[0]:
                 for _, name, code in self._parents.reap():
                     self._channel.send(
-                        orders.encode(Exited("process", self._order.node, self._order.incarnation, code, name))
+                        messages.encode(Exited("process", self._request.node, self._request.incarnation, code, name))
                     )
                 continue
             data, fds = receive_request(self._channel)
-            if not data or not isinstance(order := orders.decode_order(data), Revive):
+            if not data or not isinstance(request := messages.decode_request(data), RestartProcess):
                 return 0
-            self._start(order.program, fds)
+            self._start(request.program, fds)
 
     def _start(self, program: Program, streams: Sequence[int]) -> None:
         def supervise() -> int:
             adopt_orphans()
-            pid = _spawn(self._order, program, streams, self._tell)
-            return CANNOT_RUN if pid is None else _wait_for_all(self._order, program.name, pid, self._tell)
+            pid = _spawn(self._request, program, streams, self._notify)
+            return CANNOT_RUN if pid is None else _wait_for_all(self._request, program.name, pid, self._notify)
 
         self._parents.fork(program.name, supervise)
         for fd in streams:
@@ -139,7 +150,7 @@ class _NamedPrograms:
 
 
 def mount_processes() -> None:
-    """A /proc that shows this process namespace; where that is forbidden the old one stays, and shows other numbers."""
+    """Mount a /proc for this pid namespace. If that is forbidden, the old one stays and shows the host's pids."""
     try:
         mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
     except OSError as error:
@@ -148,19 +159,19 @@ def mount_processes() -> None:
 
 
 def close_all_but(keep: Collection[int]) -> None:
-    """Close every descriptor that a fork brought along, or others would wait for their end in vain."""
+    """Close the inherited descriptors. Otherwise their peers would never see end of file."""
     for name in os.listdir("/proc/self/fd"):  # noqa: PTH208 (names, not paths)
         fd = int(name)
         if fd > 2 and fd not in keep:
             try:
                 os.close(fd)
             except OSError as error:
-                if error.errno != errno.EBADF:  # the one that listed the folder
+                if error.errno != errno.EBADF:  # the descriptor of the directory listing
                     raise
 
 
 def write_files(folder: Path, files: dict[str, str]) -> None:
-    """A system's own files: name -> text. Synced, so that a power cut cannot take them."""
+    """Write a system's files (name -> text), and sync them so that a power cut cannot lose them."""
     for name, text in files.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -176,28 +187,28 @@ def write_files(folder: Path, files: dict[str, str]) -> None:
                 break
 
 
-def _spawn(order: Start, program: Program, streams: Sequence[int], tell: Tell) -> int | None:
-    """Start the program and tell the harness; returns its pid, or None if it could not be run."""
-    listen, say = os.pipe()
+def _spawn(request: Start, program: Program, streams: Sequence[int], notify: Notify) -> int | None:
+    """Start the program and notify the harness. Returns its pid, or None if it could not be run."""
+    read_end, write_end = os.pipe()
     pid = os.fork()
     if pid == 0:
         try:
-            os.write(say, _become(order, program, streams).encode(errors="replace"))
+            os.write(write_end, _exec(request, program, streams).encode(errors="replace"))
         finally:
             os._exit(CANNOT_RUN)
-    for fd in (say, *streams):
+    for fd in (write_end, *streams):
         os.close(fd)
-    with os.fdopen(listen, "rb") as pipe:
+    with os.fdopen(read_end, "rb") as pipe:
         failure = pipe.read().decode()
     if failure:
-        tell(Failed(failure, order.node, order.incarnation))
+        notify(Failed(failure, request.node, request.incarnation))
         return None
-    tell(Started("process" if program.name else "node", order.node, order.incarnation, program.name))
+    notify(Started("process" if program.name else "node", request.node, request.incarnation, program.name))
     return pid
 
 
-def _become(order: Start, program: Program, streams: Sequence[int]) -> str:
-    """In the program's process: become the program. Returns why that failed."""
+def _exec(request: Start, program: Program, streams: Sequence[int]) -> str:
+    """Execute the program in this process. Returns only on failure, with an error message."""
     try:
         os.setsid()
         for fd, source in enumerate(streams):
@@ -205,23 +216,23 @@ def _become(order: Start, program: Program, streams: Sequence[int]) -> str:
         for number in (signal.SIGINT, signal.SIGPIPE, signal.SIGCHLD):
             signal.signal(number, signal.SIG_DFL)
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        if order.isolated:
+        if request.isolated:
             drop_host_capabilities()
-        if order.user:
-            become_user(order.user, order.group)
+        if request.user:
+            become_user(request.user, request.group)
     except OSError as error:
-        return f"cannot run its process as user {order.user}: {error}"
+        return f"cannot run its process as user {request.user}: {error}"
     name = program.command[0]
     try:
         os.execvpe(name, program.command, program.environment)
     except FileNotFoundError:
-        loader = ", or the image lacks its interpreter or dynamic loader" if order.root else ""
+        loader = ", or the image lacks its interpreter or dynamic loader" if request.root else ""
         return f"the program {name!r} was not found{loader}"
     except (OSError, ValueError) as error:
         return f"the program {name!r} cannot be run: {getattr(error, 'strerror', error)}"
 
 
-def _wait_for_all(order: Start, name: str, program: int, tell: Tell) -> int:
+def _wait_for_all(request: Start, name: str, program: int, notify: Notify) -> int:
     """Reap until no descendant is left; returns the program's exit code, as a shell would."""
     code, in_background = 0, False
     while True:
@@ -232,11 +243,11 @@ def _wait_for_all(order: Start, name: str, program: int, tell: Tell) -> int:
         ended = os.waitstatus_to_exitcode(status)
         if pid == program or (in_background and (ended in CRASHES or not _children())):
             code, in_background = ended, not ended
-            tell(Ended(order.node, order.incarnation, code, _children(), name))
+            notify(Ended(request.node, request.incarnation, code, _children(), name))
 
 
 def _children() -> int:
-    """How many are left; 1 if there are some and /proc does not list them."""
+    """Return the number of children; 1 if there are some but /proc does not list them."""
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:

@@ -51,7 +51,7 @@ def mount_scratch(directory: Path) -> None:
 
 
 def boot_id(seed: int, node: str, boot: int) -> str:
-    """The same for the same arguments, in the kernel's format."""
+    """Return a deterministic boot id in the kernel's format."""
     return str(uuid.UUID(bytes=hashlib.sha256(f"{seed}/{node}/{boot}".encode()).digest()[:16], version=4))
 
 
@@ -69,14 +69,14 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
         def pin(path: Path) -> Path:
             return stack.enter_context(pinned(path))
 
-        places = {path: pin(path) for path in _places(isolated)}
+        directories = {path: pin(path) for path in _private_directories(isolated)}
         sources = {path: pin(path) for path in shared}
-        lasting, until_reboot = pin(scratch), pin(volatile)
+        persistent, until_reboot = pin(scratch), pin(volatile)
         if isolated:
-            _protect_host(scratch, lasting / "dev")
-        for path, source in places.items():
+            _protect_host(scratch, persistent / "dev")
+        for path, source in directories.items():
             in_memory = any(path == Path(name).resolve() for name in VOLATILE)
-            cover = _Cover(until_reboot if in_memory else lasting, mounts, [scratch.parent, *shared])
+            cover = _Cover(until_reboot if in_memory else persistent, mounts, [scratch.parent, *shared])
             cover.directory(path, source, required=path != _home())
         for path, source in sources.items():
             bind(source, path)
@@ -88,7 +88,7 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
 
 
 def volatile_directory(scratch: Path, boot: str) -> Path:
-    """The directory for files that last until the next boot. Those of earlier boots are removed."""
+    """Return the directory for files that last until the next boot, and remove those of earlier boots."""
     volatile = scratch / f"boot-{boot}"
     for earlier in set(scratch.glob("boot-*")) - {volatile}:
         shutil.rmtree(earlier)
@@ -101,12 +101,12 @@ def _home() -> Path | None:
     return None if str(home) in ("/", *PRIVATE) else home
 
 
-def _places(isolated: bool) -> list[Path]:
-    """Outer directories first."""
-    places = {Path(name).resolve() for name in PRIVATE}
-    if isolated and (home := _home()) is not None and not _within(home, list(places)):
-        places.add(home)
-    return sorted(path for path in places if os.path.isdir(path))  # noqa: PTH112 (Path.is_dir raises without permission)
+def _private_directories(isolated: bool) -> list[Path]:
+    """Return the private directories, parents first."""
+    directories = {Path(name).resolve() for name in PRIVATE}
+    if isolated and (home := _home()) is not None and not _within(home, list(directories)):
+        directories.add(home)
+    return sorted(path for path in directories if os.path.isdir(path))  # noqa: PTH112 (Path.is_dir raises without permission)
 
 
 def _protect_host(scratch: Path, devices: Path) -> None:
@@ -140,7 +140,7 @@ def make_devices(devices: Path) -> None:
 
 
 class _Cover:
-    """Hides host directories behind private ones. A ``source`` is a pinned path of the host's, a ``path`` is the node's."""
+    """Mounts private directories over the host's. ``source`` is a pinned host path, and ``path`` is where the node sees it."""
 
     def __init__(self, scratch: Path, mounts: dict[Path, str], left_out: list[Path]) -> None:
         self._scratch = scratch
@@ -148,7 +148,7 @@ class _Cover:
         self._left_out = left_out
 
     def directory(self, path: Path, source: Path, required: bool = False) -> None:
-        """``required``: raise OSError instead of making it read-only."""
+        """Make a directory private, or else read-only. With ``required``, raise OSError instead of making it read-only."""
         below = [other for other in self._mounts if path in other.parents]
         own = self._scratch / hashlib.sha256(os.fsencode(path)).hexdigest()[:16]
         try:
@@ -171,15 +171,15 @@ class _Cover:
             try:
                 source = stack.enter_context(pinned(host_path))
             except (FileNotFoundError, PermissionError):
-                return  # removed meanwhile, or as unreachable for the node as it is for us
-            with suppress(FileNotFoundError):  # the same, a moment later: the node then sees an empty entry of its own
+                return  # it has been removed, or the node could not reach it either
+            with suppress(FileNotFoundError):  # if it is removed now, the node sees an empty entry
                 if self._mounts.get(path, "").startswith(NEVER_EXAMINED) or not source.is_dir():
                     _bind_read_only(source, path)
                 else:
                     self.directory(path, source)
 
     def _rebuild(self, path: Path, source: Path, rebuilt: Path, entries: list[os.DirEntry[str]]) -> None:
-        """Put a directory of ours in its place, with a copy or a mount for each entry. Sockets and pipes are left out."""
+        """Replace the directory with a private one that has a copy or a mount of each entry, except for sockets and pipes."""
         first_time = _make_like(rebuilt, source)
         bind(rebuilt, path)
         for entry in entries:
@@ -205,7 +205,7 @@ class _Cover:
 
 
 def overlay(path: Path, source: Path, own: Path) -> None:
-    """Paths in the options are pinned ones, so commas and colons in the real ones do no harm."""
+    """Mount an overlay. Its options use pinned paths, so the real paths may contain commas and colons."""
     _make_like(own / "written", source)
     (own / "work").mkdir(exist_ok=True)
     options = f"lowerdir={source},upperdir={own / 'written'},workdir={own / 'work'},userxattr"
@@ -213,7 +213,7 @@ def overlay(path: Path, source: Path, own: Path) -> None:
 
 
 def _make_like(directory: Path, model: Path) -> bool:
-    """Make it with the model's mode and owner, unless it exists. Returns whether it is new."""
+    """Create the directory with the model's mode and owner, unless it exists. Returns whether it is new."""
     if directory.exists():
         return False
     seen = model.stat()
@@ -228,7 +228,7 @@ def _make_like(directory: Path, model: Path) -> bool:
 
 
 def _entries(directory: Path) -> list[os.DirEntry[str]] | None:
-    """None if we may not list it."""
+    """Return None if the directory cannot be listed."""
     try:
         with os.scandir(directory) as entries:
             return sorted(entries, key=lambda entry: entry.name)
@@ -251,7 +251,7 @@ def _bind_read_only(source: Path, target: Path) -> None:
 
 @contextmanager
 def pinned(path: Path) -> Iterator[Path]:
-    """A path that leads to the same place whatever is mounted over it later. Asks nothing of the file system there."""
+    """Yield a path to the same file that stays valid whatever is mounted over it later. The file system is not accessed."""
     fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
     try:
         yield Path(f"/proc/self/fd/{fd}")

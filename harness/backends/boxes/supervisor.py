@@ -23,19 +23,36 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.boxes import orders
+from harness.backends.boxes import messages
 from harness.backends.boxes.assertion_files import AssertionFiles
 from harness.backends.boxes.disk.mount import mount as mount_disk
 from harness.backends.boxes.disk.server import serve
+from harness.backends.boxes.messages import (
+    ClockStarted,
+    Exited,
+    Failed,
+    LogEvent,
+    Notice,
+    Program,
+    Ready,
+    Request,
+    ResetNetwork,
+    RestartProcess,
+    Role,
+    Setup,
+    Start,
+    Started,
+    StartHelper,
+)
 from harness.backends.boxes.namespaces import (
     Mount,
     Space,
     die_with_parent,
     enter,
-    leave_the_machine,
     mount,
-    name_this_process,
+    set_process_name,
     unshare,
+    unshare_all,
 )
 from harness.backends.boxes.network import (
     CLIENTS_ADDRESS,
@@ -47,23 +64,6 @@ from harness.backends.boxes.network import (
     take_detour,
 )
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
-from harness.backends.boxes.orders import (
-    Began,
-    Exited,
-    Failed,
-    Help,
-    Notice,
-    Order,
-    Program,
-    Ready,
-    Renew,
-    Revive,
-    Role,
-    Said,
-    Setup,
-    Start,
-    Started,
-)
 from harness.backends.boxes.private_files import mount_scratch
 from harness.backends.launcher import LauncherHandle, receive_request, send_notice, send_request
 from harness.backends.output import NodeOutput, open_streams
@@ -75,7 +75,7 @@ from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 
 CLIENTS = "clients"
 OUTPUT_BYTES = 1 << 20
-"""So much may a program print before it waits for us."""
+"""How much a program can print before it blocks on the supervisor."""
 
 
 class _Child(msgspec.Struct, frozen=True):
@@ -88,7 +88,7 @@ class _Output(msgspec.Struct, frozen=True):
     node: int
     incarnation: int
     process: str
-    kept: NodeOutput
+    log_file: NodeOutput
 
 
 class _Channel(msgspec.Struct, frozen=True):
@@ -98,7 +98,7 @@ class _Channel(msgspec.Struct, frozen=True):
 
 
 class _Server:
-    """The inner process."""
+    """The main loop of the inner process."""
 
     def __init__(self, control: socket.socket) -> None:
         self.control = control
@@ -108,7 +108,7 @@ class _Server:
         """Network namespaces by address."""
         self.processes = os.open("/proc/self/ns/pid", os.O_RDONLY)
         self.outputs: dict[int, _Output] = {}
-        """What nodes print, by descriptor."""
+        """The nodes' output streams, by descriptor."""
         self.channels: dict[int, _Channel] = {}
         self.assertion_files = AssertionFiles()
         self.poll = select.poll()
@@ -120,41 +120,41 @@ class _Server:
         while True:
             for fd, _ in self.poll.poll():
                 if fd in self.outputs:
-                    self._listen_to(self.outputs[fd])
+                    self._read_output(self.outputs[fd])
                 elif fd == self.children.wake:
                     self._reap()
                     self.assertion_files.serve()
                 elif fd in self.channels:
-                    self._listen_to_init(fd)
+                    self._read_init(fd)
                 elif fd == self.control.fileno():
                     data, fds = receive_request(self.control)
                     if not data:
                         return
-                    self._obey(orders.decode_order(data), fds)
+                    self._handle(messages.decode_request(data), fds)
 
-    def _obey(self, order: Order, fds: list[int]) -> None:
+    def _handle(self, request: Request, fds: list[int]) -> None:
         try:
-            if isinstance(order, Setup):
-                self._set_up(order, fds)
-                self._tell(Ready())
-            elif isinstance(order, Start):
-                self._start(order)
-            elif isinstance(order, Revive):
-                self._revive(order)
-            elif isinstance(order, Renew):
-                self._close_box(self._setup.nodes[order.node].address)
-            elif isinstance(order, orders.Watch):
-                self.sites.watch(order.sites)
-            elif isinstance(order, orders.Survey):
-                self._tell(orders.Surveyed(self.sites.sites_seen()[:SIGHTINGS_PER_MESSAGE]))
-            elif isinstance(order, Began):
-                self.setup = msgspec.structs.replace(self._setup, started_ns=order.started_ns)
+            if isinstance(request, Setup):
+                self._set_up(request, fds)
+                self._notify(Ready())
+            elif isinstance(request, Start):
+                self._start(request)
+            elif isinstance(request, RestartProcess):
+                self._restart_process(request)
+            elif isinstance(request, ResetNetwork):
+                self._close_box(self._setup.nodes[request.node].address)
+            elif isinstance(request, messages.Watch):
+                self.sites.watch(request.sites)
+            elif isinstance(request, messages.ListSites):
+                self._notify(messages.SitesListed(self.sites.sites_seen()[:SIGHTINGS_PER_MESSAGE]))
+            elif isinstance(request, ClockStarted):
+                self.setup = msgspec.structs.replace(self._setup, started_ns=request.started_ns)
                 for output in self.outputs.values():
-                    output.kept.started_ns = order.started_ns
+                    output.log_file.started_ns = request.started_ns
             else:
-                self._help(order, fds[0])
+                self._start_helper(request, fds[0])
         except OSError as error:
-            self._tell(Failed(f"the supervisor failed at {type(order).__name__}: {error}"))
+            self._notify(Failed(f"the supervisor failed at {type(request).__name__}: {error}"))
         finally:
             for fd in fds:
                 os.close(fd)
@@ -164,10 +164,10 @@ class _Server:
         assert self.setup is not None, "Setup comes first"
         return self.setup
 
-    def _tell(self, notice: Notice) -> None:
-        send_notice(self.control, orders.encode(notice))
+    def _notify(self, notice: Notice) -> None:
+        send_notice(self.control, messages.encode(notice))
 
-    # -- what all have in common --------------------------------------------------------------------------------------
+    # -- shared set-up -------------------------------------------------------------------------------------------------
 
     def _set_up(self, setup: Setup, fds: list[int]) -> None:
         self.setup = setup
@@ -179,22 +179,22 @@ class _Server:
             for number, control in enumerate(fds[1:]):
                 self._start_disk(number, control)
         else:
-            for place in setup.nodes:
-                mount(place.backing, Path(place.folder), flags=Mount.BIND)
+            for node_setup in setup.nodes:
+                mount(node_setup.backing, Path(node_setup.folder), flags=Mount.BIND)
         if setup.network:
             detour = make_hub()
-            self._fork("switch", 0, 1, {fds[0], detour}, lambda: self._be_switch(fds[0], detour))
+            self._fork("switch", 0, 1, {fds[0], detour}, lambda: self._run_switch(fds[0], detour))
             os.close(detour)
         else:
-            shared = make_shared_network([CLIENTS_ADDRESS, *(place.address for place in setup.nodes)])
-            self.boxes = dict.fromkeys([CLIENTS_ADDRESS, *(place.address for place in setup.nodes)], shared)
+            shared = make_shared_network([CLIENTS_ADDRESS, *(node_setup.address for node_setup in setup.nodes)])
+            self.boxes = dict.fromkeys([CLIENTS_ADDRESS, *(node_setup.address for node_setup in setup.nodes)], shared)
 
     def _start_disk(self, number: int, control: int) -> None:
-        place = self._setup.nodes[number]
-        device = mount_disk(Path(place.folder))
+        node_setup = self._setup.nodes[number]
+        device = mount_disk(Path(node_setup.folder))
 
         def run() -> int:
-            serve(device, Path(place.backing), socket.socket(fileno=os.dup(control)))
+            serve(device, Path(node_setup.backing), socket.socket(fileno=os.dup(control)))
             return 0
 
         try:
@@ -204,23 +204,23 @@ class _Server:
 
     def _write_hosts(self, setup: Setup) -> None:
         lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback", f"{CLIENTS_ADDRESS} {CLIENTS}"]
-        lines += [" ".join((place.address, place.name, *place.hostnames)) for place in setup.nodes]
+        lines += [" ".join((node_setup.address, node_setup.name, *node_setup.hostnames)) for node_setup in setup.nodes]
         path = Path(setup.directory) / "hosts"
         path.write_text("\n".join(lines) + "\n")
         if Path("/etc/hosts").exists():
             mount(str(path), Path("/etc/hosts"), flags=Mount.BIND)
 
-    def _be_switch(self, queue: int, detour: int) -> int:
+    def _run_switch(self, queue: int, detour: int) -> int:
         from harness.backends.boxes.switch import Switch
 
-        addresses = {place.address: number for number, place in enumerate(self._setup.nodes)}
+        addresses = {node_setup.address: number for number, node_setup in enumerate(self._setup.nodes)}
         Switch(SeqQueue.from_fd(os.dup(queue)), detour, self._setup.seed, addresses, take_detour, cut_cable).run()
         return 0
 
     # -- boxes --------------------------------------------------------------------------------------------------------
 
     def _box(self, address: str) -> int:
-        """The box with that address; a new one if there is none."""
+        """Return the network namespace for this address, and create it if necessary."""
         if address not in self.boxes:
             self.boxes[address] = make_box(address)
         return self.boxes[address]
@@ -232,23 +232,23 @@ class _Server:
 
     # -- processes ----------------------------------------------------------------------------------------------------
 
-    def _start(self, order: Start) -> None:
+    def _start(self, request: Start) -> None:
         setup = self._setup
-        place = setup.nodes[order.node]
-        network = self._box(place.address)
-        streams = [fd for program in order.programs for fd in self._open_streams(order, program)]
+        node_setup = setup.nodes[request.node]
+        network = self._box(node_setup.address)
+        streams = [fd for program in request.programs for fd in self._open_streams(request, program)]
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         near.setblocking(False)
-        self.channels[near.fileno()] = _Channel(order.node, order.incarnation, near)
+        self.channels[near.fileno()] = _Channel(request.node, request.incarnation, near)
         self.poll.register(near, select.POLLIN)
         unshare(Space.PROCESSES)
         try:
             self._fork(
                 "node",
-                order.node,
-                order.incarnation,
+                request.node,
+                request.incarnation,
                 {network, *streams, far.fileno(), self.control.fileno()},
-                lambda: run_node(setup, order, network, streams, self._tell, far),
+                lambda: run_node(setup, request, network, streams, self._notify, far),
             )
         finally:
             enter(self.processes, Space.PROCESSES)
@@ -256,34 +256,34 @@ class _Server:
             for fd in streams:
                 os.close(fd)
 
-    def _revive(self, order: Revive) -> None:
-        """If the node has died meanwhile, the notice of that is the answer."""
+    def _restart_process(self, request: RestartProcess) -> None:
+        """Restart a named program. If the node has died, its exit notice serves as the answer."""
         for channel in self.channels.values():
-            if (channel.node, channel.incarnation) == (order.node, order.incarnation):
-                streams = self._open_streams(order, order.program)
+            if (channel.node, channel.incarnation) == (request.node, request.incarnation):
+                streams = self._open_streams(request, request.program)
                 with suppress(BrokenPipeError, ConnectionResetError):
-                    send_request(channel.end, orders.encode(order), streams)
+                    send_request(channel.end, messages.encode(request), streams)
                 for fd in streams:
                     os.close(fd)
 
-    def _listen_to_init(self, fd: int) -> None:
-        """It reports the end of a named program, which is passed on when its last output is in the log."""
+    def _read_init(self, fd: int) -> None:
+        """Forward a named program's exit notice, after its last output has been logged."""
         channel = self.channels[fd]
         try:
             data, _ = receive_request(channel.end)
         except BlockingIOError:
             return
         if data:
-            notice = orders.decode_notice(data)
+            notice = messages.decode_notice(data)
             assert isinstance(notice, Exited)
-            self._hear_out(channel.node, notice.process)
-            self._tell(notice)
+            self._drain_output(channel.node, notice.process)
+            self._notify(notice)
             return
         self.poll.unregister(fd)
         self.channels.pop(fd).end.close()
 
-    def _open_streams(self, order: Start | Revive, program: Program) -> list[int]:
-        """The program's standard input, output and error."""
+    def _open_streams(self, request: Start | RestartProcess, program: Program) -> list[int]:
+        """Open the program's standard input, output and error."""
         setup = self._setup
         if file := program.environment.get(assertions.VARIABLE):
             self.assertion_files.guard(Path(setup.directory, assertions.FOLDER, Path(file).name))
@@ -291,37 +291,37 @@ class _Server:
         with suppress(PermissionError):  # its user has too many large pipes already; a small one is only slower
             fcntl.fcntl(near[-1], fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
-        kept = NodeOutput(near, path, setup.log_events, setup.started_ns)
-        kept.on_lines = lambda lines: self._report_sites(order.node, lines)
-        self.outputs[kept.fileno()] = _Output(order.node, order.incarnation, program.name, kept)
-        self.poll.register(kept, select.POLLIN)
+        log_file = NodeOutput(near, path, setup.log_events, setup.started_ns)
+        log_file.on_lines = lambda lines: self._report_sites(request.node, lines)
+        self.outputs[log_file.fileno()] = _Output(request.node, request.incarnation, program.name, log_file)
+        self.poll.register(log_file, select.POLLIN)
         return far
 
     def _report_sites(self, node: int, lines: bytes) -> None:
         for site in self.sites.log_lines(node, lines):
-            self._tell(orders.Reached(node, site))
+            self._notify(messages.SiteReached(node, site))
 
-    def _listen_to(self, output: _Output) -> bool:
-        """One piece of what it says; whether more may come."""
-        events = output.kept.read()
+    def _read_output(self, output: _Output) -> bool:
+        """Log the available output. Returns whether more may follow."""
+        events = output.log_file.read()
         for event in events or ():
             self.sites.count(output.node, f"said:{event}")
-            self._tell(Said(output.node, output.incarnation, event))
+            self._notify(LogEvent(output.node, output.incarnation, event))
         if events is None:
-            self.poll.unregister(output.kept)
-            del self.outputs[output.kept.fileno()]
-            output.kept.close()
+            self.poll.unregister(output.log_file)
+            del self.outputs[output.log_file.fileno()]
+            output.log_file.close()
         return events is not None
 
-    def _hear_out(self, node: int, process: str | None = None) -> None:
-        """Its program is gone: its last words are kept before anybody is told so."""
+    def _drain_output(self, node: int, process: str | None = None) -> None:
+        """Log the remaining output of a program that has exited, before its exit is reported."""
         for output in [one for one in self.outputs.values() if one.node == node and process in (None, one.process)]:
-            while select.select([output.kept], [], [], 0)[0] and self._listen_to(output):
+            while select.select([output.log_file], [], [], 0)[0] and self._read_output(output):
                 pass
 
-    def _help(self, order: Help, queue: int) -> None:
+    def _start_helper(self, request: StartHelper, queue: int) -> None:
         network = self._box(CLIENTS_ADDRESS)
-        environment = assertions.environment(Path(self._setup.directory), f"{CLIENTS}-{order.number + 1}", 1)
+        environment = assertions.environment(Path(self._setup.directory), f"{CLIENTS}-{request.number + 1}", 1)
         self.assertion_files.guard(Path(environment[assertions.VARIABLE]))
 
         def run() -> int:
@@ -329,22 +329,22 @@ class _Server:
             sys.stdout = os.fdopen(1, "w", buffering=1, closefd=False)
             enter(network, Space.NETWORK)
             socket.sethostname(CLIENTS)
-            self._tell(Started("helper", order.number, 1))
+            self._notify(Started("helper", request.number, 1))
             self.control.close()
-            function, arguments = pickle.loads(order.function)
+            function, arguments = pickle.loads(request.function)
             function(SeqQueue.from_fd(os.dup(queue)), *arguments)
             return 0
 
-        self._fork("helper", order.number, 1, {network, queue, self.control.fileno()}, run)
+        self._fork("helper", request.number, 1, {network, queue, self.control.fileno()}, run)
 
     def _fork(self, role: Role, number: int, incarnation: int, keep: set[int], run: Callable[[], int]) -> None:
-        """A child that does ``run`` and has no other descriptors than ``keep``."""
+        """Fork a child that calls ``run``, with only the descriptors in ``keep``."""
         name = {"switch": "switch", "helper": f"{CLIENTS}-{number + 1}"}.get(role) or f"{role}-{number + 1}"
         log = "supervisor" if role == "node" else name
 
         def child() -> int:
             close_all_but(keep)
-            name_this_process(name)
+            set_process_name(name)
             print_to(Path(self._setup.directory) / "logs" / f"{log}.log")
             return run()
 
@@ -353,12 +353,12 @@ class _Server:
     def _reap(self) -> None:
         for _, child, code in self.children.reap():
             if child.role == "node":
-                self._hear_out(child.number)
-            self._tell(Exited(child.role, child.number, child.incarnation, code))
+                self._drain_output(child.number)
+            self._notify(Exited(child.role, child.number, child.incarnation, code))
 
 
 class SupervisorError(HarnessFault):
-    """The processes of a run cannot be started; the text says why."""
+    """The supervisor has exited, so the run cannot continue."""
 
 
 class Supervisor(LauncherHandle):
@@ -367,29 +367,29 @@ class Supervisor(LauncherHandle):
     exit_s = 1.0
 
     def __init__(self, log: Path) -> None:
-        self.heard: deque[tuple[int, Notice]] = deque()
+        self.pending: deque[tuple[int, Notice]] = deque()
         """The notices that have not been handled, each with the pid of its sender."""
         self.log = log
         with log.open("ab") as output:
             super().__init__(__spec__.name, output=output)
 
-    def tell(self, order: Order, fds: tuple[int, ...] = ()) -> None:
-        self._send(orders.encode(order), fds)
+    def tell(self, order: Request, fds: tuple[int, ...] = ()) -> None:
+        self._send(messages.encode(order), fds)
 
     def _on_notice(self, data: bytes, pid: int, fds: Sequence[int]) -> None:
-        self.heard.append((pid, orders.decode_notice(data)))
+        self.pending.append((pid, messages.decode_notice(data)))
 
     def _error(self, how_it_ended: str) -> Exception:
-        said = "".join(f": {line}" for line in self.log.read_text("utf-8", "replace").strip().splitlines()[-1:])
-        return SupervisorError(f"the supervisor of the boxes has exited ({how_it_ended}){said}; see {self.log}")
+        output = "".join(f": {line}" for line in self.log.read_text("utf-8", "replace").strip().splitlines()[-1:])
+        return SupervisorError(f"the supervisor of the boxes has exited ({how_it_ended}){output}; see {self.log}")
 
 
 def main() -> None:
     control_fd, parent = (int(word) for word in sys.argv[1:3])
     os.set_inheritable(control_fd, False)
-    name_this_process("supervisor")
+    set_process_name("supervisor")
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    leave_the_machine()
+    unshare_all()
     die_with_parent()
     if os.getppid() != parent:
         return
@@ -403,7 +403,7 @@ def main() -> None:
     die_with_parent()
     os.close(_outer)
     if select.select([alive], [], [], 0)[0]:
-        return  # the outer one is gone already
+        return  # the outer process has already exited
     gc.collect()
     gc.freeze()
     _Server(socket.socket(fileno=control_fd)).run()

@@ -25,12 +25,12 @@ from nemesis.faults.messages import CLIENTS
 
 PACKETS_AT_ONCE = 64
 _ADDRESSES = struct.Struct("!12xII")
-"""Where an IPv4 packet comes from, and where it goes."""
+"""The source and destination addresses of an IPv4 packet."""
 
 
 class Switch:
-    """``control``: the queue to the harness; ``detour``: the device by which packets come and go; ``nodes``: id of the node at
-    an address; ``take_detour``: sends all packets here, or none; ``cut_cable``: takes a machine off the network."""
+    """``control`` is the queue to the harness, ``detour`` the TUN device, and ``nodes`` maps addresses to node ids.
+    ``take_detour`` routes all packets through the switch or none, and ``cut_cable`` disconnects a machine."""
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class Switch:
         self.ids = {_number(address): id_ for address, id_ in nodes.items()} | {_number(CLIENTS_ADDRESS): CLIENTS}
         self.take_detour = take_detour
         self.cut_cable = cut_cable
-        self.taken = False
+        self.detour_active = False
         self._buffer = bytearray(MTU_BYTES + 64)
         self.forwarded = 0
 
@@ -62,7 +62,7 @@ class Switch:
                     if fd == self.detour:
                         self._forward()
                     else:
-                        self._obey(decode_control(self.control.receive()))
+                        self._handle(decode_control(self.control.receive()))
                 for packet in self._proxy.due():
                     self._send(packet)
         except EOFError:
@@ -91,7 +91,7 @@ class Switch:
             return
 
     def _decide(self, link: tuple[int, int], packet: bytes) -> None:
-        """Each of its copies goes on at once, or waits for its time."""
+        """Drop, delay or duplicate the packet as the link's faults decide."""
         now_ns = time.monotonic_ns()
         for extra_ns in self.links.fate(*link, now_ns):
             if extra_ns:
@@ -103,11 +103,11 @@ class Switch:
         os.write(self.detour, packet)
         self.forwarded += 1
 
-    # -- orders -------------------------------------------------------------------------------------------------------
+    # -- commands ------------------------------------------------------------------------------------------------------
 
-    def _obey(self, order: list[Any]) -> None:
-        word, number, *rest = order
-        result = self._proxy.obey(word, *rest)
+    def _handle(self, command: list[Any]) -> None:
+        word, number, *rest = command
+        result = self._proxy.execute(word, *rest)
         self._take_detour_if_needed()
         for answer in answer_frames(number, result):
             self.control.put(answer, timeout=5)
@@ -120,9 +120,9 @@ class Switch:
         return {"packets_in_detour": self.forwarded, "delayed_now": len(self._proxy.delayed)}
 
     def _take_detour_if_needed(self) -> None:
-        if self.taken != bool(self.links.by_link):
-            self.taken = not self.taken
-            self.take_detour(self.taken)
+        if self.detour_active != bool(self.links.by_link):
+            self.detour_active = not self.detour_active
+            self.take_detour(self.detour_active)
 
 
 def _number(address: str) -> int:

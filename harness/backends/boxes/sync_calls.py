@@ -1,4 +1,5 @@
-"""sync(2) and syncfs(2) for a node's disk. The kernel does not pass them on to a FUSE server, so seccomp hands them to us.
+"""sync(2) and syncfs(2) for a node's disk. The kernel does not pass them on to a FUSE server, so a seccomp filter
+intercepts them.
 
 A thread of the node's init answers them with an ioctl that the disk understands. The host's disks are not synced.
 """
@@ -32,7 +33,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def forward_syncs(folder: Path) -> None:
-    """From now on these calls sync the disk at ``folder``, in this thread and all it starts. Raises OSError."""
+    """Make both calls sync the disk at ``folder``, in this thread and its descendants. Raises OSError."""
     disk = os.open(folder, os.O_RDONLY)
     listeners: queue.SimpleQueue[int] = queue.SimpleQueue()
     # Started before the filter exists, so that the thread's own syncfs is not intercepted.
@@ -90,7 +91,7 @@ def sync_disk(disk: int) -> int:
 
 
 def _is_elsewhere(pid: int, fd: int, disk: int) -> bool:
-    """Whether that descriptor is known to be on another file system. If /proc does not say, a sync too many is harmless."""
+    """Whether that descriptor is known to be on another file system. If that is unknown, an extra sync is harmless."""
     try:
         return Path(f"/proc/{pid}/fd/{fd}").stat().st_dev != os.fstat(disk).st_dev
     except OSError:

@@ -21,10 +21,10 @@ import psutil
 
 from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.contract import BackendError, BlackBoxBackend, Note
-from harness.backends.link_proxy import Line
+from harness.backends.link_proxy import ProxyConnection
 from harness.backends.maelstrom.host import Setup, init_body
-from harness.backends.maelstrom.program import said_last
-from harness.backends.maelstrom.silence import Stillness, why_silent
+from harness.backends.maelstrom.program import last_output
+from harness.backends.maelstrom.silence import IdleDetector, why_silent
 from harness.backends.real_time import Member, RealTimeBackend
 from harness.backends.same_code import python
 from harness.ipc.children import wait_or_kill
@@ -42,7 +42,7 @@ from nemesis.processes import Tree
 ANSWER_S = 30.0
 DEATH_S = 10.0
 STARTED_S = 30.0
-LOOK_S = 0.25
+POLL_S = 0.25
 """The polling interval for programs that have not answered ``init``."""
 IDLE_MAX_S = 10.0
 """How long an idle program may take to answer. Maelstrom applies this limit even to busy ones."""
@@ -57,8 +57,8 @@ UNSUPPORTED = {
 SILENT = "it has not answered init with init_ok"
 
 
-class Family(Tree):
-    """A program and all that it started."""
+class ProcessGroup(Tree):
+    """A process and its descendants."""
 
     def members(self) -> list[psutil.Process]:
         return [self.process, *super().members()]
@@ -74,13 +74,13 @@ class MaelstromBackend(RealTimeBackend[Member]):
     def __init__(self, plan: Plan, system: System, directory: Path, data: Path, note: Note) -> None:
         self.plan, self.system = plan, system
         self.unsupported = UNSUPPORTED
-        self._place = Path(tempfile.mkdtemp(prefix="torture-"))  # the path of a socket must be short
-        clients = str(self._place / "clients")
+        self._socket_directory = Path(tempfile.mkdtemp(prefix="torture-"))  # the path of a socket must be short
+        clients = str(self._socket_directory / "clients")
         names = members(plan.cluster)
         self.cluster = Cluster(tuple(Node(name, number, clients, data) for number, (name, _) in enumerate(names)))
         super().__init__(directory.resolve(), [Member(place, *who) for place, who in enumerate(names)], note)
         setting = read_setting(system.arguments)
-        self._one_mistake = setting.one_mistake
+        self._strict = setting.one_mistake
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
         self.clients.offered = functions_of(CLIENTS[setting.workload])
         self.clients.nodes = {name: SILENT for name, _ in names}
@@ -114,7 +114,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
             )
         far.close()
         far_load.close()
-        self._line, self.clients.load = Line(near), Helper(0, load)
+        self._proxy, self.clients.load = ProxyConnection(near), Helper(0, load)
         clients = self.cluster.nodes[0].address
         setup = Setup(encode_plan(self.plan), str(self.directory), clients, self.cluster, self.started_ns)
         near.put(pickle.dumps(setup), timeout=ANSWER_S)
@@ -126,31 +126,31 @@ class MaelstromBackend(RealTimeBackend[Member]):
     def _await_answers(self) -> None:
         """Wait until all nodes are ready or one exits. Raises BackendError as soon as one clearly never will answer."""
         began_s = time.monotonic()
-        stillness, tried = Stillness(), False
-        while not self._wait(self._answered_or_ended, LOOK_S, for_system=True):
+        detector, tried = IdleDetector(), False
+        while not self._wait(self._answered_or_ended, POLL_S, for_system=True):
             if wrong := next(
                 (name for name, state in self.clients.nodes.items() if state not in ("ready", SILENT)), None
             ):
                 raise BackendError(f"{wrong}: {self.clients.nodes[wrong]}")
             waited_s = time.monotonic() - began_s
             silent = next(one for one in self._members if self.clients.nodes[one.name] != "ready")
-            still = isinstance(silent.victim, Family) and stillness.look(silent.name, silent.victim.members())
-            if still and not tried:
+            idle = isinstance(silent.victim, ProcessGroup) and detector.poll(silent.name, silent.victim.members())
+            if idle and not tried:
                 tried = True
                 command = self.system.command(self.cluster.nodes[silent.id], self.cluster)
                 names = [member.name for member in self._members]
                 init = line_of(0, HOST, silent.name, init_body(silent.name, names))
-                if why := why_silent(command, init, waited_s - stillness.idle_s):
+                if why := why_silent(command, init, waited_s - detector.idle_s):
                     raise BackendError(f"{silent.name}: {why}")
-            busy = stillness.used_s > self.system.start_timeout_s or waited_s > START_MAX_S
-            if busy or stillness.idle_s > IDLE_MAX_S:
+            busy = detector.used_s > self.system.start_timeout_s or waited_s > START_MAX_S
+            if busy or detector.idle_s > IDLE_MAX_S:
                 does = "is still busy" if busy else "is idle; it may not have flushed its reply"
                 raise BackendError(
                     f"{silent.name}: {waited_s:.0f} s after its start {SILENT} and {does}; see {self.directory / 'logs'}"
                 )
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
-        """Also waits for restarted nodes to be ready. One that never is shows in its clients' failures."""
+        """Also wait for restarted nodes to be ready. If one never is, its clients' failures show that."""
         evidence = super().heal_everything(broken, faults)
         with suppress(BackendError):
             self._await_answers()
@@ -165,14 +165,14 @@ class MaelstromBackend(RealTimeBackend[Member]):
         for member in self._members:
             if member.victim is not None:
                 member.victim.kill()
-        self._close_line()  # this ends the host and its children
+        self._close_proxy()  # this ends the host and its children
         if self.clients.load is not None:
             self.clients.load.queue.close()
             self.clients.load = None
         if self._host is not None:
             wait_or_kill(self._host, DEATH_S)
             self._host = None
-        shutil.rmtree(self._place, ignore_errors=True)
+        shutil.rmtree(self._socket_directory, ignore_errors=True)
 
     def ask_nodes(self) -> None:
         """Nothing to do: the host reports ready nodes itself."""
@@ -195,25 +195,25 @@ class MaelstromBackend(RealTimeBackend[Member]):
         self.kill([member.id for member in self._members])
 
     def _announce_start(self) -> None:
-        if self._line is not None:
+        if self._proxy is not None:
             self._call("began", self.started_ns)
 
     # -- the host -----------------------------------------------------------------------------------------------------
 
     def listen(self, timeout_s: float = 0.0) -> None:
-        if self._line is None:
+        if self._proxy is None:
             return
-        if not self._line.heard:
+        if not self._proxy.pending:
             select.select(
-                [self._line.queue, *([self.clients.load.queue] if self.clients.load else [])], [], [], timeout_s
+                [self._proxy.queue, *([self.clients.load.queue] if self.clients.load else [])], [], [], timeout_s
             )
         try:
-            self._line.listen()
+            self._proxy.listen()
         except EOFError:
             log = self.directory / "logs" / self.switch_log
             raise BackendError(f"the process that delivers the nodes' messages died; see {log}") from None
-        while self._line.heard:
-            self._on_notice(*self._line.heard.popleft()[2])
+        while self._proxy.pending:
+            self._on_notice(*self._proxy.pending.popleft()[2])
         if self.clients.poll_load():
             self.silent_probes = 0
 
@@ -227,7 +227,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
             return
         if word == "started":
             try:
-                member.victim = Family(member.name, rest[0])
+                member.victim = ProcessGroup(member.name, rest[0])
             except psutil.NoSuchProcess:
                 return  # it exited at once, and its exit notice follows
             self._on_event(number, "started", incarnation)
@@ -237,15 +237,15 @@ class MaelstromBackend(RealTimeBackend[Member]):
             self.clients.nodes[member.name] = "ready"
         elif word == "mistake":
             self.note("mistake", (member.name,), {"kind": rest[0], "text": rest[1]})
-            unheard = self._one_mistake and rest[0] in BAD_LINES and self.clients.nodes[member.name] != "ready"
-            if rest[0] == "init" or unheard:
+            ignored = self._strict and rest[0] in BAD_LINES and self.clients.nodes[member.name] != "ready"
+            if rest[0] == "init" or ignored:
                 self.clients.nodes[member.name] = rest[1]
         elif word == "exited":
             member.alive, member.victim, member.exit_code = False, None, rest[0]
             self.clients.nodes[member.name] = SILENT
             if not member.expected_to_die:
-                said = said_last(self.directory / "logs" / f"{member.name}.{incarnation}.log")
-                self.note("exit", (member.name,), {"code": member.exit_code, "said": "\n".join(said)})
+                output = last_output(self.directory / "logs" / f"{member.name}.{incarnation}.log")
+                self.note("exit", (member.name,), {"code": member.exit_code, "said": "\n".join(output)})
 
     # -- faults -------------------------------------------------------------------------------------------------------
 

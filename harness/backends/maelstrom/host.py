@@ -31,9 +31,9 @@ from typing import Any
 
 import msgspec
 
-from harness.backends.boxes.namespaces import die_with_parent, name_this_process
+from harness.backends.boxes.namespaces import die_with_parent, set_process_name
 from harness.backends.link_proxy import LinkProxy, answer_frames
-from harness.backends.maelstrom.program import LAST_WORDS, Program
+from harness.backends.maelstrom.program import FINAL_READS, Program
 from harness.clients.processes import carry_load
 from harness.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
 from harness.ipc.seq_queue import SeqQueue
@@ -75,12 +75,12 @@ ROWS_AT_ONCE = 1000
 LONGEST_LINE = 16 << 20
 REMARK = b"!"
 """Marks a line from a client that reports a mistake of its node and is not a request."""
-SPEAKS_NS = 5_000_000_000
+FIRST_OUTPUT_NS = 5_000_000_000
 """Messages from peers are held until a node first writes, or for this long after it reads ``init``: many nodes handle
 messages in threads and know their own name only after replying."""
-READS_NS = 200_000_000
+READ_POLL_NS = 200_000_000
 """How often to check whether a node has read ``init``. A JVM can take a long time to start."""
-PREFERRED = 10
+NICE_BOOST = 10
 """How far the host lowers its nice value if real-time scheduling is not allowed."""
 
 
@@ -110,7 +110,7 @@ class Client:
         self.rest = b""
 
 
-class OwnDelay:
+class HostDelay:
     """How long messages waited for the host itself, beyond their latency."""
 
     def __init__(self) -> None:
@@ -123,8 +123,8 @@ class OwnDelay:
         self._count += 1
         self._longest_ns = max(self._longest_ns, delay_ns)
 
-    def told(self) -> dict[str, float]:
-        """Milliseconds by quantile, rounded up to a tenth."""
+    def quantiles(self) -> dict[str, float]:
+        """Return the quantiles in milliseconds, rounded up to a tenth."""
         shares = {"p50": 0.5, "p99": 0.99}
         return {name: self._at(share) for name, share in shares.items()} | {"max": round(self._longest_ns / 1e6, 1)}
 
@@ -157,7 +157,7 @@ class Latencies:
 
 
 class Host:
-    """``line``: the queue to the harness."""
+    """``line`` is the queue to the harness."""
 
     def __init__(self, line: SeqQueue, setup: Setup) -> None:
         plan = decode_plan(setup.plan)
@@ -169,21 +169,25 @@ class Host:
         self.nodes: dict[int, Program] = {}
         self.clients: dict[str, Client] = {}
         self.services = Services(plan.seed)
-        orders: dict[str, Callable[..., Any]] = {"start": self._start, "began": self._began, "counters": self._counters}
-        self._proxy: LinkProxy[None] = LinkProxy(plan.seed, orders)
+        commands: dict[str, Callable[..., Any]] = {
+            "start": self._start,
+            "began": self._began,
+            "counters": self._counters,
+        }
+        self._proxy: LinkProxy[None] = LinkProxy(plan.seed, commands)
         self.links = self._proxy.links
         self.latencies = Latencies(self.setting, plan.seed)
-        self.own_delay = OwnDelay()
+        self.own_delay = HostDelay()
         self.counts = {"between_nodes": 0, "with_services": 0, "with_clients": 0, "lost": 0, "undeliverable": 0}
-        self.told: set[tuple[int, str]] = set()
-        """(node, kind) of mistakes."""
+        self._reported: set[tuple[int, str]] = set()
+        """The (node, kind) of the mistakes that have been reported."""
         self._due: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
         self._number = 0
         self._client_number = 0
         self._messages = 0
         self._log_sent = self.setting.log_net in ("send", "both")
         self._log_received = self.setting.log_net in ("recv", "both")
-        self._looked_ns = self._arrived_ns = time.monotonic_ns()
+        self._polled_ns = self._arrived_ns = time.monotonic_ns()
         self._rows: list[AgentEvent] = []
         self._rows_left = MESSAGES_KEPT
         self._trace = RowWriter(Path(setup.directory) / "trace" / "network.1.rows")
@@ -194,7 +198,7 @@ class Host:
         self._listener.listen(1000)
         self._listener.setblocking(False)
         self._watch(self._listener.fileno(), self._on_connection)
-        self._watch(line.fileno(), self._on_orders)
+        self._watch(line.fileno(), self._on_command)
 
     def run(self) -> None:
         poll, on, due, clock = self._epoll.poll, self._on, self._due, time.monotonic_ns
@@ -202,23 +206,23 @@ class Host:
             before_ns = clock()
             events = poll(max(0.0, (due[0][0] - before_ns) / 1e9) if due else -1, EVENTS_AT_ONCE)
             now_ns = clock()
-            self._arrived_ns = now_ns if now_ns - before_ns > BLOCKED_NS else self._looked_ns
-            self._looked_ns = now_ns
+            self._arrived_ns = now_ns if now_ns - before_ns > BLOCKED_NS else self._polled_ns
+            self._polled_ns = now_ns
             for fd, _ in events:
                 if fd in on:
                     on[fd]()
             while due and due[0][0] <= clock():
-                _, _, act, arguments = heapq.heappop(due)
-                act(*arguments)
+                _, _, action, arguments = heapq.heappop(due)
+                action(*arguments)
 
-    def look_after(self, load_pid: int) -> None:
+    def watch_load(self, load_pid: int) -> None:
         """Report the exit of the load process."""
         ended = os.pidfd_open(load_pid)
 
         def on_end() -> None:
             self._ignore(ended)
             _, status = os.waitpid(load_pid, 0)
-            self._tell("load_ended", os.waitstatus_to_exitcode(status), 0)
+            self._notify("load_ended", os.waitstatus_to_exitcode(status), 0)
 
         self._watch(ended, on_end)
 
@@ -228,27 +232,27 @@ class Host:
                 os.killpg(program.process.pid, signal.SIGKILL)
         self._trace.write(self._rows)
 
-    def _watch(self, fd: int, act: Callable[[], None]) -> None:
-        self._on[fd] = act
+    def _watch(self, fd: int, action: Callable[[], None]) -> None:
+        self._on[fd] = action
         self._epoll.register(fd, select.EPOLLIN)
 
     def _ignore(self, fd: int) -> None:
         if self._on.pop(fd, None) is not None:
             self._epoll.unregister(fd)
 
-    def _at(self, time_ns: int, act: Callable[..., None], *arguments: Any) -> None:
+    def _at(self, time_ns: int, action: Callable[..., None], *arguments: Any) -> None:
         self._number += 1
-        heapq.heappush(self._due, (time_ns, self._number, act, arguments))
+        heapq.heappush(self._due, (time_ns, self._number, action, arguments))
 
-    # -- orders -------------------------------------------------------------------------------------------------------
+    # -- commands ------------------------------------------------------------------------------------------------------
 
-    def _tell(self, *notice: Any) -> None:
+    def _notify(self, *notice: Any) -> None:
         for frame in encode_frames(0, 0, (CONTROL_ADDRESS,), notice):
             self.line.put(frame)
 
-    def _on_orders(self) -> None:
+    def _on_command(self) -> None:
         word, number, *rest = decode_control(self.line.get())
-        result = self._proxy.obey(word, *rest)
+        result = self._proxy.execute(word, *rest)
         if "untouched" in result and not self.counts["between_nodes"]:
             result[NOBODY_TALKS] = "the nodes have not sent each other any message yet"
         for frame in answer_frames(number, result):
@@ -260,7 +264,7 @@ class Host:
 
     def _counters(self) -> dict[str, Any]:
         overflowed = sum(program.overflowed for program in self.nodes.values())
-        return {"messages": self.counts | {"overflowed": overflowed}, "own_delay_ms": self.own_delay.told()}
+        return {"messages": self.counts | {"overflowed": overflowed}, "own_delay_ms": self.own_delay.quantiles()}
 
     # -- nodes --------------------------------------------------------------------------------------------------------
 
@@ -270,19 +274,19 @@ class Host:
         try:
             program = Program(number, name, incarnation, self.setting.command, log, started_ns)
         except OSError as error:
-            foreign = (
+            reason = (
                 "it was built for another operating system or processor"
                 if error.errno == errno.ENOEXEC
                 else error.strerror
             )
-            self._tell("failed", number, incarnation, f"{self.setting.command[0]} cannot be started: {foreign}")
+            self._notify("failed", number, incarnation, f"{self.setting.command[0]} cannot be started: {reason}")
             return
         self.nodes[number] = program
         self._watch(program.output, lambda: self._on_output(program))
         self._watch(program.log.fileno(), lambda: self._on_log(program))
         self._watch(program.ended, lambda: self._on_end(program))
-        self._tell("started", number, incarnation, program.process.pid)
-        self._give(program, self._line(HOST, name, init_body(name, self.names)))
+        self._notify("started", number, incarnation, program.process.pid)
+        self._send_line(program, self._line(HOST, name, init_body(name, self.names)))
         self._await_reading(program)
 
     def _on_log(self, program: Program) -> None:
@@ -290,7 +294,7 @@ class Host:
             self._ignore(program.log.fileno())
 
     def _on_end(self, program: Program) -> None:
-        for _ in range(LAST_WORDS):
+        for _ in range(FINAL_READS):
             self._on_output(program)
         for fd in (program.output, program.log.fileno(), program.ended):
             self._ignore(fd)
@@ -301,25 +305,25 @@ class Host:
             del self.nodes[program.number]
         for client in [one for one in self.clients.values() if one.node == program.number]:
             self._hang_up(client)  # waiting clients learn that no answer will come
-        self._tell("exited", program.number, program.incarnation, program.process.returncode)
+        self._notify("exited", program.number, program.incarnation, program.process.returncode)
 
     def _mistake(self, program: Program, kind: str, text: str) -> None:
         if self.setting.one_mistake and kind in BAD_LINES:
-            program.unheard = True
-        if (program.number, kind) not in self.told:
-            self.told.add((program.number, kind))
+            program.ignored = True
+        if (program.number, kind) not in self._reported:
+            self._reported.add((program.number, kind))
             program.say(f"host: mistake: {text}")
-            self._tell("mistake", program.number, program.incarnation, kind, text)
+            self._notify("mistake", program.number, program.incarnation, kind, text)
 
-    def _give(self, program: Program, line: bytes) -> None:
+    def _send_line(self, program: Program, line: bytes) -> None:
         if self._log_received:
             self._log("recv", line)
-        if program.give(line):
-            self._at(time.monotonic_ns() + program.look_ns, self._give_more, program)
+        if program.send(line):
+            self._at(time.monotonic_ns() + program.poll_ns, self._send_backlog, program)
 
-    def _give_more(self, program: Program) -> None:
-        if self.nodes.get(program.number) is program and program.give_more():
-            self._at(time.monotonic_ns() + program.look_ns, self._give_more, program)
+    def _send_backlog(self, program: Program) -> None:
+        if self.nodes.get(program.number) is program and program.send_backlog():
+            self._at(time.monotonic_ns() + program.poll_ns, self._send_backlog, program)
 
     # -- messages -----------------------------------------------------------------------------------------------------
 
@@ -347,9 +351,9 @@ class Host:
             self._ignore(program.output)
             return
         if lines and program.early is not None:
-            self._bring_early(program)
+            self._deliver_held(program)
         for line in lines:
-            if program.unheard or not line.strip():
+            if program.ignored or not line.strip():
                 continue
             try:
                 message = read_envelope(line)
@@ -369,7 +373,7 @@ class Host:
         if dest in self.numbers:
             self.counts["between_nodes"] += 1
             line = self._line(message.src, dest, message.body)
-            self._carry(program.number, self.numbers[dest], kind, line)
+            self._route(program.number, self.numbers[dest], kind, line)
         elif dest in SERVICES:
             self.counts["with_services"] += 1
             self._log_arrived(message)
@@ -384,10 +388,10 @@ class Host:
         elif dest == HOST:
             self._on_answer(program, kind, in_reply_to, message.body)
         elif not is_client(dest):  # a reply to a client that gave up is legal
-            there = f"valid destinations are {', '.join((*self.names, *SERVICES))} and clients"
-            self._mistake(program, "dest", f"it sent to the unknown destination {dest!r}; {there}")
+            hint = f"valid destinations are {', '.join((*self.names, *SERVICES))} and clients"
+            self._mistake(program, "dest", f"it sent to the unknown destination {dest!r}; {hint}")
 
-    def _carry(self, source: int, target: int, kind: str, line: bytes) -> None:
+    def _route(self, source: int, target: int, kind: str, line: bytes) -> None:
         sent_ns = self._arrived_ns
         latency_ns = self.latencies.next_ns(self.names[source], self.names[target])
         fate = self.links.fate(source, target, sent_ns) if source != target else UNTOUCHED
@@ -396,7 +400,7 @@ class Host:
             self._record(source, target, kind, sent_ns, sent_ns + latency_ns, "lost")
         for extra_ns in fate:
             due_ns = sent_ns + latency_ns + extra_ns
-            if due_ns > self._looked_ns:
+            if due_ns > self._polled_ns:
                 self._at(due_ns, self._deliver, source, target, kind, line, sent_ns, due_ns)
             else:
                 self._deliver(source, target, kind, line, sent_ns, due_ns)
@@ -410,7 +414,7 @@ class Host:
         if program.early is not None:
             program.early.append((source, target, kind, line, sent_ns))
             return
-        self._give(program, line)
+        self._send_line(program, line)
         now_ns = time.monotonic_ns()
         self.own_delay.add(now_ns - due_ns)
         self._record(source, target, kind, sent_ns, now_ns, "delivered")
@@ -419,10 +423,12 @@ class Host:
         """A node that has read ``init`` and stays silent may be waiting for its peers."""
         if program.early is None or self.nodes.get(program.number) is not program:
             return
-        wait_ns, then = (SPEAKS_NS, self._bring_early) if program.has_read() else (READS_NS, self._await_reading)
+        wait_ns, then = (
+            (FIRST_OUTPUT_NS, self._deliver_held) if program.has_read() else (READ_POLL_NS, self._await_reading)
+        )
         self._at(time.monotonic_ns() + wait_ns, then, program)
 
-    def _bring_early(self, program: Program) -> None:
+    def _deliver_held(self, program: Program) -> None:
         """Deliver the peer messages that were held until the node first wrote."""
         early, program.early = program.early or [], None
         now_ns = time.monotonic_ns()
@@ -452,11 +458,11 @@ class Host:
             return
         due_ns = time.monotonic_ns() + self.latencies.next_ns(service, caller)
         line = self._line(service, caller, json.dumps(answer, separators=(",", ":")).encode())
-        self._at(due_ns, self._bring, self.numbers[caller], line)
+        self._at(due_ns, self._deliver_reply, self.numbers[caller], line)
 
-    def _bring(self, target: int, line: bytes) -> None:
+    def _deliver_reply(self, target: int, line: bytes) -> None:
         if target in self.nodes:
-            self._give(self.nodes[target], line)
+            self._send_line(self.nodes[target], line)
 
     def _on_answer(self, program: Program, kind: str, in_reply_to: Any, body: msgspec.Raw) -> None:
         """Handle a reply to the host's ``init`` or ``topology``."""
@@ -474,11 +480,11 @@ class Host:
             self._mistake(program, "answer", f"{kind} must have no extra fields, but it has {', '.join(more)}")
         program.initialized = True
         if asked == "init" and self.setting.workload == "broadcast":
-            advice = encode({"type": "topology", "msg_id": TOPOLOGY_ID, "topology": self.neighbours})
-            self._give(program, self._line(HOST, program.name, advice))
+            request = encode({"type": "topology", "msg_id": TOPOLOGY_ID, "topology": self.neighbours})
+            self._send_line(program, self._line(HOST, program.name, request))
             return
         program.ready = True
-        self._tell("ready", program.number, program.incarnation)
+        self._notify("ready", program.number, program.incarnation)
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
@@ -517,7 +523,7 @@ class Host:
                 asked = read_head(line).msg_id
                 self._answer(client, encode({"type": "error", "in_reply_to": asked, "code": code, "text": why}))
                 continue
-            self._give(program, self._line(client.name, program.name, line))
+            self._send_line(program, self._line(client.name, program.name, line))
             self.own_delay.add(time.monotonic_ns() - self._arrived_ns)
 
     def _answer(self, client: Client, body: bytes) -> None:
@@ -543,7 +549,7 @@ def load_process(setup: Setup, line: SeqQueue) -> int:
             log = os.open(Path(setup.directory) / "logs" / "clients.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
             os.dup2(log, 1)
             os.dup2(log, 2)
-            name_this_process("clients")
+            set_process_name("clients")
             with suppress(EOFError):
                 carry_load(line, setup.plan, setup.cluster, line.get().decode(), setup.directory)
             code = 0
@@ -552,13 +558,13 @@ def load_process(setup: Setup, line: SeqQueue) -> int:
         os._exit(code)
 
 
-def be_served_first() -> None:
+def raise_priority() -> None:
     """Raise the host's priority if allowed, so that a busy machine does not delay messages. Nodes do not inherit it."""
     try:
         os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))
     except OSError:
         with suppress(OSError):  # only root may
-            os.nice(-PREFERRED)
+            os.nice(-NICE_BOOST)
 
 
 def main() -> None:
@@ -570,9 +576,9 @@ def main() -> None:
     gc.freeze()
     load_pid = load_process(setup, load)
     load.close()
-    be_served_first()
+    raise_priority()
     host = Host(line, setup)
-    host.look_after(load_pid)
+    host.watch_load(load_pid)
     try:
         with suppress(EOFError):
             host.run()

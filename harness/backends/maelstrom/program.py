@@ -23,16 +23,16 @@ FAR_BEHIND = 1000
 """The backlog, in lines, at which a program counts as far behind."""
 MOST_WAITING = 100_000
 """The most lines buffered for a program that does not read. Further ones are lost."""
-FIRST_LOOK_NS, LAST_LOOK_NS = 200_000, 5_000_000
+FIRST_POLL_NS, LONGEST_POLL_NS = 200_000, 5_000_000
 """The first and longest intervals for polling a pipe that the program has not emptied."""
-LAST_WORDS = 16
+FINAL_READS = 16
 """The most reads of a dead program's output, since its children may keep printing."""
 SAID_LINES = 5
-LOOKED_AT = 200
-"""The lines read from the end of its log."""
-_PLACE = re.compile(r"\s+(at |\.\.\. \d+ more)")
-_NOTHING = bytes(struct.calcsize("i"))
-"""What the kernel answers for an empty pipe."""
+SEARCHED_LINES = 200
+"""How many lines from the end of its log are searched."""
+_STACK_FRAME = re.compile(r"\s+(at |\.\.\. \d+ more)")
+_EMPTY = bytes(struct.calcsize("i"))
+"""The result of FIONREAD for an empty pipe."""
 
 
 class Program:
@@ -48,9 +48,9 @@ class Program:
         """It has answered ``init`` and any ``topology``."""
         self.early: list[tuple[int, int, str, bytes, int]] | None = []
         """Peer messages held until it first writes; None afterwards."""
-        self.unheard = False
+        self.ignored = False
         """Its output is ignored from now on."""
-        said, say = os.pipe2(os.O_CLOEXEC)
+        log_read, say = os.pipe2(os.O_CLOEXEC)
         try:
             self.process = subprocess.Popen(
                 command,
@@ -59,11 +59,11 @@ class Program:
                 stderr=say,
                 bufsize=0,
                 process_group=0,
-                preexec_fn=_begin,
+                preexec_fn=_prepare_child,
                 env=environment(),
             )
         except OSError:
-            os.close(said)
+            os.close(log_read)
             raise
         finally:
             os.close(say)
@@ -71,17 +71,17 @@ class Program:
         self.input, self.output = self.process.stdin.fileno(), self.process.stdout.fileno()
         os.set_blocking(self.input, False)
         os.set_blocking(self.output, False)
-        self.log = NodeOutput(said, log, {}, since_ns)
+        self.log = NodeOutput(log_read, log, {}, since_ns)
         self.ended = os.pidfd_open(self.process.pid)
         self.rest = b""
         """The incomplete last line."""
         self.waiting: deque[bytes] = deque()
-        self.look_ns = 0
-        """How long to wait until the next look at its pipe."""
+        self.poll_ns = 0
+        """The delay until its input pipe is polled again."""
         self.overflowed = 0
 
-    def give(self, line: bytes) -> bool:
-        """Write or buffer a line. Returns whether ``give_more`` must be called after ``look_ns``."""
+    def send(self, line: bytes) -> bool:
+        """Write or buffer a line. Returns whether ``send_backlog`` must be called after ``poll_ns``."""
         if self.waiting:
             if len(self.waiting) < MOST_WAITING:
                 self.waiting.append(line)
@@ -92,16 +92,16 @@ class Program:
         if not rest:
             return False
         self.waiting.append(rest)
-        self.look_ns = FIRST_LOOK_NS
+        self.poll_ns = FIRST_POLL_NS
         return True
 
-    def give_more(self) -> bool:
+    def send_backlog(self) -> bool:
         """Write more of the buffered input."""
         waiting = self.waiting
         if not self.has_read() and len(waiting) <= FAR_BEHIND:
-            self.look_ns = min(2 * self.look_ns, LAST_LOOK_NS)
+            self.poll_ns = min(2 * self.poll_ns, LONGEST_POLL_NS)
             return True
-        self.look_ns = FIRST_LOOK_NS
+        self.poll_ns = FIRST_POLL_NS
         while waiting:
             waiting[0] = self._write(waiting[0])
             if waiting[0]:
@@ -112,7 +112,7 @@ class Program:
         return bool(waiting)
 
     def lines(self) -> list[bytes] | None:
-        """Its new output lines; None at the end of its output."""
+        """Return its new output lines, or None at the end of its output."""
         try:
             data = os.read(self.output, 1 << 18)
         except BlockingIOError:
@@ -124,7 +124,7 @@ class Program:
 
     def close(self) -> None:
         self.process.wait()
-        for _ in range(LAST_WORDS):
+        for _ in range(FINAL_READS):
             if self.log.read() is None:
                 break
         self.log.close()
@@ -138,7 +138,7 @@ class Program:
 
     def has_read(self) -> bool:
         try:
-            return fcntl.ioctl(self.input, termios.FIONREAD, _NOTHING) == _NOTHING
+            return fcntl.ioctl(self.input, termios.FIONREAD, _EMPTY) == _EMPTY
         except OSError:
             return True
 
@@ -152,19 +152,19 @@ class Program:
             return b""  # it has ended, or reads no more
 
 
-def said_last(log: Path) -> list[str]:
-    """A dead program's last output, without the stack frames that Java and JavaScript print after the reason."""
-    lines = last_lines(log, LOOKED_AT)
-    return ([line for line in lines if not _PLACE.match(line)] or lines)[-SAID_LINES:]
+def last_output(log: Path) -> list[str]:
+    """Return a dead program's last output, without the stack frames that Java and JavaScript print after the reason."""
+    lines = last_lines(log, SEARCHED_LINES)
+    return ([line for line in lines if not _STACK_FRAME.match(line)] or lines)[-SAID_LINES:]
 
 
 def environment() -> dict[str, str]:
-    """The environment without settings that would hide a missing flush on this machine only."""
+    """Return the environment without settings that would hide a missing flush on this machine only."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}
 
 
-def _begin() -> None:
+def _prepare_child() -> None:
     die_with_parent()
-    preferred = os.getpriority(os.PRIO_PROCESS, 0)
-    if preferred < 0:  # only the host has a raised priority
-        os.nice(-preferred)
+    priority = os.getpriority(os.PRIO_PROCESS, 0)
+    if priority < 0:  # only the host has a raised priority
+        os.nice(-priority)

@@ -26,7 +26,7 @@ BUSY_SHARE = 0.05
 """A program that uses more of a processor than this is not idle."""
 
 
-class Stillness:
+class IdleDetector:
     """Detects an idle program. Waiting for a processor or a disk does not count as idle."""
 
     def __init__(self) -> None:
@@ -36,24 +36,24 @@ class Stillness:
         self.idle_s = 0.0
         """How long the last polled program has been idle."""
         self.used_s = 0.0
-        """Processor time that it has used in all."""
+        """Its total processor time."""
 
-    def look(self, who: str, processes: Iterable[psutil.Process]) -> bool:
+    def poll(self, who: str, processes: Iterable[psutil.Process]) -> bool:
         """Poll a program. Returns True once it has been idle for ``IDLE_S``."""
-        used_s, at_work = 0.0, who != self._who
+        used_s, busy = 0.0, who != self._who
         for process in processes:
             with suppress(psutil.Error):
                 times = process.cpu_times()
                 used_s += times.user + times.system
-                at_work |= is_at_work(process.pid)
+                busy |= is_busy(process.pid)
         now_s = time.monotonic()
-        if at_work or used_s - self._used_s > BUSY_SHARE * max(now_s - self._since_s, IDLE_S):
+        if busy or used_s - self._used_s > BUSY_SHARE * max(now_s - self._since_s, IDLE_S):
             self._who, self._since_s, self._used_s = who, now_s, used_s
         self.used_s, self.idle_s = used_s, now_s - self._since_s
         return self.idle_s > IDLE_S
 
 
-def is_at_work(pid: int) -> bool:
+def is_busy(pid: int) -> bool:
     """Whether one of its threads runs, or waits for a processor or a disk. The first one of a JVM always sleeps."""
     for thread in Path(f"/proc/{pid}/task").glob("*/stat"):
         with suppress(OSError):  # it has ended
@@ -63,13 +63,13 @@ def is_at_work(pid: int) -> bool:
 
 
 def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: float) -> bytes:
-    """What the copy writes in reply to ``init`` before it goes idle."""
+    """Return what the copy writes in reply to ``init`` before it goes idle."""
     assert copy.stdin is not None and copy.stdout is not None
     copy.stdin.write(init)
-    stillness, until_s = Stillness(), time.monotonic() + limit_s
+    detector, until_s = IdleDetector(), time.monotonic() + limit_s
     while not select.select([copy.stdout], [], [], 0.1)[0]:
         process = psutil.Process(copy.pid)
-        if stillness.look("copy", [process, *process.children(recursive=True)]):
+        if detector.poll("copy", [process, *process.children(recursive=True)]):
             break  # it may have replied and gone idle since the last poll
         if time.monotonic() > until_s:
             raise subprocess.TimeoutExpired(copy.args, limit_s)
@@ -77,7 +77,7 @@ def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: fl
 
 
 def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> str:
-    """The diagnosis from running a copy of the program, or "" if there is none. ``starts_s``: how long it took to start."""
+    """Run a copy of the program, and return the diagnosis or "". ``starts_s`` is how long the original took to start."""
     with subprocess.Popen(
         command,
         stdin=subprocess.PIPE,
@@ -91,15 +91,15 @@ def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> st
             early = _before_end_of_input(copy, init, COPY_S + 2 * starts_s)
             if b"\n" in early:
                 return ""  # it flushes, so the original is merely slow
-            said = early + copy.communicate(None, COPY_S)[0]
+            output = early + copy.communicate(None, COPY_S)[0]
         except (subprocess.TimeoutExpired, BrokenPipeError):
             return ""
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(copy.pid, signal.SIGKILL)
-    if b"init_ok" not in said:
+    if b"init_ok" not in output:
         return ""
-    if not said.endswith(b"\n"):
+    if not output.endswith(b"\n"):
         return "its reply to init does not end with a newline; end every message with one"
     return (
         "it answers init only when its input ends: flush standard output after each message "

@@ -42,12 +42,12 @@ def _try_in_a_child() -> str:
 
 
 def _probe() -> str:
-    from harness.backends.boxes.namespaces import leave_the_machine, mount
+    from harness.backends.boxes.namespaces import mount, unshare_all
     from harness.backends.boxes.network import make_box, node_address
     from harness.backends.virtual import seccomp, tracee
 
     try:
-        leave_the_machine()
+        unshare_all()
     except OSError as error:
         return (
             f"user namespaces are forbidden ({error.strerror}). In Docker, add --security-opt seccomp=unconfined; on Ubuntu, "

@@ -24,7 +24,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import NoReturn
 
-from harness.backends.boxes.namespaces import die_with_parent, leave_the_machine, name_this_process
+from harness.backends.boxes.namespaces import die_with_parent, set_process_name, unshare_all
 from harness.backends.virtual.client_starter import ClientStarter
 from harness.backends.virtual.limits import LimitExceeded
 from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Setup
@@ -38,7 +38,7 @@ STACK_BYTES = 8 << 20
 
 def launch_tracers(requests: socket.socket, packages: list[str], began_s: float) -> None:
     """Until the harness is gone. A request is three descriptors: for calls, for heartbeats, and for traced calls."""
-    name_this_process("torture-launch")
+    set_process_name("torture-launch")
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the clients' process reports it
             importlib.import_module(name)
@@ -68,7 +68,7 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         os.dup2(output, 1)
         claim = socket.socket(socket.AF_UNIX)  # in the host's network namespace
-        leave_the_machine()
+        unshare_all()
         die_with_parent()
         if (pid := os.fork()) == 0:
             die_with_parent()
@@ -107,7 +107,7 @@ def _take_a_core(claim: socket.socket, starter: int) -> None:
 
 
 def _serve(line: Connection, heartbeats: int, claim: socket.socket) -> None:
-    name_this_process("torture-tracer")
+    set_process_name("torture-tracer")
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     with suppress(ValueError):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.maelstrom.program import said_last
+from harness.backends.maelstrom.program import last_output
 from harness.errors import UserError
 from harness.maelstrom.command_line import command_at, maelstrom_words, program_at
 from harness.maelstrom.messages import explain_malformed
@@ -120,7 +120,7 @@ def test_crash_reason_comes_before_the_stack_trace(tmp_path: Path) -> None:
     log = tmp_path / "n0.1.log"
     places = [f"    0.204 \tat Node.step{number}(Node.java:{number})" for number in range(50)]
     log.write_text("\n".join(["    0.203 Exception in thread main: no such host", *places, "    0.204 \t... 3 more"]))
-    assert said_last(log) == ["Exception in thread main: no such host"]
+    assert last_output(log) == ["Exception in thread main: no such host"]
 
 
 @pytest.mark.parametrize(

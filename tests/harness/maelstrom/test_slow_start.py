@@ -14,7 +14,7 @@ import pytest
 from harness.backends.maelstrom import silence
 from harness.backends.maelstrom.backend import MaelstromBackend
 from harness.backends.maelstrom.host import Host
-from harness.backends.maelstrom.silence import is_at_work
+from harness.backends.maelstrom.silence import is_busy
 from harness.systems.maelstrom import Maelstrom
 from nemesis.plan import Cluster, Plan, SystemUsed
 
@@ -46,8 +46,8 @@ def test_busy_node_is_detected_during_start(program: str, works: bool) -> None:
         assert running.stdout is not None
         running.stdout.readline()
         try:
-            assert any(is_at_work(running.pid) == works for _ in range(100_000))
-            assert is_at_work(running.pid) == works
+            assert any(is_busy(running.pid) == works for _ in range(100_000))
+            assert is_busy(running.pid) == works
         finally:
             running.kill()
 
@@ -62,7 +62,7 @@ def test_others_wait_until_a_node_has_read_init() -> None:
     host._await_reading(program)
     program.has_read = lambda: True
     host._await_reading(program)
-    assert planned == [host._await_reading, host._bring_early]
+    assert planned == [host._await_reading, host._deliver_held]
     program.early = None
     host._await_reading(program)
     assert len(planned) == 2
@@ -91,5 +91,5 @@ def test_program_that_flushes_gets_no_advice_to_flush(monkeypatch: pytest.Monkey
         time.sleep(1)
         return True
 
-    monkeypatch.setattr(silence.Stillness, "look", late_look)
+    monkeypatch.setattr(silence.IdleDetector, "look", late_look)
     assert silence.why_silent(["sh", "-c", "read line; sleep 0.15; echo init_ok; read line"], b"init\n") == ""

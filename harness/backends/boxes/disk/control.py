@@ -2,7 +2,7 @@
 
 A process that is blocked on the disk dies only when its request is answered, so faults must follow this order:
 
-    kill          SIGKILL to the whole program, ``let_go()``, wait for its death
+    kill          SIGKILL to the whole program, ``release_all()``, wait for its death
     power cut     SIGKILL to each process (or it sees EIO), ``power_off()``, wait for its death, ``power_cut(…)``
     wipe, damage  the same with ``wipe()`` or ``corrupt(…)``; the mount stays
 """
@@ -25,12 +25,12 @@ from nemesis.sites import FILE
 ANSWER_S = 60.0
 """Longest wait for an answer; a power cut on gigabytes takes seconds."""
 CLOSE_S = 1.0
-"""A server that has not begun to close within this time is given up."""
+"""How long to wait for a server to begin closing."""
 MESSAGE_BYTES_MAX = 1 << 16
 
 Moment = Literal["appended", "synced"]
 MOMENTS: tuple[Moment, ...] = ("appended", "synced")
-"""The watchable events: an unsynced write, and a finished sync whose caller has not been told yet."""
+"""The events that a trigger can wait for: an unsynced write, and a finished sync that has not returned to its caller yet."""
 
 
 class DiskGone(HarnessFault):
@@ -38,18 +38,18 @@ class DiskGone(HarnessFault):
 
 
 class DiskEvent(msgspec.Struct, frozen=True, tag=True):
-    """A watched moment. The disk stands still until ``go_on``, ``let_go`` or ``power_off``."""
+    """A watched event. The disk is blocked until ``go_on``, ``release_all`` or ``power_off``."""
 
     kind: str
     """One of ``MOMENTS``, or a file site."""
     number: int
     """Which write or sync of this disk, counted from 1."""
     file: str
-    """Its name when it was made or last renamed; empty for the top folder."""
+    """The file's latest name; empty for the root directory."""
 
 
-class Order(msgspec.Struct, frozen=True, tag=True):
-    """``name``: a method of the server's ``Orders``."""
+class Command(msgspec.Struct, frozen=True, tag=True):
+    """``name`` is one of ``server.OPERATIONS``."""
 
     name: str
     arguments: list[Any]
@@ -61,15 +61,15 @@ class Answer(msgspec.Struct, frozen=True, tag=True):
 
 
 encode = msgspec.msgpack.Encoder().encode
-decode_order = msgspec.msgpack.Decoder(Order).decode
+decode_command = msgspec.msgpack.Decoder(Command).decode
 decode_notice = msgspec.msgpack.Decoder(DiskEvent | Answer).decode
 
 
 class DiskControl:
-    """One disk, from outside. Not for several threads."""
+    """The harness's handle on one disk. It is not thread-safe."""
 
     def __init__(self, control: socket.socket) -> None:
-        """``control``: one end of a SOCK_SEQPACKET pair whose other end ``server.serve`` has."""
+        """``control`` is one end of a SOCK_SEQPACKET pair. ``server.serve`` has the other."""
         control.setblocking(False)
         self._socket = control
         self._events: deque[DiskEvent] = deque()
@@ -84,7 +84,7 @@ class DiskControl:
         return bool(self._events)
 
     def read_events(self) -> list[DiskEvent]:
-        """What was reported since the last call. Never waits. Raises DiskGone."""
+        """Return the events since the last call, without waiting. Raises DiskGone."""
         while (notice := self._read()) is not None:
             if isinstance(notice, DiskEvent):
                 self._events.append(notice)
@@ -95,42 +95,41 @@ class DiskControl:
         return events
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Report these moments from now on, and no others; words that are no moments of a disk are passed over."""
+        """Report these kinds of event from now on, and no others. Kinds that do not concern disks are ignored."""
         self.ask("watch", sorted(kind for kind in kinds if kind in MOMENTS or kind.startswith(FILE)))
 
     def sites_seen(self) -> list[tuple[str, int]]:
-        """Each file site since the previous call, and how often it was reached."""
+        """Return each file site reached since the previous call, with its count."""
         return [(site, times) for _, site, times in self.ask("sites_seen")]
 
     def ping(self) -> None:
-        """Returns when the server has answered."""
         self.ask("ping")
 
     def go_on(self, kind: str = "", number: int = 0) -> None:
         """Release the request that is held at this event, or at any if none is named. No effect if it is not held any more."""
         self.ask("go_on", kind, number)
 
-    def let_go(self) -> None:
-        """Answer all that waits (an operation held at a watched moment, slow syncs), so that a killed program can die."""
-        self.ask("let_go")
+    def release_all(self) -> None:
+        """Complete all held operations and slow syncs, so that a killed program can exit."""
+        self.ask("release_all")
 
     def power_off(self) -> None:
-        """From now on nothing changes the disk: every operation fails with EIO, until ``power_cut`` or ``wipe``."""
+        """Fail every operation with EIO until ``power_cut`` or ``wipe``."""
         self.ask("power_off")
 
     def power_cut(self, unsynced: str, seed: str) -> Evidence:
-        """Take back what was not synced, as ``unsynced`` says (lost, torn, garbled, scattered, kept); then the power is on."""
-        return self._treat("power_cut", unsynced, seed)
+        """Undo the unsynced changes as ``unsynced`` says (lost, torn, garbled, scattered, kept), and restore the power."""
+        return self._damage("power_cut", unsynced, seed)
 
     def wipe(self) -> Evidence:
-        return self._treat("wipe")
+        return self._damage("wipe")
 
     def corrupt(self, seed: str, newest: bool = False) -> Evidence:
-        """Flip one bit of what was synced; ``newest``: of the write that was synced last."""
-        return self._treat("corrupt", seed, newest)
+        """Flip one bit of synced data; with ``newest``, of the write that was synced last."""
+        return self._damage("corrupt", seed, newest)
 
     def set_full(self, on: bool) -> None:
-        """What needs more room fails with ENOSPC."""
+        """While this is on, operations that need space fail with ENOSPC."""
         self.ask("set_full", on)
 
     def sync_error(self, on: bool) -> None:
@@ -139,12 +138,12 @@ class DiskControl:
         self.ask("sync_error", on)
 
     def slow_sync(self, delay_ns: int) -> None:
-        """Every sync takes so much longer; 0 = as usual."""
+        """Add this delay to every sync."""
         self.ask("slow_sync", delay_ns)
 
     def counts(self) -> dict[str, int]:
-        """Since the server began: writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed, holds_expired;
-        and now: unsynced_bytes, unsynced_names."""
+        """Return the totals of writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed and holds_expired,
+        and the current unsynced_bytes and unsynced_names."""
         counts: dict[str, int] = self.ask("counts")
         return counts
 
@@ -159,14 +158,14 @@ class DiskControl:
             self._socket.close()
         return True
 
-    def _treat(self, name: str, *arguments: Any) -> Evidence:
+    def _damage(self, name: str, *arguments: Any) -> Evidence:
         evidence: Evidence = self.ask(name, *arguments)
         return evidence
 
     def ask(self, name: str, *arguments: Any, within_s: float = ANSWER_S) -> Any:
         """Carry out one of ``server.OPERATIONS``. Raises DiskGone."""
         try:
-            self._socket.send(encode(Order(name, list(arguments))))
+            self._socket.send(encode(Command(name, list(arguments))))
         except OSError as error:
             raise DiskGone(f"the disk server has exited ({error.strerror})") from error
         self._unanswered += 1
@@ -196,7 +195,7 @@ class DiskControl:
         return bool(poll.poll(max(0.0, timeout_s) * 1000))
 
     def _read(self) -> DiskEvent | Answer | None:
-        """None: nothing there yet."""
+        """Return None if no message has arrived."""
         try:
             data = self._socket.recv(MESSAGE_BYTES_MAX)
         except BlockingIOError:

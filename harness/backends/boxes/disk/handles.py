@@ -12,30 +12,30 @@ class Handles:
     def __init__(self) -> None:
         self._last = 0
         self._open: dict[Inode, set[int]] = {}
-        self._owe_error: set[int] = set()
+        self._pending_errors: set[int] = set()
 
     def open(self, inode: Inode) -> int:
-        """A number that is never used again."""
+        """Return a new handle. Handles are never reused."""
         self._last += 1
         self._open.setdefault(inode, set()).add(self._last)
         return self._last
 
     def close(self, inode: Inode, handle: int) -> bool:
-        """Returns whether it was the file's last one; then call ``Volume.evict``."""
-        self._owe_error.discard(handle)
+        """Return whether it was the file's last handle. If so, the caller must call ``Volume.evict``."""
+        self._pending_errors.discard(handle)
         handles = self._open.get(inode, set())
         handles.discard(handle)
         return not handles and self._open.pop(inode, None) is not None
 
     def close_all(self) -> None:
         self._open.clear()
-        self._owe_error.clear()
+        self._pending_errors.clear()
 
     def writeback_failed(self, inode: Inode) -> None:
-        self._owe_error |= self._open.get(inode, set())
+        self._pending_errors |= self._open.get(inode, set())
 
     def take_error(self, handle: int) -> bool:
         """Whether a sync of this description must fail."""
-        owed = handle in self._owe_error
-        self._owe_error.discard(handle)
-        return owed
+        pending = handle in self._pending_errors
+        self._pending_errors.discard(handle)
+        return pending

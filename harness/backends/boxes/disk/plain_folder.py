@@ -12,10 +12,10 @@ from pathlib import Path
 from harness.backends.boxes.disk.volume import Inode, Volume
 
 STORE = ".torture-disk"
-"""Inside the folder, while it is served: the bytes of its files, by number."""
+"""The subdirectory that holds the file contents, by inode number, while the disk is mounted."""
 
 
-def take_in(folder: Path, uid: int, gid: int) -> Volume:
+def import_folder(folder: Path, uid: int, gid: int) -> Volume:
     """Import the folder as synced data. Raises FileExistsError if a killed server has left it without file names."""
     store = folder / STORE
     if store.exists():
@@ -25,44 +25,44 @@ def take_in(folder: Path, uid: int, gid: int) -> Volume:
     volume = Volume(store, uid, gid)
     known: dict[int, Inode] = {}
     for path in found:
-        _take(volume, volume.top, path, known)
+        _import(volume, volume.top, path, known)
     volume.all_synced()
     return volume
 
 
-def _take(volume: Volume, folder: Inode, path: Path, known: dict[int, Inode]) -> None:
-    seen, name = path.lstat(), os.fsencode(path.name)
-    if seen.st_ino in known:
-        volume.link(known[seen.st_ino], folder, name)
+def _import(volume: Volume, folder: Inode, path: Path, known: dict[int, Inode]) -> None:
+    status, name = path.lstat(), os.fsencode(path.name)
+    if status.st_ino in known:
+        volume.link(known[status.st_ino], folder, name)
         path.unlink()
         return
-    inode = volume.make(folder, name, seen.st_mode, volume.top.uid, volume.top.gid)
-    inode.mtime_ns = seen.st_mtime_ns
-    if stat.S_ISDIR(seen.st_mode):
-        for below in sorted(path.iterdir()):
-            _take(volume, inode, below, known)
+    inode = volume.make(folder, name, status.st_mode, volume.top.uid, volume.top.gid)
+    inode.mtime_ns = status.st_mtime_ns
+    if stat.S_ISDIR(status.st_mode):
+        for child in sorted(path.iterdir()):
+            _import(volume, inode, child, known)
         path.rmdir()
-    elif stat.S_ISREG(seen.st_mode):
-        known[seen.st_ino] = inode
-        inode.size = seen.st_size
+    elif stat.S_ISREG(status.st_mode):
+        known[status.st_ino] = inode
+        inode.size = status.st_size
         volume.replace_bytes(inode, path)
     else:
-        if stat.S_ISLNK(seen.st_mode):
+        if stat.S_ISLNK(status.st_mode):
             inode.target = os.fsencode(path.readlink())
         path.unlink()
 
 
-def give_back(volume: Volume, folder: Path) -> None:
+def export_folder(volume: Volume, folder: Path) -> None:
     """Put all files under their names again, as the program saw them last. Sockets are left out."""
     volume.close()
-    placed: dict[Inode, Path] = {}
+    exported: dict[Inode, Path] = {}
     waiting = [(volume.top, folder)]
     while waiting:
-        above, place = waiting.pop()
-        for name, inode in above.entries.items():
-            path = place / os.fsdecode(name)
-            if inode in placed:
-                path.hardlink_to(placed[inode])
+        parent, directory = waiting.pop()
+        for name, inode in parent.entries.items():
+            path = directory / os.fsdecode(name)
+            if inode in exported:
+                path.hardlink_to(exported[inode])
                 continue
             if inode.is_folder:
                 path.mkdir()
@@ -72,7 +72,7 @@ def give_back(volume: Volume, folder: Path) -> None:
                 volume.path(inode).rename(path)
                 path.chmod(stat.S_IMODE(inode.mode))
                 os.utime(path, ns=(inode.atime_ns, inode.mtime_ns))
-                placed[inode] = path
+                exported[inode] = path
             elif stat.S_ISLNK(inode.mode):
                 path.symlink_to(os.fsdecode(inode.target))
     for left in volume.store.iterdir():

@@ -1,6 +1,7 @@
-"""The messages of the FUSE protocol (version 7.31) that our server uses, with the numbers and layouts of ``linux/fuse.h``.
+"""The messages of the FUSE protocol (version 7.31) that the server uses, with the numbers and layouts of ``linux/fuse.h``.
 
-A request is a ``REQUEST`` head and a body, an answer an ``ANSWER`` head and a body. Numbers have the machine's own byte order.
+A request is a ``REQUEST`` header and a body; an answer is an ``ANSWER`` header and a body. Numbers are in native byte
+order. The docstring of each layout lists its fields.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ class Operation(IntEnum):
 
 
 class Ability(IntFlag):
-    """What kernel and server can agree on in INIT."""
+    """The features that the kernel and the server negotiate in INIT."""
 
     ASYNC_READ = 1 << 0
     BIG_WRITES = 1 << 5
@@ -68,7 +69,7 @@ class Ability(IntFlag):
 
 
 class Valid(IntFlag):
-    """Which fields of SETATTR count."""
+    """The fields that a SETATTR request sets."""
 
     MODE = 1 << 0
     UID = 1 << 1
@@ -82,7 +83,7 @@ class Valid(IntFlag):
 
 
 class Notice(IntEnum):
-    """What the server may tell unasked, in place of the error of an answer whose ``unique`` is 0."""
+    """Notifications to the kernel. The code replaces the error of an answer whose ``unique`` is 0."""
 
     INVALIDATE_INODE = 2
     INVALIDATE_ENTRY = 3
@@ -112,7 +113,7 @@ IOCTL = Struct("=QII")
 """handle, flags, command; more follows that we do not need"""
 IOCTL_DONE = bytes(16)
 SYNC_ALL = 0x7401
-"""Our own ioctl, _IO('t', 1): syncfs(2), which the kernel does not pass on to a FUSE server."""
+"""A private ioctl, _IO('t', 1), that stands for syncfs(2). The kernel does not pass that call on to a FUSE server."""
 MKNOD = Struct("=IIII")
 """mode, device, umask, padding; the name follows"""
 MKDIR = Struct("=II")
@@ -130,7 +131,7 @@ READ = Struct("=QQI")
 WRITE = Struct("=QQIIQII")
 """handle, offset, size, flags of the write, lock owner, flags of the open file, padding; the bytes follow"""
 WRITE_FROM_MAPPING = 1
-"""Flag of a write: the kernel writes back a page of its cache; here only those of shared mappings wait there."""
+"""A write flag: the kernel is writing back a cached page, which here happens only for shared mappings."""
 WRITTEN = Struct("=II")
 """size, padding"""
 ALLOCATE = Struct("=QQQII")
@@ -151,12 +152,12 @@ FORGET_ONE = Struct("=QQ")
 
 
 def invalidate_inode(node: int) -> bytes:
-    """Tells the kernel to forget attributes and bytes."""
+    """Return a notification that invalidates an inode's cached attributes and data."""
     return _notice(Notice.INVALIDATE_INODE, Struct("=Qqq").pack(node, 0, 0))
 
 
 def invalidate_entry(folder: int, name: bytes) -> bytes:
-    """Tells the kernel to forget a name, and all below it."""
+    """Return a notification that invalidates a cached name and everything below it."""
     return _notice(Notice.INVALIDATE_ENTRY, Struct("=QII").pack(folder, len(name), 0) + name + b"\0")
 
 

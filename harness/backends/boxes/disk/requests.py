@@ -19,13 +19,13 @@ from harness.backends.boxes.disk.volume import NAME_BYTES_MAX, Inode, Volume
 WRITE_BYTES_MAX = 1 << 20
 PAGES_MAX = 256
 VALID_S = 1 << 20
-"""How long the kernel may believe what it knows: nobody else changes the disk, and a power cut tells it."""
+"""How long the kernel may cache names and attributes. Only a power cut changes them behind its back, and invalidates them."""
 _ABILITIES = sum(Ability) - Ability.ASYNC_DIO
 """With ASYNC_DIO, ``io_submit`` on a file with O_DSYNC asks for no sync, so none could fail or be slow."""
 _SEEK_DATA_OR_HOLE = (os.SEEK_DATA, os.SEEK_HOLE)
 
 Reply = bytes | None
-"""None: answered later, or never."""
+"""None means that the request is answered later, or never."""
 
 
 class Requests:
@@ -33,7 +33,7 @@ class Requests:
         self.volume = volume
         self.uid = self.gid = 0
         self.nodes: dict[int, Inode] = {ROOT_NODE: volume.top}
-        """What the kernel knows, by its numbers, which are never used again."""
+        """The inodes that the kernel knows, by node id. Ids are never reused."""
         self.last_node = ROOT_NODE
         self.listings: dict[int, list[tuple[bytes, Inode | None]]] = {}
         self.last_listing = 0
@@ -52,7 +52,7 @@ class Requests:
             Operation.RENAME2: self.rename_by_flags,
             Operation.LINK: self.link,
             Operation.READ: self.read,
-            Operation.STATFS: self.tell_room,
+            Operation.STATFS: self.report_space,
             Operation.OPEN: self.open,
             Operation.INIT: self.begin,
             Operation.OPENDIR: self.open_folder,
@@ -73,7 +73,7 @@ class Requests:
         return inode
 
     def forget_all(self) -> None:
-        """The kernel is told to forget all it knows but the top folder."""
+        """Drop all node ids except the root's. The caller invalidates them in the kernel."""
         self.listings.clear()
         self.handles.close_all()
         for node, inode in list(self.nodes.items()):
@@ -85,12 +85,12 @@ class Requests:
 
     def look_up(self, folder: Inode, body: memoryview) -> Reply:
         inode = folder.entries.get(_name(body))
-        if inode is None:  # node 0: remember that there is none
+        if inode is None:  # node 0 makes the kernel cache the negative result
             return protocol.ENTRY.pack(0, 0, VALID_S, VALID_S, 0, 0) + _attributes(folder)
         return self.entry(inode)
 
     def entry(self, inode: Inode) -> bytes:
-        """Tells the kernel of a file; it says FORGET in the end."""
+        """Return the entry for an inode and count the lookup, which the kernel later releases with FORGET."""
         if not inode.lookups:
             self.last_node += 1
             inode.node = self.last_node
@@ -187,14 +187,14 @@ class Requests:
         return self._list(folder, body, with_attributes=True)
 
     def _list(self, folder: Inode, body: memoryview, with_attributes: bool) -> bytes:
-        """From a copy that is made when reading begins, so that changes meanwhile hide no other name."""
+        """List a snapshot taken at the first read, so that concurrent changes hide no other name."""
         handle, offset, size = protocol.READ.unpack_from(body)
         if not offset:
             self.listings[handle] = [(b".", None), (b"..", None), *folder.entries.items()]
         listing = self.listings.get(handle, [])
         answer = bytearray()
-        for place in range(offset, len(listing)):
-            name, inode = listing[place]
+        for index in range(offset, len(listing)):
+            name, inode = listing[index]
             if inode is not None and folder.entries.get(name) is not inode:
                 continue  # removed meanwhile
             length = protocol.DIRECTORY_ENTRY.size + len(name)
@@ -204,7 +204,7 @@ class Requests:
             if with_attributes:
                 answer += self.entry(inode) if inode is not None else bytes(_ENTRY_BYTES)
             shown = inode or folder
-            head = protocol.DIRECTORY_ENTRY.pack(shown.number, place + 1, len(name), shown.mode >> 12)
+            head = protocol.DIRECTORY_ENTRY.pack(shown.number, index + 1, len(name), shown.mode >> 12)
             answer += (head + name).ljust(length, b"\0")
         return bytes(answer)
 
@@ -248,7 +248,7 @@ class Requests:
     def seek(self, inode: Inode, body: memoryview) -> Reply:
         _, offset, whence, _ = protocol.SEEK.unpack_from(body)
         if whence not in _SEEK_DATA_OR_HOLE:
-            raise OSError(errno.EINVAL, "the kernel does the others")
+            raise OSError(errno.EINVAL, "the kernel handles other seeks")
         return protocol.SOUGHT.pack(self.volume.seek(inode, offset, whence))
 
     def open(self, inode: Inode, body: memoryview) -> bytes:
@@ -267,12 +267,20 @@ class Requests:
             *protocol.VERSION, readahead, offered & _ABILITIES, 64, 48, WRITE_BYTES_MAX, 1, PAGES_MAX, 0, 0
         )
 
-    def tell_room(self, inode: Inode, body: memoryview) -> Reply:
-        room = os.statvfs(self.volume.store)
+    def report_space(self, inode: Inode, body: memoryview) -> Reply:
+        space = os.statvfs(self.volume.store)
         self.volume.refused += self.volume.full  # a program may stop because it sees no free space
-        free, available = (0, 0) if self.volume.full else (room.f_bfree, room.f_bavail)
+        free, available = (0, 0) if self.volume.full else (space.f_bfree, space.f_bavail)
         return protocol.FILE_SYSTEM.pack(
-            room.f_blocks, free, available, room.f_files, room.f_ffree, room.f_bsize, NAME_BYTES_MAX, room.f_frsize, 0
+            space.f_blocks,
+            free,
+            available,
+            space.f_files,
+            space.f_ffree,
+            space.f_bsize,
+            NAME_BYTES_MAX,
+            space.f_frsize,
+            0,
         )
 
 
@@ -280,7 +288,7 @@ _ENTRY_BYTES = protocol.ENTRY.size + protocol.ATTRIBUTES.size
 
 
 def _name(body: memoryview, start: int = 0) -> bytes:
-    """The name behind the head of a request; a zero ends it."""
+    """Return the NUL-terminated name at ``start``."""
     return bytes(body[start:]).partition(b"\0")[0]
 
 

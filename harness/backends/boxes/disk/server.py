@@ -26,7 +26,7 @@ from typing import Any, NamedTuple
 
 from harness.backends.boxes.disk import control as wire
 from harness.backends.boxes.disk import protocol
-from harness.backends.boxes.disk.plain_folder import give_back, take_in
+from harness.backends.boxes.disk.plain_folder import export_folder, import_folder
 from harness.backends.boxes.disk.protocol import ROOT_NODE, Operation
 from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Requests
 from harness.backends.boxes.disk.volume import Coverage, Inode
@@ -59,16 +59,16 @@ class _Held(NamedTuple):
 
 
 def serve(fuse_fd: int, backing: Path, control: socket.socket, uid: int = 0, gid: int = 0) -> None:
-    """Answer the kernel until the control socket closes. ``backing`` is taken in as it stands, and is a plain folder again at
-    the end. ``uid``, ``gid``: who owns what is in it, as numbers of the namespace that mounted."""
-    gc.disable()  # nothing here refers to itself in a circle, and a large disk would be searched again and again
+    """Answer the kernel until the control socket closes. The files in ``backing`` are imported first, and exported at the
+    end. ``uid`` and ``gid`` are their owner, in the namespace that mounted the disk."""
+    gc.disable()  # there are no reference cycles, and each collection would scan the whole disk
     server = Server(fuse_fd, backing, control, uid, gid)
     try:
         server.run()
     finally:
         os.close(server.fuse_fd)
-        give_back(server.volume, backing)
-        server.tell_closed()
+        export_folder(server.volume, backing)
+        server.confirm_closed()
 
 
 class Server:
@@ -78,7 +78,7 @@ class Server:
         self.fuse_fd = fuse_fd
         self.backing = backing
         self.control = control
-        self.volume = take_in(backing, uid, gid)
+        self.volume = import_folder(backing, uid, gid)
         self.unique = 0
         """The id of the current request."""
         self.counts = dict.fromkeys(
@@ -86,11 +86,11 @@ class Server:
         )
         self.watched: frozenset[str] = frozenset()
         self.held: _Held | None = None
-        """While it is set the disk stands still."""
-        self.attended = True
-        """False from when a hold has expired until the harness is heard again."""
+        """The request that is held for a trigger. No other request is handled meanwhile."""
+        self.harness_responds = True
+        """False after a hold has expired, until the next command from the harness."""
         self.slow_syncs: list[tuple[int, _Sync]] = []
-        """Each with the time at which it ends, in the order in which they came."""
+        """The (end time, sync) of each slow sync, in order of arrival."""
         self.slow_sync_ns = 0
         self.fail_sync = False
         self.power = True
@@ -122,7 +122,7 @@ class Server:
                 poll.modify(self.fuse_fd, select.POLLIN if listening else 0)
             for fd, events in poll.poll(self._timeout_ms()):
                 if fd != self.fuse_fd:
-                    self.obey()
+                    self.handle_command()
                 elif events & (select.POLLERR | select.POLLHUP):
                     poll.unregister(fd)
                     mounted, self.held = False, None
@@ -142,7 +142,7 @@ class Server:
             self._end_slow_sync()
             return
         self.counts["holds_expired"] += 1
-        self.attended = False
+        self.harness_responds = False
         self.go_on()
 
     def answer_kernel(self) -> None:
@@ -150,7 +150,7 @@ class Server:
             length = os.readv(self.fuse_fd, [self.buffer])
         except OSError as error:
             if error.errno in (errno.ENOENT, errno.ENODEV, errno.EAGAIN, errno.EINTR):
-                return  # taken back by the kernel meanwhile, or unmounted
+                return  # the request was cancelled, or the disk is unmounted
             raise
         _, operation, self.unique, node, uid, gid, _, _ = protocol.REQUEST.unpack_from(self.buffer)
         body = self.buffer[protocol.REQUEST.size : length]
@@ -175,14 +175,15 @@ class Server:
             self.reply(self.unique, reply)
 
     def _refuse(self, unique: int, error: OSError) -> None:
-        """A failure of the host's own disk is no fault of the plan. It ends the server, and so the run, as an error."""
+        """Answer with the error, unless it is from the host's own disk: that ends the server, and with it the run, as an
+        error."""
         number = error.errno or errno.EIO
-        if number in HOST_FAILURES and error.strerror == os.strerror(number):  # the volume words its own errors
+        if number in HOST_FAILURES and error.strerror == os.strerror(number):  # simulated errors have other messages
             raise error
         self.reply(unique, b"", number)
 
     def reply(self, unique: int, body: bytes, error: int = 0) -> None:
-        """The answer is held back at each watched site that the operation has reached."""
+        """Send the answer, after holding it at each watched site that the operation has reached."""
         while self._reached:
             if self._holds_at(site := self._reached.pop(0)) and not error and self.held is None:
                 self._hold(wire.DiskEvent(site, unique, ""), unique, lambda: self.reply(unique, body))
@@ -191,21 +192,21 @@ class Server:
         try:
             os.writev(self.fuse_fd, [head, body])
         except OSError as failed:
-            if failed.errno not in (errno.ENOENT, errno.ENODEV):  # who asked is gone, or the mount
+            if failed.errno not in (errno.ENOENT, errno.ENODEV):  # the caller or the mount is gone
                 raise
 
     # -- writes and syncs ---------------------------------------------------------------------------------------------
 
     def write(self, inode: Inode, body: memoryview) -> Reply:
-        _, offset, size, way, _, flags, _ = protocol.WRITE.unpack_from(body)
+        _, offset, size, write_flags, _, flags, _ = protocol.WRITE.unpack_from(body)
         written = self.volume.write(inode, offset, body[protocol.WRITE.size : protocol.WRITE.size + size])
         counts = self.counts
         counts["writes"] += 1
         counts["written_bytes"] += written
         synced = flags & os.O_DSYNC and not self.fail_sync
-        """The kernel asks for a sync too, and it is that one that fails or is slow."""
+        # For O_DSYNC the kernel also sends a sync request, and that is the one that fails or is slow.
         reply = protocol.WRITTEN.pack(written, 0)
-        if way & protocol.WRITE_FROM_MAPPING:  # holding it would keep a page locked
+        if write_flags & protocol.WRITE_FROM_MAPPING:  # holding it would keep a page locked
             self._reached.clear()
         elif self._holds_at("appended"):
             return self.hold("appended", counts["writes"], inode, reply, synced=bool(synced))
@@ -250,7 +251,7 @@ class Server:
             self.requests.handles.writeback_failed(inode)
         if not sync.inode.is_folder:
             self.requests.handles.take_error(sync.handle)
-        self._tell_kernel([protocol.invalidate_inode(inode.node) for inode in files if inode.lookups])
+        self._notify_kernel([protocol.invalidate_inode(inode.node) for inode in files if inode.lookups])
 
     def _end_slow_sync(self) -> None:
         _, sync = self.slow_syncs.pop(0)
@@ -267,13 +268,13 @@ class Server:
         size = inode.size
         self.requests.release(inode, body)
         if inode.size != size:
-            self._tell_kernel([protocol.invalidate_inode(inode.node)])
+            self._notify_kernel([protocol.invalidate_inode(inode.node)])
         return b""
 
-    # -- orders of the harness ----------------------------------------------------------------------------------------
+    # -- commands from the harness -------------------------------------------------------------------------------------
 
-    def obey(self) -> None:
-        """One order; its answer says if it failed."""
+    def handle_command(self) -> None:
+        """Execute one command, and send its result or error."""
         try:
             data = self.control.recv(wire.MESSAGE_BYTES_MAX)
         except ConnectionResetError:
@@ -281,29 +282,29 @@ class Server:
         if not data:
             self.ended = True
             return
-        order = wire.decode_order(data)
-        self.attended = True
+        command = wire.decode_command(data)
+        self.harness_responds = True
         try:
-            answer = wire.Answer(self._orders[order.name](self, *order.arguments))
+            answer = wire.Answer(self._commands[command.name](self, *command.arguments))
         except OSError as error:
             answer = wire.Answer(error=str(error))
-        self.tell(answer)
+        self.send(answer)
 
-    def tell(self, notice: wire.Answer | wire.DiskEvent) -> None:
+    def send(self, notice: wire.Answer | wire.DiskEvent) -> None:
         try:
             self.control.send(wire.encode(notice))
         except (BrokenPipeError, ConnectionResetError):
             self.ended = True
 
-    def tell_closed(self) -> None:
+    def confirm_closed(self) -> None:
         if self.close_asked:
-            self.tell(wire.Answer())
+            self.send(wire.Answer())
 
     def _holds_at(self, kind: str) -> bool:
-        return self.attended and kind in self.watched
+        return self.harness_responds and kind in self.watched
 
     def hold(self, kind: wire.Moment, number: int, inode: Inode, reply: bytes, synced: bool = False) -> Reply:
-        """Report the moment, and answer the request at ``go_on``. ``synced``: sync the file before the answer."""
+        """Report the event, and answer the request at ``go_on``. With ``synced``, sync the file before the answer."""
         unique = self.unique
 
         def answer() -> None:
@@ -316,7 +317,7 @@ class Server:
 
     def _hold(self, event: wire.DiskEvent, unique: int, answer: Callable[[], None]) -> None:
         self.held = _Held(event, unique, answer, time.monotonic_ns() + int(HOLD_S * 1e9))
-        self.tell(event)
+        self.send(event)
 
     def watch(self, kinds: Iterable[str]) -> None:
         self.watched = frozenset(kinds)
@@ -326,13 +327,13 @@ class Server:
         return self._sites.sites_seen()[:SIGHTINGS_PER_MESSAGE]
 
     def go_on(self, kind: str = "", number: int = 0) -> None:
-        """Answer the held request; if a moment is named, only if that one is still held."""
+        """Answer the held request. If an event is named, do so only if the request is held at that event."""
         held = self.held
         if held is not None and (not kind or (kind, number) == (held.event.kind, held.event.number)):
             self.held = None
             held.answer()
 
-    def let_go(self) -> None:
+    def release_all(self) -> None:
         watched, self.watched = self.watched, frozenset()
         self.go_on()
         while self.slow_syncs:
@@ -350,16 +351,16 @@ class Server:
             self.reply(unique, b"", errno.EIO)
 
     def power_cut(self, unsynced: str, seed: str) -> Evidence:
-        return self._treat(lambda: self.volume.cut_power(unsynced, stream(seed)))
+        return self._damage(lambda: self.volume.cut_power(unsynced, stream(seed)))
 
     def wipe(self) -> Evidence:
-        return self._treat(self.volume.wipe)
+        return self._damage(self.volume.wipe)
 
     def corrupt(self, seed: str, newest: bool) -> Evidence:
-        return self._treat(lambda: self.volume.flip_bit(stream(seed), newest))
+        return self._damage(lambda: self.volume.flip_bit(stream(seed), newest))
 
-    def _treat(self, change: Callable[[], Evidence]) -> Evidence:
-        """Change the disk behind the kernel's back, and make it forget what it knew."""
+    def _damage(self, change: Callable[[], Evidence]) -> Evidence:
+        """Change the disk without the kernel's knowledge, and invalidate the kernel's caches."""
         self.power_off()
         names = list(self.volume.top.entries)
         self.requests.forget_all()
@@ -367,28 +368,28 @@ class Server:
         self._reached.clear()
         self.power = True
         forget = [protocol.invalidate_entry(ROOT_NODE, name) for name in {*names, *self.volume.top.entries}]
-        self._tell_kernel([*forget, protocol.invalidate_inode(ROOT_NODE)])
+        self._notify_kernel([*forget, protocol.invalidate_inode(ROOT_NODE)])
         return evidence
 
-    def _tell_kernel(self, notices: list[bytes]) -> None:
-        """It may have to ask us something before it has done what it is told."""
-        at_hand, watched = self.unique, self.watched
+    def _notify_kernel(self, notices: list[bytes]) -> None:
+        """Send notifications from another thread, because the kernel may need answers before it accepts them."""
+        current, watched = self.unique, self.watched
         self.watched = frozenset()  # a held write would keep a page locked for which the notice waits
-        telling = threading.Thread(target=self._write_notices, args=(notices,))
-        telling.start()
+        notifier = threading.Thread(target=self._write_notices, args=(notices,))
+        notifier.start()
         poll = select.poll()
         poll.register(self.fuse_fd, select.POLLIN)
-        while telling.is_alive():
+        while notifier.is_alive():
             if any(events & select.POLLIN for _, events in poll.poll(1)):
                 self.answer_kernel()
-        self.unique, self.watched = at_hand, watched
+        self.unique, self.watched = current, watched
 
     def _write_notices(self, notices: list[bytes]) -> None:
         for notice in notices:
             try:
                 os.write(self.fuse_fd, notice)
             except OSError as error:
-                if error.errno not in (errno.ENOENT, errno.ENODEV, errno.ENOTDIR):  # it does not know that one
+                if error.errno not in (errno.ENOENT, errno.ENODEV, errno.ENOTDIR):  # the kernel has not cached it
                     raise
 
     def set_full(self, on: bool) -> None:
@@ -412,15 +413,15 @@ class Server:
         }
 
     def close(self) -> None:
-        """Answered twice: at once, and when the files have their names back."""
+        """This is answered twice: at once, and when the files have been exported."""
         self.ended = self.close_asked = True
 
-    _orders: dict[str, Callable[..., Any]] = {  # noqa: RUF012
+    _commands: dict[str, Callable[..., Any]] = {  # noqa: RUF012
         "ping": lambda self: None,
         "watch": watch,
         "sites_seen": sites_seen,
         "go_on": go_on,
-        "let_go": let_go,
+        "release_all": release_all,
         "power_off": power_off,
         "power_cut": power_cut,
         "sync_all": lambda self: self.volume.all_synced(),
@@ -435,4 +436,4 @@ class Server:
     }
 
 
-OPERATIONS = frozenset(Server._orders)
+OPERATIONS = frozenset(Server._commands)

@@ -6,7 +6,7 @@ Until a sync, a kernel may write any page to the disk at any moment, or none. So
     torn       the file as it was at some moment since, with the write of that moment incomplete
     garbled    the same, with garbage in that last write
     scattered  each sector as it was at some moment, independently; a file that grew ends with the last sector that was
-    written, and those missing before it read as zeros
+               written, and those missing before it read as zeros
     kept       everything
 
 A disk writes sectors whole: an overwritten sector is old or new (a file that grew may end at any byte).
@@ -26,18 +26,18 @@ PIECES_MAX = 1 << 14
 
 
 class Change:
-    """One change of a file since its last sync: a write, writes that continue each other at its end, or a new size."""
+    """One change of a file since its last sync: a write, several consecutive appends, or a new size."""
 
     __slots__ = ("last", "last_name", "length", "number", "offset", "old", "size", "time_ns")
 
     def __init__(self, offset: int, length: int, old: bytes, size: int, time_ns: int) -> None:
         self.number = 0
-        """Its place among all changes of the disk."""
+        """Its sequence number among all changes of the disk."""
         self.last_name = 0
         """The name changes up to this number precede it in the journal, so it cannot survive without them."""
         self.offset = offset
         self.length = length
-        """Bytes written; 0: a new size."""
+        """The number of bytes written; 0 for a change of size."""
         self.old = old
         """The previous bytes from ``offset`` on. Beyond them, the file had zeros or had ended."""
         self.size = size
@@ -59,7 +59,7 @@ class Loss:
 
 
 def cut(fd: int, size: int, changes: list[Change], unsynced: str, draw: Draw) -> Loss:
-    """Treat the file as ``unsynced`` says; ``size``: of the file now."""
+    """Apply a power cut in the mode ``unsynced`` to a file whose current size is ``size``."""
     written = sum(change.length for change in changes)
     if unsynced == "kept" or not changes:
         return Loss(size)
@@ -73,7 +73,7 @@ def cut(fd: int, size: int, changes: list[Change], unsynced: str, draw: Draw) ->
         if left < max(1, change.length):
             undo(fd, changes[number + 1 :])
             kept = _whole_sectors(change, left)
-            _undo_behind(fd, change, kept)
+            _undo_after(fd, change, kept)
             garbled = _garble(fd, change, kept, draw) if unsynced == "garbled" else 0
             lost = change.length - kept + sum(later.length for later in changes[number + 1 :])
             return Loss(os.fstat(fd).st_size, lost, garbled)
@@ -82,34 +82,34 @@ def cut(fd: int, size: int, changes: list[Change], unsynced: str, draw: Draw) ->
 
 
 def undo(fd: int, changes: list[Change]) -> None:
-    """Take back the last changes of a file."""
+    """Undo the latest changes of a file."""
     for change in reversed(changes):
-        _undo_behind(fd, change, 0)
+        _undo_after(fd, change, 0)
 
 
 def outside(changes: list[Change], start: int, end: int) -> list[Change]:
-    """The changes that stay unsynced after a sync of bytes ``start`` to ``end``, which also commits truncations and the
-    size that those bytes need."""
-    first = max((place + 1 for place, change in enumerate(changes) if not change.length), default=0)
+    """Return the changes that stay unsynced after a sync of bytes ``start`` to ``end``. That sync also commits truncations,
+    and the size that those bytes need."""
+    first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
     size = changes[first - 1].offset if first else 0
     for change in changes[first:]:
         if change.offset < end and start < change.offset + change.length:
             size = max(size, min(end, change.offset + change.length))
     left, limit = [], END_OF_FILE
-    for place, change in reversed(list(enumerate(changes))):
+    for index, change in reversed(list(enumerate(changes))):
         limit = limit if change.length else min(limit, change.offset)
         stop = min(change.offset + change.length, limit)
         for low, high in ((max(change.offset, end), stop), (change.offset, min(stop, start))):
             if low < high:
                 old = change.old[low - change.offset : high - change.offset]
-                before = size if place < first else max(size, change.size)
+                before = size if index < first else max(size, change.size)
                 left.append(part := Change(low, high - low, old, before, change.time_ns))
                 part.number, part.last_name = change.number, change.last_name
     return left[::-1]
 
 
-def _undo_behind(fd: int, change: Change, kept: int) -> None:
-    """Take back a change but for its first ``kept`` bytes."""
+def _undo_after(fd: int, change: Change, kept: int) -> None:
+    """Undo a change except for its first ``kept`` bytes."""
     os.ftruncate(fd, max(change.size, change.offset + kept) if kept else change.size)
     stop = min(change.size, change.offset + (change.length or len(change.old)))
     if stop > change.offset + kept:
@@ -117,7 +117,7 @@ def _undo_behind(fd: int, change: Change, kept: int) -> None:
 
 
 def _whole_sectors(change: Change, kept: int) -> int:
-    """As many of the first bytes as a disk can have written without the next ones."""
+    """Round ``kept`` down to a sector boundary, unless the write ends the file there."""
     end = change.offset + kept
     if not kept or end >= change.size:
         return kept
@@ -134,29 +134,29 @@ def _garble(fd: int, change: Change, kept: int, draw: Draw) -> int:
 
 
 def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
-    """A file that is made shorter gives its blocks back, and what stood in them does not return. So a moment is drawn first,
-    and only writes between the new sizes before and behind it are scattered."""
+    """Truncation frees blocks, whose content never comes back. So pick a random moment first, and scatter only the writes
+    between the size changes before and after it."""
     moment = below(draw, len(changes) + 1)
     resized = [number for number, change in enumerate(changes) if not change.length]
     first = max((number + 1 for number in resized if number < moment), default=0)
     end = min((number for number in resized if number >= moment), default=len(changes))
     undo(fd, changes[end:])
     lost = sum(change.length for change in changes[end:])
-    among = changes[first:end]
-    if not among:
+    writes = changes[first:end]
+    if not writes:
         return Loss(changes[end].size if end < len(changes) else size, lost)
-    piece = _piece_bytes(among)
+    piece = _piece_bytes(writes)
     bias = 4 ** (2 * draw() - 1)
-    """So much, on the whole, is old or new."""
+    # The bias varies how many of the sectors are old or new.
     moments: dict[int, int] = {}
-    size = among[0].size
-    for number in range(len(among) - 1, -1, -1):
-        change = among[number]
-        start, behind = change.offset, change.offset + change.length
-        while start < behind:
-            stop = min(behind, start - start % piece + piece)
+    size = writes[0].size
+    for number in range(len(writes) - 1, -1, -1):
+        change = writes[number]
+        start, change_end = change.offset, change.offset + change.length
+        while start < change_end:
+            stop = min(change_end, start - start % piece + piece)
             if start // piece not in moments:
-                moments[start // piece] = int(draw() ** bias * (len(among) + 1))
+                moments[start // piece] = int(draw() ** bias * (len(writes) + 1))
             if moments[start // piece] > number:
                 size = max(size, stop)
             else:
@@ -175,6 +175,6 @@ def _piece_bytes(changes: list[Change]) -> int:
 
 
 def _restore(fd: int, change: Change, start: int, stop: int) -> None:
-    """Old bytes, and zeros where the file had none."""
+    """Write the old bytes back, and zeros where the file had none."""
     old = change.old[start - change.offset : stop - change.offset]
     os.pwrite(fd, old + bytes(stop - start - len(old)), start)

@@ -25,6 +25,7 @@ import stat
 import time
 from collections import deque
 from collections.abc import Callable
+from dataclasses import InitVar, dataclass, field
 from pathlib import Path
 
 import msgspec
@@ -35,21 +36,21 @@ from nemesis.draws import Draw, below, choice
 from nemesis.port import Evidence
 
 OLD_BYTES_MAX = 256 << 20
-"""Old bytes that are remembered, over all files."""
+"""The limit on overwritten bytes that are kept for undoing, over all files."""
 CHANGE_BYTES = 200
-"""What remembering a change costs beside them."""
+"""The memory overhead of one recorded change."""
 NAMES_MAX = 100_000
 REMOVED_BYTES_MAX = 1 << 30
-"""Bytes of files whose removal is not synced."""
+"""The limit on the size of files whose removal is not synced."""
 OPEN_FILES_MAX = 400
 EXPIRE_NS = 30_000_000_000
-"""As Linux has it (dirty_expire_centisecs)."""
+"""Linux's default (dirty_expire_centisecs)."""
 JOIN_NS = 1_000_000_000
-"""Writes that continue each other are remembered as one for so long."""
+"""Consecutive appends within this time are recorded as one change."""
 NAME_BYTES_MAX = 255
 PAGE = 4096
 TOP = 1
-"""Number of the top folder."""
+"""The inode number of the root directory."""
 
 _PUNCH_HOLE, _KEEP_SIZE, _ZERO_RANGE = 0x02, 0x01, 0x10
 _NO_REPLACE, _EXCHANGE = 1, 2
@@ -60,72 +61,53 @@ DEPTH_MAX = 64
 """Reported paths are cut to this many names."""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Inode:
     """A file, folder, symbolic link, pipe or socket."""
 
-    __slots__ = (
-        "atime_ns",
-        "changed",
-        "ctime_ns",
-        "device",
-        "entries",
-        "fd",
-        "folder",
-        "gid",
-        "held",
-        "links",
-        "lookups",
-        "lost_tail",
-        "mode",
-        "mtime_ns",
-        "name",
-        "node",
-        "number",
-        "reserved",
-        "reshaped",
-        "size",
-        "target",
-        "uid",
-        "unsynced",
-    )
+    number: int
+    mode: int
+    uid: int
+    gid: int
+    now_ns: InitVar[int] = 0
+    atime_ns: int = 0
+    mtime_ns: int = 0
+    ctime_ns: int = 0
+    device: int = 0
+    size: int = 0
+    entries: dict[bytes, Inode] = field(default_factory=dict)
+    target: bytes = b""
+    name: bytes = b""
+    folder: Inode | None = None
+    """Its latest name and the folder of that name, for reports."""
+    links: int = 0
+    """The number of its current names."""
+    held: int = 0
+    """The number of removed names that a power cut could restore."""
+    node: int = 0
+    lookups: int = 0
+    """Its FUSE node id and lookup count."""
+    changed: int = 0
+    """The number of the latest name change at its last modification. Syncing it commits the name changes up to there."""
+    reshaped: int = 0
+    """Like ``changed``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
+    reserved: list[tuple[int, int]] = field(default_factory=list)
+    """Ranges (start, end) for which ``fallocate`` has reserved space; sorted and disjoint."""
+    lost_tail: Change | None = None
+    """The extension of the file whose bytes a failed sync has lost."""
+    unsynced: list[Change] = field(default_factory=list)
+    fd: int = -1
+    """The descriptor of its backing file, while open."""
 
-    def __init__(self, number: int, mode: int, uid: int, gid: int, now_ns: int = 0) -> None:
-        self.number = number
-        self.mode = mode
-        self.uid = uid
-        self.gid = gid
-        self.device = 0
-        self.size = 0
+    def __post_init__(self, now_ns: int) -> None:
         self.atime_ns = self.mtime_ns = self.ctime_ns = now_ns
-        self.entries: dict[bytes, Inode] = {}
-        self.target = b""
-        self.name = b""
-        self.folder: Inode | None = None
-        """Its latest name and the folder of that name, for reports."""
-        self.links = 0
-        """Names it has now."""
-        self.held = 0
-        """Names that a power cut could give back to it."""
-        self.node = self.lookups = 0
-        """By which number, and how often, the kernel knows it."""
-        self.changed = 0
-        """Number of the latest change of names when it was changed last: its sync makes them durable up to there."""
-        self.reshaped = 0
-        """Like ``changed``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
-        self.reserved: list[tuple[int, int]] = []
-        """Ranges (start, end) for which ``fallocate`` has reserved space; sorted and disjoint."""
-        self.lost_tail: Change | None = None
-        """The growth whose bytes a failed sync has lost."""
-        self.unsynced: list[Change] = []
-        self.fd = -1
-        """The descriptor of its backing file, while open."""
 
     @property
     def is_folder(self) -> bool:
         return stat.S_ISDIR(self.mode)
 
     def relative_path(self, *below: bytes) -> str:
-        """Its latest path below the top folder, or the path of the name ``below`` it."""
+        """Return its latest path relative to the root, or the path of the entry ``below`` it."""
         names, inode = list(below), self
         while inode.folder is not None and len(names) < DEPTH_MAX:
             names.append(inode.name)
@@ -133,18 +115,13 @@ class Inode:
         return b"/".join(reversed(names)).decode(errors="replace") or "."
 
 
-class NameChange:
-    """One change of names: what stood there before, to be put back in reverse order."""
+class NameChange(msgspec.Struct):
+    """One name change, with the previous directory entries that undo it."""
 
-    __slots__ = ("before", "number", "removed_bytes", "time_ns")
-
-    def __init__(
-        self, number: int, before: list[tuple[Inode, bytes, Inode | None]], removed_bytes: int, time_ns: int
-    ) -> None:
-        self.number = number
-        self.time_ns = time_ns
-        self.before = before
-        self.removed_bytes = removed_bytes
+    number: int
+    before: list[tuple[Inode, bytes, Inode | None]]
+    removed_bytes: int
+    time_ns: int
 
 
 class Coverage(msgspec.Struct):
@@ -167,15 +144,15 @@ class Volume:
         self.top = Inode(TOP, stat.S_IFDIR | 0o755, uid, gid, self.now_ns())
         self.top.links = 1
         self.observer: Callable[..., None] | None = None
-        """Called after each operation with its name and its paths, as ``nemesis.sites`` has them."""
+        """Called after each operation with its name and its paths, in the form that ``nemesis.sites`` expects."""
         self._paths: dict[Inode, str] = {}
         self.full = False
         self.refused = 0
-        """Changes that found the disk full."""
+        """The number of changes refused because the disk was full."""
         self.failures_left = self.operations_failed = self._failures_ordered = 0
         """How many more operations fail with EIO, how many have failed, and how many the active faults ask for."""
         self.written_back = 0
-        """Changes that were made durable without a sync, since too much was unsynced."""
+        """The number of changes that became durable without a sync, because too much was unsynced."""
         self._numbers = TOP
         self._names: deque[NameChange] = deque()
         self._names_changed = 0
@@ -204,14 +181,14 @@ class Volume:
         return inode
 
     def make(self, folder: Inode, name: bytes, mode: int, uid: int, gid: int) -> Inode:
-        self._need_free(folder, name)
+        self._check_name_is_free(folder, name)
         inode = self.make_nameless(mode, uid, gid, folder)
         self._change_names((folder, name, inode))
         self._observe("create", folder, name)
         return inode
 
     def make_nameless(self, mode: int, uid: int, gid: int, folder: Inode) -> Inode:
-        self._need_room()
+        self._check_space()
         if folder.mode & stat.S_ISGID:
             gid = folder.gid
             if stat.S_ISDIR(mode):
@@ -220,7 +197,7 @@ class Volume:
         return Inode(self._numbers, mode, uid, gid, self.now_ns())
 
     def link(self, inode: Inode, folder: Inode, name: bytes) -> None:
-        self._need_free(folder, name)
+        self._check_name_is_free(folder, name)
         self._change_names((folder, name, inode))
         self._observe("create", folder, name)
 
@@ -231,28 +208,28 @@ class Volume:
         self._observe("remove", folder, name)
 
     def rename(self, folder: Inode, name: bytes, new_folder: Inode, new_name: bytes, flags: int = 0) -> None:
-        inode, there = self.find(folder, name), new_folder.entries.get(new_name)
+        inode, existing = self.find(folder, name), new_folder.entries.get(new_name)
         if flags & ~(_NO_REPLACE | _EXCHANGE):
             raise OSError(errno.EINVAL, "unknown way to rename")
         if flags & _EXCHANGE:
             self._change_names((new_folder, new_name, inode), (folder, name, self.find(new_folder, new_name)))
-        elif there is not None and flags & _NO_REPLACE:
+        elif existing is not None and flags & _NO_REPLACE:
             raise FileExistsError(errno.EEXIST, "name is taken")
-        elif there is not None and there.entries:
+        elif existing is not None and existing.entries:
             raise OSError(errno.ENOTEMPTY, "folder not empty")
-        elif there is not inode:
+        elif existing is not inode:
             self._change_names((new_folder, new_name, inode), (folder, name, None))
         if self.observer is not None:
             self.observer("rename", folder.relative_path(name), new_folder.relative_path(new_name))
 
-    def _need_free(self, folder: Inode, name: bytes) -> None:
+    def _check_name_is_free(self, folder: Inode, name: bytes) -> None:
         if name in folder.entries:
             raise FileExistsError(errno.EEXIST, "name is taken")
         if len(name) > NAME_BYTES_MAX:
             raise OSError(errno.ENAMETOOLONG, "name too long")
 
     def _change_names(self, *changes: tuple[Inode, bytes, Inode | None]) -> None:
-        """(folder, name, what it shall name), all of them or none, remembered until a sync."""
+        """Atomically set each (folder, name) to an inode or to None, and record how to undo that."""
         self._names_changed += 1
         before = [(folder, name, folder.entries.get(name)) for folder, name, _ in changes]
         now = self.now_ns()
@@ -289,7 +266,7 @@ class Volume:
             folder.entries[name] = inode
 
     def _sync_names(self, until: int) -> None:
-        """Make changes of names durable, up to that number."""
+        """Commit the name changes up to this number."""
         names = self._names
         while names and names[0].number <= until:
             change = names.popleft()
@@ -299,17 +276,16 @@ class Volume:
                     previous.held -= 1
                     self._discard_unused(previous)
 
-    def _take_back_name(self) -> None:
-        """The latest change of names."""
+    def _undo_name_change(self) -> None:
         change = self._names.pop()
         self._removed_bytes -= change.removed_bytes
         for folder, name, previous in reversed(change.before):
-            there = folder.entries.get(name)
+            existing = folder.entries.get(name)
             self._set_name(folder, name, previous)
             if previous is not None:
                 previous.held -= 1
-            if there is not None:
-                self._discard_unused(there)
+            if existing is not None:
+                self._discard_unused(existing)
 
     def forget(self, inode: Inode, lookups: int) -> None:
         """Subtract from the kernel's lookup count."""
@@ -320,21 +296,21 @@ class Volume:
         if inode.links or inode.held or inode.lookups > 0 or not stat.S_ISREG(inode.mode):
             return
         self._forget_changes(inode)
-        self._close_bytes(inode)
+        self._close_backing(inode)
         self.path(inode).unlink(missing_ok=True)
 
     # -- bytes --------------------------------------------------------------------------------------------------------
 
     def read(self, inode: Inode, offset: int, size: int) -> bytes:
-        return os.pread(inode.fd if inode.fd >= 0 else self._open_bytes(inode), size, offset)
+        return os.pread(inode.fd if inode.fd >= 0 else self._open_backing(inode), size, offset)
 
     def write(self, inode: Inode, offset: int, data: memoryview | bytes, through: int = -1) -> int:
         """``through``: the program's own descriptor of the file, if it has one. inotify sees only writes through that."""
-        fd = inode.fd if inode.fd >= 0 else self._open_bytes(inode)
+        fd = inode.fd if inode.fd >= 0 else self._open_backing(inode)
         size = inode.size
         end = offset + len(data)
         if self.full and end > size and not _is_reserved(inode, max(offset, size), end):
-            self._need_room()
+            self._check_space()
         if inode.reshaped < self._names_changed and (end > size or os.lseek(fd, offset, os.SEEK_HOLE) < end):
             inode.reshaped = self._names_changed
         old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
@@ -344,7 +320,7 @@ class Volume:
         return written
 
     def note_write(self, inode: Inode, offset: int, written: int, old: bytes, size: int) -> None:
-        """The bytes of the file have been changed already. ``old`` and ``size``: as before the change."""
+        """Record a write that has already happened. ``old`` and ``size`` are the bytes and the size before it."""
         now = self.now_ns()
         last = inode.unsynced[-1] if inode.unsynced and offset == size else None
         joins = last and last.is_append and last.number > self._last_covered and last.last_name == inode.reshaped
@@ -360,7 +336,7 @@ class Volume:
 
     def resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> None:
         """``allowed`` is called when the old bytes have been saved, so it may ask the kernel to resize the file."""
-        fd, now = self._open_bytes(inode), self.now_ns()
+        fd, now = self._open_backing(inode), self.now_ns()
         data_end = max((end for _, end in written_ranges(fd, inode.size, size)), default=size)
         old = os.pread(fd, data_end - size, size) if data_end - size <= OLD_BYTES_MAX else None
         if not allowed():
@@ -388,7 +364,7 @@ class Volume:
                 for start in range(low, high, len(_ZEROS)):
                     self.write(inode, start, _ZEROS[: high - start])
         elif end > inode.size and not _is_reserved(inode, max(offset, inode.size), end):
-            self._need_room()
+            self._check_space()
         if mode & _PUNCH_HOLE:
             inode.reserved = [left for part in inode.reserved for left in gaps([(offset, end)], *part)]
         else:
@@ -404,7 +380,7 @@ class Volume:
 
     def seek(self, inode: Inode, offset: int, whence: int) -> int:
         """SEEK_DATA and SEEK_HOLE."""
-        return os.lseek(self._open_bytes(inode), offset, whence)
+        return os.lseek(self._open_backing(inode), offset, whence)
 
     def _remember(self, inode: Inode, change: Change) -> None:
         if not inode.unsynced:
@@ -419,7 +395,7 @@ class Volume:
             self.written_back += 1
 
     def _forget_changes(self, inode: Inode, count: int | None = None) -> None:
-        """The first so many changes of a file, or all, are durable (or the file is gone)."""
+        """Drop the undo information for a file's first ``count`` changes, or for all of them."""
         changes = inode.unsynced
         if not changes:
             return
@@ -471,11 +447,11 @@ class Volume:
     def fail_sync(self, inode: Inode) -> None:
         """Writeback failed: the dropped pages read as before, or as zeros where the file grew. Size and truncations remain."""
         changes = inode.unsynced
-        first = max((place + 1 for place, change in enumerate(changes) if not change.length), default=0)
+        first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
         failed = changes[first:]
         if not failed:
             return
-        fd = self._open_bytes(inode)
+        fd = self._open_backing(inode)
         unsynced.undo(fd, failed)
         os.ftruncate(fd, inode.size)
         self._drop_last_changes(inode, len(failed))
@@ -489,7 +465,7 @@ class Volume:
         tail, inode.lost_tail = inode.lost_tail, None
         if tail is None or not inode.unsynced or inode.unsynced[-1] is not tail:
             return False
-        unsynced.undo(self._open_bytes(inode), [tail])
+        unsynced.undo(self._open_backing(inode), [tail])
         self._drop_last_changes(inode, 1)
         inode.size = tail.size
         return True
@@ -503,7 +479,7 @@ class Volume:
     # -- I/O errors ---------------------------------------------------------------------------------------------------
 
     def fail_operations(self, count: int) -> None:
-        """``count``: the sum over the active faults. A fault that begins adds its failures to those that are left."""
+        """``count`` is the sum over the active faults. A new fault adds its failures to the remaining ones."""
         self.failures_left = min(count, self.failures_left + max(0, count - self._failures_ordered))
         self._failures_ordered = count
 
@@ -520,10 +496,10 @@ class Volume:
         if self.failures_left and self.take_failure():
             raise OSError(errno.EIO, "injected I/O error")
 
-    # -- power and damage (nothing runs that uses the disk) -----------------------------------------------------------
+    # -- power cuts and corruption, while no process uses the disk -----------------------------------------------------
 
     def cut_power(self, how: str, draw: Draw) -> Evidence:
-        """Take back what was not synced, as ``how`` says (lost, torn, garbled, scattered, kept)."""
+        """Undo the unsynced changes as ``how`` says (lost, torn, garbled, scattered, kept)."""
         self._expire()
         names = len(self._names)
         lost_names = {"lost": names, "kept": 0}.get(how)
@@ -531,12 +507,12 @@ class Volume:
             lost_names = below(draw, names + 1)
         last_name = self._names[-lost_names].number - 1 if lost_names else self._names_changed
         for _ in range(lost_names):
-            self._take_back_name()
+            self._undo_name_change()
         self._sync_names(self._names_changed)
         in_doubt = lost = garbled = 0
         for inode in list(self._unsynced):
             if inode.links:
-                fd, changes = self._open_bytes(inode), inode.unsynced
+                fd, changes = self._open_backing(inode), inode.unsynced
                 in_doubt += sum(change.length for change in changes)
                 count = sum(change.last_name <= last_name for change in changes)
                 unsynced.undo(fd, changes[count:])
@@ -575,17 +551,17 @@ class Volume:
         return evidence
 
     def flip_bit(self, draw: Draw, newest: bool) -> Evidence:
-        """Of a synced byte (``newest``: of the write that was synced last); ``nothing_to_damage`` if there is none."""
-        places = self._newest_synced() if newest else self._synced()
-        if not places:
+        """Flip a bit of a synced byte; with ``newest``, of the write that was synced last."""
+        candidates = self._newest_synced() if newest else self._synced()
+        if not candidates:
             return {"nothing_to_damage": True}
-        inode, ranges = choice(draw, places)
+        inode, ranges = choice(draw, candidates)
         left = below(draw, sum(end - start for start, end in ranges))
         for start, end in ranges:
             if left < end - start:
                 break
             left -= end - start
-        at, fd = start + left, self._open_bytes(inode)
+        at, fd = start + left, self._open_backing(inode)
         os.pwrite(fd, bytes([os.pread(fd, 1, at)[0] ^ 1 << below(draw, 8)]), at)
         return {"file": inode.name.decode(errors="backslashreplace"), "byte": at}
 
@@ -597,19 +573,19 @@ class Volume:
         return [(inode, [(start, end)])] if inode.links and start < end else []
 
     def _synced(self) -> list[tuple[Inode, list[tuple[int, int]]]]:
-        """Files with the ranges of their bytes that are synced and no holes: many a log is made long before it is written."""
-        places = []
+        """Return each file with its synced ranges. Holes are left out, because many logs are preallocated."""
+        candidates = []
         for inode in self.files():
             until = min([inode.size, *(change.offset for change in inode.unsynced)])
-            ranges = written_ranges(self._open_bytes(inode), until)
+            ranges = written_ranges(self._open_backing(inode), until)
             if ranges:
-                places.append((inode, ranges))
-        return places
+                candidates.append((inode, ranges))
+        return candidates
 
     # -- the bytes of files in the backing folder ---------------------------------------------------------------------
 
     def files(self) -> list[Inode]:
-        """Each once, in the order of their numbers."""
+        """Return the regular files, ordered by inode number."""
         found: dict[int, Inode] = {}
         folders = [self.top]
         while folders:
@@ -621,7 +597,7 @@ class Volume:
         return [found[number] for number in sorted(found)]
 
     def in_doubt(self) -> tuple[int, int]:
-        """Bytes written and names changed that a power cut could take back."""
+        """Return the number of bytes and of name changes that a power cut could undo."""
         self._expire()
         return sum(change.length for inode in self._unsynced for change in inode.unsynced), len(self._names)
 
@@ -635,33 +611,33 @@ class Volume:
 
     def close(self) -> None:
         for inode in list(self._open):
-            self._close_bytes(inode)
+            self._close_backing(inode)
 
     def replace_bytes(self, inode: Inode, path: Path) -> None:
         """Adopt the content of the file at that path."""
-        self._close_bytes(inode)
+        self._close_backing(inode)
         path.replace(self.path(inode))
         self.path(inode).chmod(0o600)
 
     def path(self, inode: Inode) -> Path:
-        """Where its bytes are; nothing stands there before they are first asked for."""
+        """Return the path of its backing file, which is created on first use."""
         return self.store / str(inode.number)
 
-    def _need_room(self) -> None:
+    def _check_space(self) -> None:
         if self.full:
             self.refused += 1
             raise OSError(errno.ENOSPC, "no space left")
 
-    def _open_bytes(self, inode: Inode) -> int:
+    def _open_backing(self, inode: Inode) -> int:
         if inode.fd < 0:
             if len(self._open) >= OPEN_FILES_MAX:
                 for one in list(self._open)[: OPEN_FILES_MAX // 2]:
-                    self._close_bytes(one)
+                    self._close_backing(one)
             inode.fd = os.open(self.path(inode), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
             self._open[inode] = None
         return inode.fd
 
-    def _close_bytes(self, inode: Inode) -> None:
+    def _close_backing(self, inode: Inode) -> None:
         if inode.fd >= 0:
             os.close(inode.fd)
             inode.fd = -1

@@ -21,7 +21,7 @@ from typing import Any, Self
 import psutil
 
 from harness.backends.contract import Backend, BackendError, Note, WatchedEvent
-from harness.backends.link_proxy import Line
+from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, Member, RealTimeBackend, Step
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.real.launcher import Launcher
@@ -121,7 +121,7 @@ class RealWorld(RealTimeBackend[_Member]):
         setup = Setup(encode_plan(self.plan), str(self.directory), str(self.data), len(self.client_addresses))
         self._launcher = Launcher(setup, self._memory_fd)
         _, line = self._launcher.start_switchboard(START_S)
-        self._line = Line(line)
+        self._proxy = ProxyConnection(line)
         for address in self.client_addresses:
             self._launcher.spawn("client", address, 1)
         evidence = self.restart([member.id for member in self._members])
@@ -134,8 +134,8 @@ class RealWorld(RealTimeBackend[_Member]):
     def close(self) -> None:
         """Kill what is left and wait until all processes are gone. Idempotent."""
         self._faults.heal()
-        if self._line is not None:
-            self._line.queue.close()
+        if self._proxy is not None:
+            self._proxy.queue.close()
         if self._launcher is not None:
             self._launcher.close()
             self._launcher = None
@@ -145,13 +145,13 @@ class RealWorld(RealTimeBackend[_Member]):
 
     def listen(self, timeout_s: float = 0.0) -> None:
         """Process all reports, waiting up to ``timeout_s`` for the first. Raises BackendError."""
-        if self._launcher is None or self._line is None:
+        if self._launcher is None or self._proxy is None:
             return
         if timeout_s > 0:
-            _wait_readable((self._launcher.control, self._line.queue), timeout_s)
+            _wait_readable((self._launcher.control, self._proxy.queue), timeout_s)
         lost: EOFError | None = None
         try:
-            self._line.listen()
+            self._proxy.listen()
         except EOFError as error:  # the launcher knows why, unless it is gone itself
             lost = error
             _wait_readable((self._launcher.control,), DEATH_S)
@@ -159,8 +159,8 @@ class RealWorld(RealTimeBackend[_Member]):
             self._launcher.listen()
         except EOFError as error:
             raise BackendError(f"{error}; see {self.directory / 'logs'}") from error
-        while self._launcher.heard:
-            notice = self._launcher.heard.popleft()
+        while self._launcher.pending:
+            notice = self._launcher.pending.popleft()
             if isinstance(notice, Started):
                 self._on_started(notice)
             elif isinstance(notice, Exited):
@@ -169,8 +169,8 @@ class RealWorld(RealTimeBackend[_Member]):
                 raise BackendError(notice.text)
         if lost is not None:
             raise BackendError(f"{lost}; see {self.directory / 'logs'}") from lost
-        while self._line.heard:
-            source, incarnation, content = self._line.heard.popleft()
+        while self._proxy.pending:
+            source, incarnation, content = self._proxy.pending.popleft()
             self._on_report(source, incarnation, content)
 
     def _on_started(self, notice: Started) -> None:
@@ -349,9 +349,9 @@ class RealWorld(RealTimeBackend[_Member]):
     # -- links --------------------------------------------------------------------------------------------------------
 
     def _order(self, address: int, *content: Any) -> None:
-        assert self._line is not None
+        assert self._proxy is not None
         try:
-            self._line.order(address, *content)
+            self._proxy.order(address, *content)
         except (queue.Full, EOFError):
             raise BackendError(
                 f"the message proxy (switchboard) has exited or is stuck; see {self.directory / 'logs'}"

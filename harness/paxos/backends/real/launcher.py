@@ -132,7 +132,7 @@ class Launcher(LauncherHandle):
 
     def __init__(self, setup: Setup, memory_fd: int) -> None:
         super().__init__(__spec__.name, [memory_fd])
-        self.heard: deque[Notice] = deque()
+        self.pending: deque[Notice] = deque()
         """The notices that have not been handled."""
         self._switchboard: SeqQueue | None = None
         self._send(orders.encode(setup))
@@ -145,19 +145,19 @@ class Launcher(LauncherHandle):
         self.spawn("switchboard", SWITCHBOARD_ADDRESS, 1)
         select.select([self.control], [], [], timeout_s)
         self.listen()
-        notice = self.heard.popleft() if self.heard else None
+        notice = self.pending.popleft() if self.pending else None
         if not isinstance(notice, Started) or self._switchboard is None:
             why = notice.text if isinstance(notice, Failed) else f"no answer within {timeout_s:g} s"
             raise LauncherError(f"the launcher did not start the switchboard: {why}")
         return notice, self._switchboard
 
     def _on_notice(self, data: bytes, pid: int, fds: Sequence[int]) -> None:
-        self.heard.append(orders.decode_notice(data))
+        self.pending.append(orders.decode_notice(data))
         if fds:
             self._switchboard = SeqQueue.from_fd(fds[0])
 
     def _error(self, how_it_ended: str) -> Exception:
-        failures = [notice.text for notice in self.heard if isinstance(notice, Failed)]
+        failures = [notice.text for notice in self.pending if isinstance(notice, Failed)]
         return LauncherGone(f"the launcher is gone: {failures[0] if failures else how_it_ended}")
 
 

@@ -228,7 +228,7 @@ class Switchboard:
 
     def _obey(self, order: list[Any]) -> None:
         word, number, *rest = order
-        for answer in answer_frames(number, self._proxy.obey(word, *rest)):
+        for answer in answer_frames(number, self._proxy.execute(word, *rest)):
             self._forward_slowly(CONTROL_ADDRESS, answer)
 
     def _counters(self) -> dict[str, int]:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness.backends.boxes import private_files
-from harness.backends.boxes.namespaces import Space, become_root_of_new_users, mount, unshare
+from harness.backends.boxes.namespaces import Space, enter_user_namespace, mount, unshare
 from harness.backends.boxes.private_files import BOOT_ID, boot_id, make_private, mount_scratch
 from tests.harness.backends.boxes.disk.conftest import fork, inside
 from tests.harness.backends.boxes.disk.test_operations import refused
@@ -44,7 +44,7 @@ class Host:
 
     def inherit_mounts(self) -> None:
         """As in a run: the kernel now refuses to separate these mounts from those below them."""
-        become_root_of_new_users()
+        enter_user_namespace()
         unshare(Space.MOUNTS)
 
     def node(self, work: Callable[[], object], boot: int = 0, isolated: bool = False) -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from harness.backends.boxes.network import CLIENTS_ADDRESS
 from harness.backends.boxes.switch import Switch
-from harness.backends.link_proxy import Line
+from harness.backends.link_proxy import ProxyConnection
 from harness.ipc.seq_queue import SeqQueue
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.messages import CLIENTS
@@ -28,7 +28,7 @@ class Network:
 
     def __init__(self) -> None:
         near, far = SeqQueue.pair()
-        self.line = Line(near)
+        self.line = ProxyConnection(near)
         self.device, far_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
         far_end.setblocking(False)
         self.detours: list[bool] = []

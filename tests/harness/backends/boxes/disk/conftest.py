@@ -24,7 +24,7 @@ from harness.backends.boxes.disk.control import DiskControl, DiskEvent
 from harness.backends.boxes.disk.mount import mount
 from harness.backends.boxes.disk.server import serve
 from harness.backends.boxes.machine import abilities
-from harness.backends.boxes.namespaces import Space, become_root_of_new_users, die_with_parent, unshare
+from harness.backends.boxes.namespaces import Space, die_with_parent, enter_user_namespace, unshare
 
 
 def fork(work: Callable[[], None]) -> int:
@@ -53,7 +53,7 @@ def inside(test: Callable[..., None]) -> Callable[..., None]:
             pytest.skip(f"no disks on this machine: {missing}")
 
         def work() -> None:
-            become_root_of_new_users()
+            enter_user_namespace()
             unshare(Space.MOUNTS)
             test(*args, **kwargs)
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness.backends.boxes.disk.control import DiskGone
-from harness.backends.boxes.disk.plain_folder import STORE, take_in
+from harness.backends.boxes.disk.plain_folder import STORE, import_folder
 from tests.harness.backends.boxes.disk.conftest import Disk, inside, names
 from tests.harness.backends.boxes.disk.test_operations import refused
 
@@ -50,7 +50,7 @@ def test_a_killed_program_loses_nothing(tmp_path: Path) -> None:
     program = disk.program(lambda: append_and_sync(9, sync=False))
     disk.next_event()
     os.kill(program, signal.SIGKILL)
-    disk.control.let_go()
+    disk.control.release_all()
     os.waitpid(program, 0)
     disk.control.watch([])
     assert (disk.folder / "log").read_bytes() == b"0"
@@ -73,7 +73,7 @@ def test_a_killed_program_leaves_what_it_wrote_through_a_mapping(tmp_path: Path)
     pid = disk.program(program)
     os.read(ready, 1)
     os.kill(pid, signal.SIGKILL)
-    disk.control.let_go()
+    disk.control.release_all()
     os.waitpid(pid, 0)
     assert (disk.folder / "data").read_bytes()[:3] == b"abc"
 
@@ -148,7 +148,7 @@ def test_slow_syncs_hold_up_nobody_else(tmp_path: Path) -> None:
         time.sleep(0.001)
     assert (disk.folder / "log").read_bytes() == b"0"
     os.kill(program, signal.SIGKILL)
-    disk.control.let_go()
+    disk.control.release_all()
     os.waitpid(program, 0)
     disk.control.slow_sync(1)
     file = os.open(disk.folder / "log", os.O_RDWR)
@@ -210,7 +210,7 @@ def test_nobody_hangs_when_the_server_dies(tmp_path: Path) -> None:
     with pytest.raises(DiskGone):
         disk.control.counts()
     with pytest.raises(FileExistsError, match=STORE):
-        take_in(disk.backing, 0, 0)
+        import_folder(disk.backing, 0, 0)
 
 
 @inside

@@ -13,7 +13,7 @@ from unittest.mock import ANY
 import msgspec
 import pytest
 
-from harness.backends.link_proxy import Line
+from harness.backends.link_proxy import ProxyConnection
 from harness.ipc.frames import CONTROL_ADDRESS, decode_control
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real.switchboard import QUEUE_FRAMES_MAX, Switchboard
@@ -32,7 +32,7 @@ class Net:
     def __init__(self) -> None:
         control, far = SeqQueue.pair()
         self.attach, attach_far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self.line = Line(control)
+        self.line = ProxyConnection(control)
         self.board = Switchboard(far, attach_far, seed=1)
         self.thread = threading.Thread(target=self.board.run)
         self.thread.start()
@@ -46,7 +46,7 @@ class Net:
         mailbox = Mailbox(near, address, incarnation)
         self.joined.append(mailbox)
         mailbox.report("ready")  # whoever is heard can be reached
-        while (address, incarnation, ["ready"]) not in self.line.heard:
+        while (address, incarnation, ["ready"]) not in self.line.pending:
             self.line.call("counters")
         return mailbox
 
@@ -100,12 +100,12 @@ def test_long_frames_pass_small_sockets_whole_and_in_order(monkeypatch: pytest.M
         sent = [Reply(CLIENT << 32 | 1, seq, "ok", "x" * size) for seq, size in enumerate((10, 3_000_000, 20, 200_000))]
         for message in sent:
             a.send_all([(1, message)])
-        heard: list[Any] = []
-        while len(heard) < len(sent):
+        pending: list[Any] = []
+        while len(pending) < len(sent):
             assert a.receive_all(1, 1) == []  # what had no room leaves while its sender looks for news
             if not b.queue.empty():
-                heard += decode_frame(b.queue.get(timeout=WAIT_S))[2]
-        assert heard == sent
+                pending += decode_frame(b.queue.get(timeout=WAIT_S))[2]
+        assert pending == sent
         assert not a.dropped
     finally:
         net.close()
@@ -128,11 +128,11 @@ def test_clients_and_supervisor_are_reachable(net: Net) -> None:
     request = Request(Command(CLIENT << 32 | 1, 0, 0, "open", ""))
     client.send_all([(0, request)])
     assert decode_frame(agent.queue.get(timeout=WAIT_S)) == (CLIENT, 1, [request])
-    net.line.heard.clear()
+    net.line.pending.clear()
     agent.report("event", "leader", 0, 1)
-    while not net.line.heard:  # the answer to a call may overtake what an agent says
+    while not net.line.pending:  # the answer to a call may overtake what an agent says
         net.line.call("counters")
-    assert list(net.line.heard) == [(0, 1, ["event", "leader", 0, 1])]
+    assert list(net.line.pending) == [(0, 1, ["event", "leader", 0, 1])]
     net.line.order(CLIENT, "start", 1)
     assert decode_control(client.queue.get(timeout=WAIT_S)) == ["start", 1]
 
@@ -217,12 +217,12 @@ def test_clients_share_one_link_end_and_supervisor_has_none(net: Net) -> None:
     net.line.call("add_links", [rule("partition", 0, -1), rule("partition", -1, 0)])
     client.send_all([(0, prepare(1))])
     agent.send_all([(CLIENT + 1, prepare(1))])
-    net.line.heard.clear()
+    net.line.pending.clear()
     agent.report("ready")
     client.report("progress")
     net.line.order(0, "stop")
     assert decode_control(agent.queue.get(timeout=WAIT_S)) == ["stop"]
-    while len(net.line.heard) < 2:
+    while len(net.line.pending) < 2:
         net.line.call("counters")
     assert net.line.call("remove_links", 4)["dropped"] == 2
     with pytest.raises(queue.Empty):

@@ -12,7 +12,7 @@ from nemesis.sites import Sighting
 Role = Literal["node", "process", "helper", "switch", "disk"]
 
 
-class Place(msgspec.Struct, frozen=True):
+class NodeSetup(msgspec.Struct, frozen=True):
     """A node's address and folders."""
 
     name: str
@@ -22,30 +22,30 @@ class Place(msgspec.Struct, frozen=True):
     backing: str
     """The host directory that stores that disk."""
     scratch: str
-    """Where what it writes into /tmp and the like is kept."""
+    """The directory that stores its writes to /tmp and the other private directories."""
     hostnames: tuple[str, ...] = ()
     """Further names that resolve to its address."""
 
 
 class Setup(msgspec.Struct, frozen=True, tag=True):
-    """The first order. With it come the switch's end of its queue, and one end of a control socket for each disk."""
+    """The first request. It carries the descriptors of the switch's queue and of each disk's control socket."""
 
     seed: int
     directory: str
-    nodes: tuple[Place, ...]
+    nodes: tuple[NodeSetup, ...]
     scratch: str
     """An empty folder, for a file system in memory that holds the scratch folders of all nodes."""
     network: bool
-    """Every box has a TUN device; else all share one network that is not ours."""
+    """Each box has its own network namespace. Otherwise all share one, and links cannot be faulted."""
     disks: bool
-    """Every folder is a disk of ours; else it is a plain folder."""
+    """Each data folder is a simulated disk. Otherwise it is a plain directory."""
     log_events: dict[str, str]
     started_ns: int
     paths: tuple[str, ...]
-    """Where the harness finds its modules."""
+    """The harness's ``sys.path``."""
     user: int = 0
     group: int = 0
-    """Unused: each Start says who the node is."""
+    """Unused: each ``Start`` names the node's user."""
     sync_calls: bool = False
     """sync(2) and syncfs(2) can be passed on to the disks."""
     shared: tuple[str, ...] = ()
@@ -54,22 +54,22 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
 
 class Program(msgspec.Struct, frozen=True):
     name: str
-    """Empty if it is the node's only one."""
+    """Empty if it is the node's only program."""
     command: tuple[str, ...]
     environment: dict[str, str]
     log: str
-    """Name of its file below logs/."""
+    """The name of its file in logs/."""
     terminal: bool = True
 
 
 class Start(msgspec.Struct, frozen=True, tag=True):
-    """Start a node's program. Answered by Started, and Exited when it is gone; or by Exited alone."""
+    """Start a node. The answer is ``Started`` and later ``Exited``, or only ``Exited``."""
 
     node: int
     incarnation: int
     programs: tuple[Program, ...]
     files: dict[str, str]
-    """Written into its folder before: name -> text."""
+    """The files to write into its folder first: name -> text."""
     user: int
     group: int
     boot_id: str
@@ -87,7 +87,7 @@ class Start(msgspec.Struct, frozen=True, tag=True):
         return self.programs[0].environment
 
 
-class Revive(msgspec.Struct, frozen=True, tag=True):
+class RestartProcess(msgspec.Struct, frozen=True, tag=True):
     """Start a named program again on a node that is up. Answered like Start, with the role ``process``."""
 
     node: int
@@ -95,20 +95,20 @@ class Revive(msgspec.Struct, frozen=True, tag=True):
     program: Program
 
 
-class Began(msgspec.Struct, frozen=True, tag=True):
-    """The time of the run counts from here, for the times in the nodes' logs."""
+class ClockStarted(msgspec.Struct, frozen=True, tag=True):
+    """Set time 0 for the timestamps in the nodes' logs."""
 
     started_ns: int
 
 
-class Renew(msgspec.Struct, frozen=True, tag=True):
-    """The node's machine lost its power: its next program gets a new box."""
+class ResetNetwork(msgspec.Struct, frozen=True, tag=True):
+    """Give the node a new network namespace at its next start, because it has lost power."""
 
     node: int
 
 
-class Help(msgspec.Struct, frozen=True, tag=True):
-    """Run a function in the clients' box. With it comes its end of a queue. Answered by Started."""
+class StartHelper(msgspec.Struct, frozen=True, tag=True):
+    """Run a function in the clients' box. The request carries the descriptor of its queue. The answer is ``Started``."""
 
     number: int
     function: bytes
@@ -121,17 +121,17 @@ class Watch(msgspec.Struct, frozen=True, tag=True):
     sites: list[str]
 
 
-class Survey(msgspec.Struct, frozen=True, tag=True):
-    """Answer with ``Surveyed``."""
+class ListSites(msgspec.Struct, frozen=True, tag=True):
+    """Answer with ``SitesListed``."""
 
 
-class Surveyed(msgspec.Struct, frozen=True, tag=True):
-    """The log sites that the nodes have reached since the previous ``Survey``."""
+class SitesListed(msgspec.Struct, frozen=True, tag=True):
+    """The log sites that the nodes have reached since the previous ``ListSites``."""
 
     sightings: list[Sighting]
 
 
-class Reached(msgspec.Struct, frozen=True, tag=True):
+class SiteReached(msgspec.Struct, frozen=True, tag=True):
     """A node has printed a line that matches a watched site."""
 
     number: int
@@ -139,7 +139,7 @@ class Reached(msgspec.Struct, frozen=True, tag=True):
 
 
 class Ready(msgspec.Struct, frozen=True, tag=True):
-    """Setup is carried out."""
+    """The setup is complete."""
 
 
 class Started(msgspec.Struct, frozen=True, tag=True):
@@ -152,7 +152,8 @@ class Started(msgspec.Struct, frozen=True, tag=True):
 
 
 class Ended(msgspec.Struct, frozen=True, tag=True):
-    """A program's first process has ended, or later one that crashed or was the last. ``left``: how many live on."""
+    """A program's first process has exited, or a background process that crashed or was the last. ``left`` is the number of
+    processes that remain."""
 
     number: int
     incarnation: int
@@ -162,7 +163,7 @@ class Ended(msgspec.Struct, frozen=True, tag=True):
 
 
 class Exited(msgspec.Struct, frozen=True, tag=True):
-    """It is gone, with all that it started. ``code``: its exit code, or minus the signal that killed it."""
+    """A child and all its descendants have exited. ``code`` is its exit code, or minus the signal that killed it."""
 
     role: Role
     number: int
@@ -171,7 +172,7 @@ class Exited(msgspec.Struct, frozen=True, tag=True):
     process: str = ""
 
 
-class Said(msgspec.Struct, frozen=True, tag=True):
+class LogEvent(msgspec.Struct, frozen=True, tag=True):
     """A line of a node's output was one of the system's ``log_events``."""
 
     number: int
@@ -180,15 +181,15 @@ class Said(msgspec.Struct, frozen=True, tag=True):
 
 
 class Failed(msgspec.Struct, frozen=True, tag=True):
-    """Something could not be done. ``number``: the node whose program could not be run; -1: the backend itself failed."""
+    """A request has failed. ``number`` is the node whose program could not be run, or -1 if the backend itself failed."""
 
     text: str
     number: int = -1
     incarnation: int = 0
 
 
-Order = Setup | Start | Revive | Began | Renew | Help | Watch | Survey
-Notice = Ready | Started | Ended | Exited | Said | Failed | Surveyed | Reached
+Request = Setup | Start | RestartProcess | ClockStarted | ResetNetwork | StartHelper | Watch | ListSites
+Notice = Ready | Started | Ended | Exited | LogEvent | Failed | SitesListed | SiteReached
 encode = msgspec.msgpack.Encoder().encode
-decode_order = msgspec.msgpack.Decoder(Order).decode
+decode_request = msgspec.msgpack.Decoder(Request).decode
 decode_notice = msgspec.msgpack.Decoder(Notice).decode
