@@ -11,15 +11,15 @@ import pandas as pd
 
 from harness.checkers.blackbox.log_agreement import claims
 from harness.record.rows import Ballot
-from reports.model import RunModel
+from reports.model import RunModel, takes_down
 from reports.wording import ballot_name, joined, value_text
 
 WIDTH = 900
 GUTTER = 84
 CELLS_AT_MOST = 272
-"""Cells a learner; with more slots a cell stands for several, and shows the worst of them."""
+"""Cells per learner. With more slots, a cell stands for several and shows the worst state among them."""
 SLOTS_AT_MOST = 20_000_000
-"""Beyond so many slots between the lowest and the highest nothing is drawn: a slot number is not to be trusted then."""
+"""Nothing is drawn if the slot numbers span more than this, because one of them is then probably corrupt."""
 MISMATCHES_AT_MOST = 20
 LEADERSHIPS_AT_MOST = 300
 STATES = ("known", "snapshot", "gap", "mismatch")
@@ -56,7 +56,7 @@ class Slots:
 
 @dataclass(frozen=True)
 class Leadership:
-    """From the end of phase 1 until the agent gave up, stopped or was killed; else to the end of the run."""
+    """Lasts from the end of phase 1 until the agent steps down, stops or is killed, or until the run ends."""
 
     agent: str
     ballot: Ballot
@@ -66,7 +66,7 @@ class Leadership:
     width: float
     label: str
     duel: bool
-    """Another agent held a leadership at the same time."""
+    """Whether another agent led at the same time."""
 
 
 @dataclass(frozen=True)
@@ -101,10 +101,10 @@ def logged(model: RunModel) -> list[Slots]:
         found = claims(model.logs, pattern)
         keys = list(dict.fromkeys(key for _, key, _ in found))
         keys = sorted(keys, key=int) if all(key.isdecimal() for key in keys) else keys
-        places = {key: place for place, key in enumerate(keys)}
+        columns = {key: index for index, key in enumerate(keys)}
         ids: dict[str, int] = {}
         rows = [
-            (line.source, places[key], ids.setdefault(line.source if value is None else value, len(ids)))
+            (line.source, columns[key], ids.setdefault(line.source if value is None else value, len(ids)))
             for line, key, value in found
         ]
         table = pd.DataFrame(rows, columns=["agent", "slot", "value_id"])
@@ -121,7 +121,7 @@ def _grid(
     noun: str = "slot",
     label: Callable[[int], int | str] = int,
 ) -> Slots | None:
-    """``table``: agent, slot and value_id, by time. ``describe`` puts a value id into words, ``label`` a slot."""
+    """``table``: agent, slot and value_id, by time. ``describe`` formats a value id, and ``label`` a slot."""
     if table.empty:
         return None
     slot = table["slot"].to_numpy(np.int64)
@@ -161,7 +161,7 @@ def _grid(
 def _cells(
     state: npt.NDArray[np.int8], per_cell: int, first: int, noun: str, label: Callable[[int], int | str]
 ) -> tuple[Cell, ...]:
-    """Neighbouring cells of one state are one."""
+    """Adjacent cells of the same state are merged."""
     starts = np.arange(0, len(state), per_cell)
     worst = np.maximum.reduceat(state, starts)
     scale = (WIDTH - GUTTER) / len(worst)
@@ -185,10 +185,10 @@ def _values(table: pd.DataFrame, slot: int, describe: Callable[[int], str]) -> t
 
 
 def leaders(model: RunModel) -> Leaders:
-    """Who led when, by the trace; leaderships that overlap on different agents are duels."""
+    """Find the leaderships in the trace. Those that overlap on different agents are *duels*."""
     open_now: dict[str, tuple[Ballot, int]] = {}
     found: list[tuple[str, Ballot, int, int]] = []
-    for time, name, what, ballot in _turns(model):
+    for time, name, what, ballot in _leadership_edges(model):
         if name in open_now:
             held, begin = open_now.pop(name)
             found.append((name, held, begin, time))
@@ -198,13 +198,13 @@ def leaders(model: RunModel) -> Leaders:
     found.sort(key=lambda row: row[2])
     duelling: set[int] = set()
     duels = 0
-    for place, (name, _, _, end) in enumerate(found):
-        for other in range(place + 1, len(found)):
+    for index, (name, _, _, end) in enumerate(found):
+        for other in range(index + 1, len(found)):
             if found[other][2] >= end:
                 break
             if found[other][0] != name:
                 duels += 1
-                duelling |= {place, other}
+                duelling |= {index, other}
     scale = (WIDTH - GUTTER) / model.duration_ns
     began = [item for item in model.protocol if item.event.kind == "prepare"]
     active = {row[0] for row in found} | {item.agent for item in began}
@@ -219,9 +219,9 @@ def leaders(model: RunModel) -> Leaders:
                 x=GUTTER + begin * scale,
                 width=max(2.0, (end - begin) * scale),
                 label=ballot_name(ballot),
-                duel=place in duelling,
+                duel=index in duelling,
             )
-            for place, (name, ballot, begin, end) in enumerate(found[:LEADERSHIPS_AT_MOST])
+            for index, (name, ballot, begin, end) in enumerate(found[:LEADERSHIPS_AT_MOST])
         ),
         total=len(found),
         duels=duels,
@@ -233,19 +233,17 @@ def leaders(model: RunModel) -> Leaders:
     )
 
 
-def _turns(model: RunModel) -> list[tuple[int, str, str, Ballot | None]]:
+def _leadership_edges(model: RunModel) -> list[tuple[int, str, str, Ballot | None]]:
     """(time, agent, what, ballot): everything that begins or ends a leadership, in the order of time."""
-    turns = [
+    edges = [
         (item.time_ns, item.agent, item.event.kind, item.event.ballot)
         for item in model.protocol
         if item.event.kind in ("leader", "step_down", "started", "stopped")
     ]
-    turns += [
-        (fault.begin_ns, name, fault.kind, None)
-        for fault in (*model.faults, *model.final_faults)
-        if fault.kind.removeprefix("final ") in ("kill", "power", "corrupt", "wipe")
-        and fault.landed
-        and fault.begin_ns is not None
+    edges += [
+        (begin_ns, name, fault.kind, None)
+        for fault, begin_ns, _ in model.fault_spans(0, model.duration_ns)
+        if takes_down(fault.kind)
         for name in fault.targets
     ]
-    return sorted(turns, key=lambda turn: turn[0])
+    return sorted(edges, key=lambda edge: edge[0])

@@ -24,7 +24,7 @@ CHART_ROW = 26
 
 @dataclass(frozen=True)
 class Figure:
-    """A number of both runs. ``change``: ratio of this run to the baseline in words; empty if there is none."""
+    """One metric of both runs. ``change`` is the ratio of this run to the baseline, or empty if there is none."""
 
     name: str
     before: str
@@ -69,46 +69,26 @@ def _plan(model: RunModel) -> dict[str, object]:
 def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
     rows: list[tuple[str, Callable[[RunModel], float | None], Callable[[float | None], str]]] = [
         ("operations", lambda run: len(run.operations), _count),
-        ("succeeded", _ok_share, share),
-        ("successes per second", lambda run: len(_ok(run)) * 1e9 / run.duration_ns, _count),
+        ("succeeded", lambda run: len(run.succeeded) / len(run.operations) if len(run.operations) else None, share),
+        ("successes per second", lambda run: len(run.succeeded) * 1e9 / run.duration_ns, _count),
         *[(f"latency {name}", lambda run, at=quantile: _quantile(run, at), _span) for quantile, name in QUANTILES[:3]],
         ("available windows", lambda run: run.availability.share, share),
         ("time in outages", lambda run: run.availability.outage_ns, _span),
         ("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), _count),
-        ("recovery after a heal, median", _recovery, _span),
-        ("never recovered", _never_recovered, _count),
+        ("recovery after a heal, median", lambda run: censored_quantile(run.recovery_times, 0.5), _span),
+        ("never recovered", lambda run: run.recovery_times.count(None), _count),
         ("leaderships", lambda run: leaders(run).total, _count),
     ]
     found = []
-    for name, measure, say in rows:
+    for name, measure, formatted in rows:
         before, after = measure(baseline), measure(model)
-        found.append(Figure(name, say(before), say(after), _change(before, after)))
+        found.append(Figure(name, formatted(before), formatted(after), _change(before, after)))
     return tuple(found)
 
 
-def _ok(model: RunModel) -> np.ndarray:
-    table = model.operations
-    return table.loc[table["outcome"] == "ok", "latency_ns"].to_numpy(np.float64)
-
-
-def _ok_share(model: RunModel) -> float | None:
-    return len(_ok(model)) / len(model.operations) if len(model.operations) else None
-
-
 def _quantile(model: RunModel, at: float) -> float | None:
-    latency = _ok(model)
+    latency = model.succeeded["latency_ns"].to_numpy(np.float64)
     return float(np.quantile(latency, at)) if len(latency) else None
-
-
-def _recovery(model: RunModel) -> float | None:
-    heals = [fault.first_ok_after_heal_ns for fault in model.faults if fault.landed and fault.end_ns is not None]
-    return censored_quantile(heals, 0.5)
-
-
-def _never_recovered(model: RunModel) -> float:
-    return sum(
-        fault.landed and fault.end_ns is not None and fault.first_ok_after_heal_ns is None for fault in model.faults
-    )
 
 
 def _count(number: float | None) -> str:
@@ -143,8 +123,8 @@ def _chart(model: RunModel, baseline: RunModel) -> Chart | None:
         return CHART_GUTTER + (CHART_WIDTH - CHART_GUTTER - 20) * part
 
     rows = tuple(
-        QuantileRow(name, 16 + CHART_ROW * place, x(before), x(after), f"{name}: {_span(before)}, now {_span(after)}")
-        for place, (name, before, after) in enumerate(pairs)
+        QuantileRow(name, 16 + CHART_ROW * row, x(before), x(after), f"{name}: {_span(before)}, now {_span(after)}")
+        for row, (name, before, after) in enumerate(pairs)
     )
     powers = range(math.ceil(first), math.floor(last) + 1)
     ticks = tuple((x(10.0**power) or 0.0, span(10.0**power)) for power in powers)

@@ -35,6 +35,8 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Cluster(msgspec.Struct, frozen=True):
+    """The failed runs that broke the same rule first."""
+
     rule: str
     count: int
     first: Row
@@ -54,7 +56,7 @@ class Campaign(msgspec.Struct, frozen=True):
     cells: dict[str, int] = {}
     situations: dict[str, int] = {}
     trouble: str = ""
-    """The error that ended it early."""
+    """The error that ended the campaign early."""
     backend: str = "simulator"
     system: str = ""
     undecided: tuple[Cluster, ...] = ()
@@ -80,7 +82,7 @@ class Strategy:
     events: int = 0
     faults: int = 0
     first_failure: int | None = None
-    """How many of its schedules it took to the first failure."""
+    """The number of its runs up to the first failure."""
     rules: Counter[str] = field(default_factory=Counter)
 
 
@@ -107,7 +109,7 @@ class Grid:
 
 
 def read_campaign(directory: Path) -> Campaign:
-    """campaign.json; raises OSError or msgspec.MsgspecError."""
+    """Read campaign.json. Raises OSError or msgspec.MsgspecError."""
     return msgspec.json.decode((directory / "campaign.json").read_bytes(), type=Campaign)
 
 
@@ -115,47 +117,35 @@ def write_campaign_page(directory: Path) -> Path:
     """Write report.html into a campaign's directory. Raises what ``read_campaign`` raises."""
     campaign = read_campaign(directory)
     warnings: list[str] = []
-    html = render(
-        "campaign.html.j2",
-        {
-            "name": directory.name,
-            "campaign": campaign,
-            "verdict": campaign.verdict,
-            "clusters": [
-                _cluster_row(directory, campaign, cluster)
-                for cluster in (*campaign.clusters[:CLUSTERS_AT_MOST], *campaign.undecided)
-            ],
-            "strategies": strategies(directory, warnings),
-            "grid": grid(campaign.cells),
-            "situations": situations(campaign),
-            "reached": reached(directory),
-            "line_coverage": line_coverage.section(directory),
-            "possible": possible,
-            "descriptive": descriptive,
-            "warnings": warnings,
-        },
-        scripts=("report.js",),
-    )
+    clusters = (*campaign.clusters[:CLUSTERS_AT_MOST], *campaign.undecided)
+    context = {
+        "name": directory.name,
+        "campaign": campaign,
+        "verdict": campaign.verdict,
+        "clusters": [_cluster_row(directory, campaign, cluster) for cluster in clusters],
+        "strategies": strategies(directory, warnings),
+        "grid": grid(campaign.cells),
+        "situations": situations(campaign),
+        "reached": reached(directory),
+        "line_coverage": line_coverage.section(directory),
+        "possible": possible,
+        "descriptive": descriptive,
+        "warnings": warnings,
+    }
     path = directory / "report.html"
-    write_page(path, html)
+    write_page(path, render("campaign.html.j2", context, scripts=("report.js",)))
     return path
 
 
 def _cluster_row(directory: Path, campaign: Campaign, cluster: Cluster) -> ClusterRow:
     folder = PurePath(cluster.directory).name
-    return ClusterRow(
-        cluster.rule,
-        cluster.count,
-        cluster.count / max(1, campaign.runs),
-        cluster.first,
-        folder,
-        (directory / folder / "report.html").is_file(),
-        (directory / folder / "shrunk" / "report.html").is_file(),
-    )
+    report, shrunk = ((directory / folder / part / "report.html").is_file() for part in ("", "shrunk"))
+    share = cluster.count / max(1, campaign.runs)
+    return ClusterRow(cluster.rule, cluster.count, share, cluster.first, folder, report, shrunk)
 
 
 def strategies(directory: Path, warnings: list[str]) -> list[Strategy]:
-    """By strategy, the busiest first; a damaged row is left out with a warning."""
+    """Totals per strategy, the most used first. Damaged rows are skipped with a warning."""
     found: dict[str, Strategy] = {}
     decode = msgspec.json.Decoder(Row).decode
     damaged = 0
@@ -206,7 +196,7 @@ def possible(kind: str, target: str) -> bool:
 
 
 def grid(cells: dict[str, int]) -> Grid | None:
-    """Kinds by targets, or by the roles that the nodes had; None if the campaign did not count it."""
+    """Count fault kinds by target, or by the role that the target had. Returns None if the campaign has no counts."""
     if not cells:
         return None
     counted = {tuple(name.split(" ", 1)): number for name, number in cells.items()}

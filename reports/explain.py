@@ -1,12 +1,11 @@
 """Explains the steps of a trace: what each one means, and which rule it breaks.
 
-Rules it knows (Lamport, "Paxos Made Simple", 2001, sections 2.2 and 2.5)
--------------------------------------------------------------------------
+The rules (Lamport, "Paxos Made Simple", 2001, sections 2.2 and 2.5)
+--------------------------------------------------------------------
 * promises only get higher, also after a crash (phase 1b);
 * an acceptor votes for nothing below its promise (phase 2b);
 * a ballot has one value for each slot;
-* a leader proposes the value of the highest ballot that its quorum reported, so nothing else once a majority voted
-  (2a);
+* a leader proposes the value of the highest ballot that its quorum reported, so nothing else once a majority voted (2a);
 * a slot has one value, and keeps it (agreement);
 * a promise or vote that an agent has sent is on its disk before that, and survives a crash;
 * replicas execute the slots in order with equal results, and each command once (state machine replication).
@@ -16,7 +15,7 @@ This module only explains. The verdict comes from the checkers, which see the wh
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from dataclasses import dataclass, field
 
 import msgspec
@@ -26,9 +25,9 @@ from reports.model import ProtocolEvent
 from reports.wording import ballot_name, command_text, shown, value_text
 
 FAULT = "fault"
-"""Kind of the steps that a diagram makes of the faults: extra = {kind, word: begins or ends, fault: its sentence}."""
+"""The kind of a step that stands for a fault. Its ``extra`` has kind, word (begins or ends) and fault (a description)."""
 VERDICT = "verdict"
-"""Kind of the step at which a checker saw the violation: extra = its sentence."""
+"""The kind of the step at which a checker saw the violation. Its ``extra`` is the violation's sentence."""
 
 
 class Remark(msgspec.Struct, frozen=True):
@@ -52,15 +51,15 @@ class Letters:
             return ""
         key = msgspec.msgpack.encode(value)
         if key not in self._letters:
-            place = len(self.legend)
-            self._letters[key] = chr(ord("A") + place) if place < 26 else f"V{place}"
+            index = len(self.legend)
+            self._letters[key] = chr(ord("A") + index) if index < 26 else f"V{index}"
             self.legend.append((self._letters[key], value_text(value)))
         return self._letters[key]
 
     def hue(self, value: tuple[Command, ...] | None) -> int:
-        """Place of the value's colour, 0 to 3; 0 for a step that has none."""
+        """The index of the value's colour, 0 to 3; 0 for a step that has none."""
         letter = self.of(value)
-        return next((place % 4 for place, (name, _) in enumerate(self.legend) if name == letter), 0)
+        return next((index % 4 for index, (name, _) in enumerate(self.legend) if name == letter), 0)
 
 
 @dataclass
@@ -83,7 +82,7 @@ class Reader:
     def __init__(self, acceptors: int, told: Collection[tuple[str, Ballot, int]] | None = None) -> None:
         self.letters = Letters()
         self._majority = acceptors // 2 + 1
-        self._told = told
+        self._sent = told
         self._promised: dict[str, Ballot] = {}
         self._slots: dict[int, _Slot] = {}
         self._voted: dict[tuple[str, int], tuple[Ballot, str]] = {}
@@ -97,7 +96,8 @@ class Reader:
             self._promised[item.agent] = max(self._promised.get(item.agent, ballot), ballot)
 
     def remark(self, item: ProtocolEvent) -> Remark:
-        return _REMARKS[item.event.kind](self, item)
+        remark: Remark = getattr(self, item.event.kind)(item)
+        return remark
 
     def _slot(self, item: ProtocolEvent) -> _Slot:
         return self._slots.setdefault(item.event.slot, _Slot())
@@ -189,10 +189,11 @@ class Reader:
 
     def recovered(self, item: ProtocolEvent) -> Remark:
         ballot, before = item.event.ballot, self._promised.get(item.agent)
-        text = f"{item.agent} recovers from its log with {'promise ' + ballot_name(ballot) if _real(ballot) else 'no promise'}"
+        promise = f"promise {ballot_name(ballot)}" if ballot is not None and ballot[0] >= 0 else "no promise"
+        text = f"{item.agent} recovers from its log with {promise}"
         if before is not None and (ballot is None or ballot < before):
             del self._promised[item.agent]
-            if self._was_told(item.agent, before, 0):
+            if self._was_sent(item.agent, before, 0):
                 return Remark(
                     f"{text}, though it had promised {ballot_name(before)} before. A promise must survive a crash "
                     "(phase 1b).",
@@ -202,7 +203,7 @@ class Reader:
         for (agent, slot), (at, letter) in self._voted.items():
             if agent != item.agent or slot in kept or slot <= item.event.slot:
                 continue
-            if self._told is not None and (agent, at, slot) in self._told:
+            if self._sent is not None and (agent, at, slot) in self._sent:
                 return Remark(
                     f"{text} and without the vote for {letter} in slot {slot} at ballot {ballot_name(at)}, which it had "
                     "reported. A vote must survive a crash (phase 2b).",
@@ -210,19 +211,19 @@ class Reader:
                 )
         return Remark(f"{text}: every promise and vote that it reported must be there (phases 1b and 2b).")
 
-    def _was_told(self, agent: str, ballot: Ballot, slot: int) -> bool:
-        """Whether others may rely on it. Assumed if the record has no promise of anybody."""
-        if self._told is None or not any(of == 0 for _, _, of in self._told):
+    def _was_sent(self, agent: str, ballot: Ballot, slot: int) -> bool:
+        """Whether the promise or vote was sent. This is assumed if the record shows no sent promise at all."""
+        if self._sent is None or not any(sent_slot == 0 for _, _, sent_slot in self._sent):
             return True
-        return (agent, ballot, slot) in self._told
+        return (agent, ballot, slot) in self._sent
 
     def applied(self, item: ProtocolEvent) -> Remark:
         slot, letter = self._slot(item), self.letters.of(item.event.value)
         digest, skipped = _outcome(item)
         text = f"{item.agent} executes {_value(letter)} of slot {item.event.slot}"
-        for place, command in enumerate(item.event.value or ()):
+        for index, command in enumerate(item.event.value or ()):
             name = (item.agent, command.client, command.seq)
-            if place in skipped:
+            if index in skipped:
                 text += f", skipping {command_text(command)} as executed before"
                 continue
             earlier = self._executed.setdefault(name, item.event.slot)
@@ -265,12 +266,8 @@ def _value(letter: str) -> str:
     return letter or "a value"
 
 
-def _real(ballot: Ballot | None) -> bool:
-    return ballot is not None and ballot[0] >= 0
-
-
 def votes_recovered(item: ProtocolEvent) -> dict[int, Ballot]:
-    """slot -> ballot of the votes that a log gave back."""
+    """slot -> ballot of the votes that were recovered from a log."""
     return {
         pair[0]: tuple(pair[1])
         for pair in item.event.extra or ()
@@ -279,27 +276,15 @@ def votes_recovered(item: ProtocolEvent) -> dict[int, Ballot]:
 
 
 def _outcome(item: ProtocolEvent) -> tuple[object, set[int]]:
-    """(digest of the outcomes, places of the commands skipped) of a slot that was executed."""
+    """(digest of the outcomes, indexes of the commands skipped) of a slot that was executed."""
     extra = item.event.extra
     if not isinstance(extra, list | tuple) or len(extra) != 2:
         return None, set()
     return extra[0], {pair[0] for pair in extra[1] or ()}
 
 
-_REMARKS: dict[str, Callable[[Reader, ProtocolEvent], Remark]] = {
-    "prepare": Reader.prepare,
-    "promised": Reader.promised,
-    "leader": Reader.leader,
-    "propose": Reader.propose,
-    "accepted": Reader.accepted,
-    "chosen": Reader.chosen,
-    "recovered": Reader.recovered,
-    "started": Reader.started,
-    "stopped": Reader.stopped,
-    "step_down": Reader.step_down,
-    "applied": Reader.applied,
-    FAULT: Reader.fault,
-    VERDICT: Reader.verdict,
-}
-EXPLAINED = frozenset(_REMARKS)
-"""Kinds of events that have a sentence."""
+EXPLAINED = frozenset(
+    {"prepare", "promised", "leader", "propose", "accepted", "chosen", "applied", FAULT, VERDICT}
+    | {"recovered", "started", "stopped", "step_down"}
+)
+"""The kinds of event that ``Reader`` explains, each in the method of that name."""

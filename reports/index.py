@@ -1,4 +1,4 @@
-"""index.html over a store: every run and campaign with its verdict, filtered by words and by verdict; offline."""
+"""index.html: the runs and campaigns of a store with their verdicts, and a filter. It works offline."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from reports.page import render, write_page
 from reports.palette import VERDICT_WORDS
 
 RUNS_AT_MOST = 2_000
-"""The newest; the page says how many there are."""
+"""Only the newest runs are listed. The page says how many there are."""
 
 
 class Brief(msgspec.Struct, frozen=True):
@@ -54,18 +54,14 @@ def write_index(store: Path) -> Path:
         (verdict, VERDICT_WORDS[verdict], sum(entry.verdict == verdict for entry in found))
         for verdict in (*(str(verdict) for verdict in sorted(Verdict, key=RANK.__getitem__, reverse=True)), "NONE")
     ]
-    html = render(
-        "index.html.j2",
-        {"store": store.name, "entries": kept, "total": len(found), "counts": [row for row in counts if row[2]]},
-        scripts=("report.js",),
-    )
+    context = {"store": store.name, "entries": kept, "total": len(found), "counts": [row for row in counts if row[2]]}
     path = store / "index.html"
-    write_page(path, html)
+    write_page(path, render("index.html.j2", context, scripts=("report.js",)))
     return path
 
 
 def entries(store: Path) -> list[Entry]:
-    """The runs of a store, newest first: directories two levels down; links such as ``latest`` are passed over."""
+    """The runs of a store, newest first: directories two levels down; links such as ``latest`` are skipped."""
     found: list[Entry] = []
     for test in sorted(store.iterdir()):
         if not test.is_dir() or test.is_symlink():
@@ -76,25 +72,22 @@ def entries(store: Path) -> list[Entry]:
 
 
 def _entry(test: str, run: Path) -> Entry:
-    if (run / "campaign.json").is_file():
-        return _campaign(test, run)
+    brief: Brief | None
     try:
-        brief = msgspec.json.decode((run / "results.json").read_bytes(), type=Brief)
+        if (run / "campaign.json").is_file():
+            brief = _campaign(test, run)
+        else:
+            brief = msgspec.json.decode((run / "results.json").read_bytes(), type=Brief)
     except (OSError, msgspec.MsgspecError):
         brief = None
     page = "report.html" if (run / "report.html").is_file() else ""
     return Entry(test, run.name, str(brief.verdict) if brief else "NONE", brief, f"{test}/{run.name}/{page}")
 
 
-def _campaign(test: str, run: Path) -> Entry:
-    page = "report.html" if (run / "report.html").is_file() else ""
-    link = f"{test}/{run.name}/{page}"
-    try:
-        found = read_campaign(run)
-    except (OSError, msgspec.MsgspecError):
-        return Entry(test, run.name, "NONE", None, link)
+def _campaign(test: str, run: Path) -> Brief:
+    found = read_campaign(run)
     seed = run.name.split("-", 1)[-1].split(".")[0]
-    brief = Brief(
+    return Brief(
         name=test,
         verdict=Verdict(found.verdict),
         sentence=f"{found.sentence}{': ' if found.clusters else ''}{', '.join(one.rule for one in found.clusters[:4])}",
@@ -104,4 +97,3 @@ def _campaign(test: str, run: Path) -> Entry:
         duration_ns=int(found.wall_s * 1e9),
         interrupted=found.interrupted,
     )
-    return Entry(test, run.name, found.verdict, brief, link)

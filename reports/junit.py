@@ -1,7 +1,7 @@
 """JUnit XML for build servers: one test suite per run, one test case per check.
 
-A violation is a ``failure``; a check that broke, and a check without enough evidence, is an ``error``: both must be seen,
-and only ``failure`` says that the tested system is wrong.
+A violation is a ``failure``; a check that crashed or lacked evidence is an ``error``. Both fail the build, but only
+``failure`` says that the tested system is wrong.
 
 A case is named after the test, its backend and the check, not after the seed: build servers know by the name whether a
 failure is new. The seed is a property of the suite.
@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from xml.etree import ElementTree as ET
 
-from harness.record.results import CheckResult, Verdict, worst
+from harness.record.results import CheckResult, Verdict, Violation, worst
 from reports.model import RunModel
 from reports.wording import shown
 
@@ -23,24 +23,17 @@ def junit_xml(model: RunModel) -> str:
     results = model.results
     name = shown(model.name, 80) + (f".{results.world}" if results else "")
     seconds = f"{model.duration_ns / 1e9:.3f}"
-    cases = [_case(check, name) for check in results.checks] if results else []
+    cases = [_case(check, name) for check in model.checks]
     if not cases or (
         results and results.verdict is not worst([check.verdict for check in results.checks if not check.not_tested])
     ):
         cases.append(_whole_run(model, name))
-    bad = sum(case.find("failure") is not None for case in cases)
-    broken = sum(case.find("error") is not None for case in cases)
-    root = ET.Element("testsuites", tests=str(len(cases)), failures=str(bad), errors=str(broken), time=seconds)
-    suite = ET.SubElement(
-        root,
-        "testsuite",
-        name=name,
-        tests=str(len(cases)),
-        failures=str(bad),
-        errors=str(broken),
-        skipped=str(sum(case.find("skipped") is not None for case in cases)),
-        time=seconds,
+    failures, errors, skipped = (
+        str(sum(case.find(tag) is not None for case in cases)) for tag in ("failure", "error", "skipped")
     )
+    totals = {"tests": str(len(cases)), "failures": failures, "errors": errors}
+    root = ET.Element("testsuites", totals, time=seconds)
+    suite = ET.SubElement(root, "testsuite", {"name": name, **totals}, skipped=skipped, time=seconds)
     properties = ET.SubElement(suite, "properties")
     if results:
         facts = {
@@ -61,13 +54,8 @@ def junit_xml(model: RunModel) -> str:
 def _case(check: CheckResult, suite: str) -> ET.Element:
     case = ET.Element("testcase", name=shown(check.name, 120), classname=suite, time="0")
     if check.verdict is Verdict.FAIL:
-        first = check.violations[0] if check.violations else None
-        failure = ET.SubElement(
-            case,
-            "failure",
-            type=shown(first.rule if first else check.name, 120),
-            message=shown(first.sentence if first else check.summary, 500),
-        )
+        first = check.violations[0] if check.violations else Violation(check.name, check.summary)
+        failure = ET.SubElement(case, "failure", type=shown(first.rule, 120), message=shown(first.sentence, 500))
         failure.text = _text(check)
     elif check.not_tested:
         ET.SubElement(case, "skipped", message=shown(check.summary, 500))

@@ -8,10 +8,10 @@ import msgspec
 
 from harness.record.results import FaultResult
 from nemesis.faults import KINDS
-from reports.model import RunModel, device
+from reports.model import RunModel, device, takes_down
 
 LANES_AT_MOST = 24
-"""Rows drawn; faults beyond share the last row of their kind."""
+"""The most rows to draw. Further faults share the last row of their kind."""
 MARKS_AT_MOST = 500
 """Log lines drawn in one lane; more are thinned evenly."""
 
@@ -43,17 +43,17 @@ def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
         end = duration_ns if fault.end_ns is None else max(fault.end_ns, fault.begin_ns)
         bar = Bar(fault.index, fault.kind, device(fault.kind), fault.targets, fault.begin_ns, end, fault.landed)
         bars.setdefault(fault.kind, []).append(bar)
-    order = {kind: place for place, kind in enumerate(KINDS)}
+    order = {kind: index for index, kind in enumerate(KINDS)}
     kinds = sorted(bars, key=lambda kind: (order.get(kind, len(order)), kind))
     lanes: list[Lane] = []
-    for place, kind in enumerate(kinds):
-        room = max(1, LANES_AT_MOST - len(lanes) - (len(kinds) - place - 1))
+    for index, kind in enumerate(kinds):
+        room = max(1, LANES_AT_MOST - len(lanes) - (len(kinds) - index - 1))
         lanes += [Lane(kind, device(kind), tuple(row)) for row in _rows(bars[kind], room)]
     return lanes
 
 
 def leader_lane(model: RunModel) -> Lane:
-    """Who ``System.leader`` named when. A leadership ends when another node is named or the leader is taken down."""
+    """The leaders that ``System.leader`` reported. A leadership ends when another node leads or the leader is taken down."""
     notes = model.notes("leader")
     starts = [row.time_ns - model.started_ns for row in notes]
     bars = []
@@ -61,16 +61,11 @@ def leader_lane(model: RunModel) -> Lane:
         downs = [
             start
             for fault, start, _ in model.fault_spans(begin, following)
-            if start > begin and set(row.targets) <= set(fault.targets) and _takes_down(fault.kind)
+            if start > begin and set(row.targets) <= set(fault.targets) and takes_down(fault.kind)
         ]
         if following > 0:
             bars.append(Bar(-1, "leader", "leader", row.targets, max(0, begin), min([following, *downs]), True))
     return Lane("leader", "leader", tuple(bars))
-
-
-def _takes_down(kind: str) -> bool:
-    known = KINDS.get(kind.removeprefix("final "))
-    return known is not None and known.leaves == "down"
 
 
 def event_lanes(model: RunModel) -> list[Lane]:
@@ -81,14 +76,14 @@ def event_lanes(model: RunModel) -> list[Lane]:
         thinned = during[:: 1 + len(during) // MARKS_AT_MOST]
         marks = (Bar(-1, name, "event", (line.source,), line.time_ns, line.time_ns, True) for line in thinned)
         lanes.append(Lane(name, "event", tuple(marks)))
-    found = [one for check in (model.results.checks if model.results else ()) for one in check.violations]
+    found = [one for check in model.checks for one in check.violations]
     marks = (Bar(-1, one.anomaly, "alarm", one.agents, one.time_ns, one.time_ns, True) for one in found if one.events)
     lanes.append(Lane("violation", "alarm", tuple(marks)))
     return [lane for lane in lanes if lane.bars]
 
 
 def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
-    """Device -> the times during which some fault of it was in force, merged, in order."""
+    """Device -> the merged, sorted periods in which one of its faults was active."""
     found: dict[str, list[tuple[int, int]]] = {}
     bars = sorted((bar for lane in lanes for bar in lane.bars if bar.landed), key=lambda bar: bar.begin_ns)
     for bar in bars:

@@ -37,7 +37,7 @@ class Part:
 
     @property
     def fault_only_ranges(self) -> str:
-        """A range continues over lines without code."""
+        """The line ranges that ran only under faults. A range continues across lines without code."""
         runs = groupby(enumerate(self.fault_only), lambda item: item[1][0] - item[0])
         spans = ([number for _, (_, number) in run] for _, run in runs)
         return ", ".join(f"{span[0]}–{span[-1]}" if len(span) > 1 else str(span[0]) for span in spans)

@@ -58,13 +58,13 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
         return None
     weights = weigh(model, violation, lines)
 
-    def distance(place: int) -> int:
-        return min(abs(lines[place].time_ns - time) for time in times)
+    def distance(index: int) -> int:
+        return min(abs(lines[index].time_ns - time) for time in times)
 
-    nearest = sorted(range(len(lines)), key=lambda place: (weights[place] != "evidence", distance(place)))
-    kept = [place for place in nearest if weights[place] != "routine"][:NOTABLE_AT_MOST]
+    nearest = sorted(range(len(lines)), key=lambda index: (weights[index] != "evidence", distance(index)))
+    kept = [index for index in nearest if weights[index] != "routine"][:NOTABLE_AT_MOST]
     first = set(kept)
-    kept += [place for place in nearest if place not in first][: LINES_AT_MOST - len(kept)]
+    kept += [index for index in nearest if index not in first][: LINES_AT_MOST - len(kept)]
     entries = [Entry(lines[at].time_ns, lines[at].source, lines[at].text, "log", weights[at]) for at in sorted(kept)]
     entries += [
         Entry(event["time_ns"], event["node"], event["text"], event["kind"], "evidence")
@@ -72,12 +72,12 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
         if event["kind"] != "log"
     ]
     entries.sort(key=lambda entry: entry.time_ns)
-    nodes = tuple(sorted({lines[place].source for place in kept}))
+    nodes = tuple(sorted({lines[index].source for index in kept}))
     return LogView(tuple(entries), nodes, begin, end, len(kept), len(lines))
 
 
 def weigh(model: RunModel, violation: Violation, lines: list[LogLine]) -> list[str]:
-    """For each line: evidence, notable or routine."""
+    """Classify each line as evidence, notable or routine."""
     quoted = [event for event in violation.events if event["kind"] == "log"]
     evidence = {(event["time_ns"], event["node"], event["text"][:100]) for event in quoted}
     events = {(line.time_ns, line.text) for found in model.log_events.values() for line in found}
@@ -95,7 +95,7 @@ def weigh(model: RunModel, violation: Violation, lines: list[LogLine]) -> list[s
 
 
 def mentions(model: RunModel, violation: Violation) -> re.Pattern[str]:
-    """Finds the values of the violation's operations, as whole words."""
+    """A pattern that matches the values of the violation's operations, as whole words."""
     words: set[str] = set()
     for row in operation_rows(model, violation):
         value = model.operations["value"][row]

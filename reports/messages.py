@@ -17,7 +17,7 @@ from reports.wording import shown
 
 HERE = Path(__file__).parent
 MOST_SHOWN = 20_000
-"""Messages on the page; of more, those around the violation, or the first."""
+"""The most messages on the page. If there are more, those around the violation are kept, or else the first."""
 CLIENTS = "clients"
 
 
@@ -37,7 +37,7 @@ def write_messages_page(directory: Path, results: Results) -> Path:
 def data_of(case: Case, broken_us: int | None) -> dict[str, Any]:
     """What the page draws: ``messages`` are [sent, arrived, from, to, what, lost], in microseconds of the run and by lane."""
     lanes = [CLIENTS, *(name for name, _ in members(case.plan.cluster))]
-    messages = sorted([*_between_nodes(case, lanes), *_of_clients(case)])
+    messages = sorted([*_between_nodes(case, lanes), *_client_messages(case)])
     first = 0
     if broken_us is not None:
         before = sum(message[0] < broken_us for message in messages)
@@ -58,18 +58,18 @@ def _since(case: Case, time_ns: int) -> int:
 
 
 def _between_nodes(case: Case, lanes: list[str]) -> Iterator[list[Any]]:
-    place = {name: lane for lane, name in enumerate(lanes)}
+    lane_of = {name: lane for lane, name in enumerate(lanes)}
     for rows in case.run.agent_events("trace").values():
         for row in rows:
             if row.kind == "message" and isinstance(row.extra, dict):
-                told = row.extra
-                ends = [_since(case, told["sent_ns"]), _since(case, row.time_ns)]
-                lost = int(told["fate"] == "lost")
-                yield [*ends, place[told["source"]], place[told["target"]], shown(told["name"]), lost]
+                message = row.extra
+                ends = [_since(case, message["sent_ns"]), _since(case, row.time_ns)]
+                lost = int(message["fate"] == "lost")
+                yield [*ends, lane_of[message["source"]], lane_of[message["target"]], shown(message["name"]), lost]
 
 
-def _of_clients(case: Case) -> Iterator[list[Any]]:
-    """Requests and their answers. Who was asked is known only of those that succeeded."""
+def _client_messages(case: Case) -> Iterator[list[Any]]:
+    """Requests and their answers. The server is known only for requests that succeeded."""
     for call in case.calls:
         if call.type == "ok" and call.ret_ns is not None and call.node >= 0:
             asked, answered = _since(case, call.call_ns), _since(case, call.ret_ns)

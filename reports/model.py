@@ -10,7 +10,7 @@ Rules
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -18,11 +18,12 @@ from typing import Any, Literal, TypeVar
 
 import msgspec
 import numpy as np
+import numpy.typing as npt
 import pandas as pd
 
 from harness.record.availability import READS, Availability, availability, by_kind, kind_of, window_width_ns
 from harness.record.log_lines import LogLine, Logs
-from harness.record.results import SHRINK_FACTS, FaultResult, Results, ShrinkFacts, Verdict, read_results
+from harness.record.results import SHRINK_FACTS, CheckResult, FaultResult, Results, ShrinkFacts, Verdict, read_results
 from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, joint_evidence, last_tries, read_rows
 from harness.systems.declared import NOTE, Declared
 from nemesis.evidence import landed
@@ -37,8 +38,8 @@ OUTCOME_MEANING = {
     "fail": "definitely did not happen",
     "info": "may have happened: no answer in time, or none before the record ends",
 }
-READABLE = (OSError, msgspec.MsgspecError, ValueError)
-"""What a damaged file raises."""
+READ_ERRORS = (OSError, msgspec.MsgspecError, ValueError)
+"""The errors that reading a damaged file raises."""
 
 Part = TypeVar("Part")
 
@@ -64,9 +65,9 @@ class RunModel:
     """The record's clock when the run began."""
     duration_ns: int
     operations: pd.DataFrame
-    """One row an operation, ordered by intended_ns: process, seq, f, key, value, seen, node, error; intended_ns (when
-    the schedule wanted it), invoke_ns, end_ns, latency_ns = end - intended, outcome (ok, fail, info), answered (False:
-    no completion on record; it ends with the run, as info)."""
+    """One row per operation, ordered by intended_ns. The columns are process, seq, f, key, value, seen, node, error,
+    intended_ns (its scheduled start), invoke_ns, end_ns, latency_ns (end minus intended), outcome (ok, fail or info) and
+    answered. An unanswered operation ends with the run, as info."""
     faults: tuple[FaultResult, ...]
     final_faults: tuple[FaultResult, ...]
     """What the run itself does after the load, such as the final power cut: index -1, kind ``final power``."""
@@ -75,13 +76,13 @@ class RunModel:
     values: tuple[tuple[Command, ...], ...]
     """value_id -> the commands; equal values have equal ids."""
     covered: dict[str, int]
-    """Learner -> the highest slot that a snapshot brought it."""
+    """Learner -> the highest slot of a snapshot that it installed."""
     protocol: tuple[ProtocolEvent, ...]
     """Decided and trace rows of all agents, by time."""
     agents: tuple[str, ...]
     warnings: tuple[str, ...]
     shrink: ShrinkFacts | None = None
-    """How this run's plan came about, if it is a shrunk one."""
+    """How the plan was shrunk, if it was."""
     commands: dict[tuple[int, int], int] = field(default_factory=dict)
     """(process, seq) -> row of ``operations``."""
     fault_rows: tuple[FaultEvent, ...] = ()
@@ -91,6 +92,29 @@ class RunModel:
     def is_black_box(self) -> bool:
         """Whether the run tested a program that a system file describes."""
         return bool(self.plan.get("system"))
+
+    @property
+    def all_faults(self) -> tuple[FaultResult, ...]:
+        return (*self.faults, *self.final_faults)
+
+    @property
+    def checks(self) -> Sequence[CheckResult]:
+        return self.results.checks if self.results else ()
+
+    @property
+    def recovery_times(self) -> list[int | None]:
+        """For each effective fault that was healed, the time until the next success; None if there was none."""
+        return [fault.first_ok_after_heal_ns for fault in self.faults if fault.landed and fault.end_ns is not None]
+
+    @cached_property
+    def succeeded(self) -> pd.DataFrame:
+        """The operations whose outcome is ok."""
+        return self.operations[self.operations["outcome"] == "ok"]
+
+    def completions_ns(self, outcome: str) -> npt.NDArray[np.int64]:
+        """When the answered operations with this outcome ended."""
+        table = self.operations
+        return table.loc[(table["outcome"] == outcome) & table["answered"], "end_ns"].to_numpy(np.int64)
 
     def notes(self, kind: str) -> list[FaultEvent]:
         return [row for row in self.fault_rows if row.edge == "note" and row.kind == kind]
@@ -120,7 +144,7 @@ class RunModel:
         """The faults that were active at some point in this time, each with its begin and end."""
         spans = (
             (fault, fault.begin_ns, self.duration_ns if fault.end_ns is None else fault.end_ns)
-            for fault in (*self.faults, *self.final_faults)
+            for fault in self.all_faults
             if fault.landed and fault.begin_ns is not None
         )
         return sorted((one for one in spans if one[1] <= end_ns and one[2] >= begin_ns), key=lambda one: one[1])
@@ -135,19 +159,12 @@ class RunModel:
 
     @cached_property
     def availability(self) -> Availability:
-        """Over the windows that all pictures and the page use."""
+        """Availability in the time windows that the plots and the page use."""
         table = self.operations
-        return availability(
-            zip(
-                table["intended_ns"].tolist(),
-                table["end_ns"].tolist(),
-                (table["outcome"] == "ok").tolist(),
-                strict=True,
-            ),
-            self.duration_ns,
-            window_width_ns(self.duration_ns),
-            until_ns=self.results.healed_ns if self.results else None,
-        )
+        columns = (table["intended_ns"], table["end_ns"], table["outcome"] == "ok")
+        rows = zip(*(column.tolist() for column in columns), strict=True)
+        healed_ns = self.results.healed_ns if self.results else None
+        return availability(rows, self.duration_ns, window_width_ns(self.duration_ns), until_ns=healed_ns)
 
     @property
     def verdict(self) -> Verdict | None:
@@ -166,7 +183,7 @@ class RunModel:
 
 
 def load(directory: Path) -> RunModel:
-    """Read a run directory. Raises NotADirectoryError if there is none; anything less is a warning."""
+    """Read a run directory. Raises NotADirectoryError if there is none; other problems become warnings."""
     if not directory.is_dir():
         raise NotADirectoryError(
             f"{directory} is not a run directory; give one that `torture run` wrote, such as store/latest"
@@ -188,7 +205,7 @@ def load(directory: Path) -> RunModel:
     )
     edges = [msgspec.structs.replace(row, time_ns=row.time_ns - started) for row in faults]
     duration = _duration(results, history, edges, protocol, started)
-    operations = _pair(history, started, duration, warnings)
+    operations = _operations_table(history, started, duration, warnings)
     learned, values = _learned(protocol)
     return RunModel(
         directory=directory,
@@ -220,7 +237,7 @@ def _try(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]
         return read()
     except FileNotFoundError:
         warnings.append(f"{name} is missing, so the report omits its data")
-    except READABLE as error:
+    except READ_ERRORS as error:
         warnings.append(f"{name} cannot be read ({shown(str(error), 200)}), so the report omits its data")
     return missing
 
@@ -241,17 +258,14 @@ Row = TypeVar("Row", Operation, FaultEvent, AgentEvent)
 
 
 def _rows(directory: Path, folder: str, row: type[Row], warnings: list[str]) -> list[Row]:
-    found: list[Row] = []
-    for path in sorted((directory / folder).glob("*.rows")):
-        found += _file_rows(path, row, warnings)
-    return found
+    return [one for path in sorted((directory / folder).glob("*.rows")) for one in _file_rows(path, row, warnings)]
 
 
 def _file_rows(path: Path, row: type[Row], warnings: list[str]) -> list[Row]:
     name = f"{path.parent.name}/{path.name}"
     try:
         rows, torn = read_rows(path, row)
-    except READABLE as error:
+    except READ_ERRORS as error:
         warnings.append(f"{name} cannot be read ({shown(str(error), 200)}): its rows are left out")
         return []
     if torn is not None:
@@ -286,13 +300,13 @@ def _duration(
     protocol: tuple[ProtocolEvent, ...],
     started: int,
 ) -> int:
-    """To the last thing on record, or as long as the results say, whichever is longer; at least 1 ms."""
+    """The time of the last recorded event, or the duration in the results if that is longer; at least 1 ms."""
     last = [row.time_ns - started for row in history] + [row.time_ns for row in edges]
     last += [protocol[-1].time_ns] if protocol else []
     return max(1_000_000, results.duration_ns if results else 0, *last) if last or results else 1_000_000
 
 
-def _pair(history: list[Operation], started: int, duration: int, warnings: list[str]) -> pd.DataFrame:
+def _operations_table(history: list[Operation], started: int, duration: int, warnings: list[str]) -> pd.DataFrame:
     begun: dict[tuple[int, int], Operation] = {}
     ended: dict[tuple[int, int], Operation] = {}
     twice = orphans = 0
@@ -319,7 +333,9 @@ def _pair(history: list[Operation], started: int, duration: int, warnings: list[
             "seq": np.array([row.seq for row in rows], dtype=np.int64),
             "f": pd.Series([row.f for row in rows], dtype=object),
             "key": pd.Series([row.key for row in rows], dtype=object),
-            "value": pd.Series([_last(row.value, end) for row, end in zip(rows, ends, strict=True)], dtype=object),
+            "value": pd.Series(
+                [_shown_value(row.value, end) for row, end in zip(rows, ends, strict=True)], dtype=object
+            ),
             "seen": pd.Series([None if row is None else row.seen for row in ends], dtype=object),
             "node": np.array([-1 if row is None else row.node for row in ends], dtype=np.int64),
             "error": pd.Series([None if row is None else row.error for row in ends], dtype=object),
@@ -335,8 +351,8 @@ def _pair(history: list[Operation], started: int, duration: int, warnings: list[
     return frame.sort_values("intended_ns", kind="stable", ignore_index=True)
 
 
-def _last(asked: Any, end: Operation | None) -> Any:
-    """What was read, or else what was asked for."""
+def _shown_value(asked: Any, end: Operation | None) -> Any:
+    """The value that was read, or else the operation's argument."""
     return end.value if end is not None and end.type == "ok" and end.f == "read" else asked
 
 
@@ -354,9 +370,8 @@ def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tu
     """Faults as the nemesis recorded them: those of a run that has not been checked yet, and the final ones."""
     begins = {row.fault: row for row in edges if row.edge == "begin"}
     ends = {row.fault: row for row in edges if row.edge == "end"}
-    done = operations.loc[operations["outcome"] == "ok", "end_ns"].to_numpy()
+    done = np.sort(operations.loc[operations["outcome"] == "ok", "end_ns"].to_numpy())
     unknown = operations.loc[operations["outcome"] == "info", "end_ns"].to_numpy()
-    done = np.sort(done)
     found = []
     for index in sorted(begins.keys() | ends.keys()):
         edge = begins.get(index) or ends[index]
@@ -384,8 +399,8 @@ def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tu
 
 
 def _wait_until_next(times: Any, since: int | None) -> int | None:
-    place = len(times) if since is None else int(np.searchsorted(times, since))
-    return None if since is None or place == len(times) else int(times[place]) - since
+    position = len(times) if since is None else int(np.searchsorted(times, since))
+    return None if since is None or position == len(times) else int(times[position]) - since
 
 
 def _learned(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[tuple[Command, ...], ...]]:
@@ -397,9 +412,8 @@ def _learned(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[t
         if item.event.kind != "chosen" or item.event.value is None:
             continue
         key = encode(item.event.value)
-        value_id = ids.get(key)
-        if value_id is None:
-            value_id = ids[key] = len(values)
+        value_id = ids.setdefault(key, len(ids))
+        if value_id == len(values):
             values.append(item.event.value)
         rows.append((item.time_ns, item.agent, item.incarnation, item.event.slot, value_id, item.event.ballot))
     columns = ["time_ns", "agent", "incarnation", "slot", "value_id", "ballot"]
@@ -415,17 +429,26 @@ def _covered(protocol: tuple[ProtocolEvent, ...]) -> dict[str, int]:
 
 
 def _agents(protocol: tuple[ProtocolEvent, ...], faults: list[FaultEvent]) -> tuple[str, ...]:
-    names = {item.agent for item in protocol if item.event.kind != "message"} | {
-        name for row in faults for name in row.targets
-    }
+    names = {item.agent for item in protocol if item.event.kind != "message"}
+    names.update(name for row in faults for name in row.targets)
     return tuple(sorted(names, key=_lane_order))
 
 
 def _lane_order(name: str) -> tuple[int, str, int, str]:
-    """Proposers, acceptors, learners, then replicas and anything else; numbers as numbers."""
+    """Proposers, acceptors, learners, then replicas and anything else; numbers sort numerically."""
     letters = name.rstrip("0123456789")
     digits = name[len(letters) :]
     return ("pal".find(letters) if letters in ("p", "a", "l") else 3, letters, int(digits or 0), name)
+
+
+def fault_name(fault: FaultResult) -> str:
+    """Kind and targets: ``delay of a0``."""
+    return f"{fault.kind} of {joined(fault.targets[:8])}" if fault.targets else fault.kind
+
+
+def takes_down(kind: str) -> bool:
+    known = KINDS.get(kind.removeprefix("final "))
+    return known is not None and known.leaves == "down"
 
 
 def device(kind: str) -> str:

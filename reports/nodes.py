@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from dataclasses import dataclass
+from itertools import pairwise
 
 from harness.record.rows import FaultEvent
 from reports.model import RunModel
@@ -21,7 +23,7 @@ class Line:
 
 @dataclass(frozen=True)
 class Moment:
-    """Something happened; ``lines`` are what the nodes printed from then on until the next moment."""
+    """An event, with the lines that the nodes printed until the next event."""
 
     time_ns: int
     what: str
@@ -37,16 +39,12 @@ def moments(model: RunModel) -> tuple[Moment, ...]:
     events = [(row.time_ns - model.started_ns, text) for row in model.fault_rows if (text := _what(row))]
     events.insert(0, (min([0, *(line.time_ns for line in lines[:1]), *(time for time, _ in events[:1])]), "start"))
     found: list[Moment] = []
-    place = 0
-    for (time_ns, what), following in zip(events, [*events[1:], None], strict=True):
-        until_ns = model.duration_ns + 1 if following is None else following[0]
-        while place < len(lines) and lines[place].time_ns < time_ns:
-            place += 1
-        first = place
-        while place < len(lines) and lines[place].time_ns < until_ns:
-            place += 1
-        kept = lines[first : min(place, first + LINES_AT_MOST)]
-        found.append(Moment(time_ns, what, tuple(kept), place - first - len(kept)))
+    times, end = [line.time_ns for line in lines], 0
+    for (time_ns, what), (until_ns, _) in pairwise([*events, (model.duration_ns + 1, "")]):
+        first = bisect_left(times, time_ns, end)
+        end = bisect_left(times, until_ns, first)
+        kept = lines[first : min(end, first + LINES_AT_MOST)]
+        found.append(Moment(time_ns, what, tuple(kept), end - first - len(kept)))
     return tuple(found[:MOMENTS_AT_MOST])
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from harness.record.results import Violation
 from harness.record.rows import client_name
 from reports.lanes import leader_lane
-from reports.model import RunModel, device
+from reports.model import RunModel, device, fault_name
 from reports.wording import joined, shown
 
 WIDTH = 900
@@ -17,10 +17,10 @@ GUTTER = 132
 ROW = 36
 TOP = 20
 CONTEXT_AT_MOST = 6
-"""Other operations on the key that are drawn."""
+"""The most other operations on the key to draw."""
 FAULTS_AT_MOST = 6
 LETTER_WIDTH = 7.6
-"""Generous, for bold text in a wide font."""
+"""The width of a letter in pixels, generous enough for bold text in a wide font."""
 TICK_ROOM = 40
 
 
@@ -35,7 +35,7 @@ class OperationBar:
     title: str
     outcome: str
     forcing: int
-    """Its number in the explanation; 0 for context."""
+    """The operation's number in the explanation; 0 if it is only context."""
     label_x: float = 0.0
 
 
@@ -145,7 +145,7 @@ def _context(
     spans = sorted(model.fault_spans(begin, end), key=lambda span: -named.get(span[0].index, -1))
     for fault, start, until in sorted(spans[:FAULTS_AT_MOST], key=lambda span: span[1]):
         y = _y(len(lanes))
-        label = shown(f"{fault.kind} of {joined(fault.targets)}" if fault.targets else fault.kind, 60)
+        label = shown(fault_name(fault), 60)
         left, width = x(start), max(3.0, x(until) - x(start))
         lanes.append(("fault", y))
         bars.append(

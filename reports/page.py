@@ -29,7 +29,7 @@ from reports import line_coverage, sites, wording
 from reports.agreement import leaders, logged, slots
 from reports.baseline import compare_runs
 from reports.log_view import LogView, log_view
-from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES, RunModel, load
+from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES, RunModel, fault_name, load
 from reports.nodes import moments
 from reports.operations import OperationDiagram, operation_diagram
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
@@ -56,12 +56,12 @@ class Finding:
     diagram: Diagram | None
     operations: OperationDiagram | None
     before: str = ""
-    """The last fault that ended before it, if none was in force."""
+    """The last fault that ended before the violation, if none was active."""
     others: tuple[Violation, ...] = ()
     """More violations of the same rule, shown by their sentences only."""
     others_left_out: int = 0
     same_slot: str = ""
-    """The rule whose diagram, above, is of the same slot. There is no second diagram then."""
+    """The rule of an earlier finding whose diagram shows the same slot. The diagram is then not repeated."""
     logs: LogView | None = None
 
 
@@ -69,13 +69,13 @@ def report_html(
     model: RunModel, pictures: Sequence[Path], warnings: Sequence[str], baseline: RunModel | None = None
 ) -> str:
     """The whole page. ``pictures``: PNGs to embed; ``warnings``: errors from drawing them; ``baseline``: a run to compare."""
-    said = [*model.warnings, *warnings]
+    all_warnings = [*model.warnings, *warnings]
 
     def part(name: str, make: Callable[[], Part]) -> Part | None:
         try:
             return make()
         except Exception as error:
-            said.append(
+            all_warnings.append(
                 f"The part “{name}” could not be built ({type(error).__name__}: {wording.shown(str(error), 200)})."
             )
             return None
@@ -84,7 +84,7 @@ def report_html(
     data = part("timeline", lambda: None if chosen is None else timeline_data(model, chosen))
     findings, more = _findings(model, part)
     shrunk = part("shrunk plan", lambda: _shrunk_run(model))
-    of_shrunk = _findings(shrunk, part, rules=1)[0] if shrunk else []
+    shrunk_findings = _findings(shrunk, part, rules=1)[0] if shrunk else []
     results = model.results
     context = {
         "model": model,
@@ -92,7 +92,7 @@ def report_html(
         "verdict": str(model.verdict or "NONE"),
         "findings": findings,
         "shrunk": shrunk,
-        "shrunk_findings": of_shrunk,
+        "shrunk_findings": shrunk_findings,
         "findings_left_out": more,
         "headline": part("key figures", lambda: headline(model)) or [],
         "sample": chosen,
@@ -115,33 +115,22 @@ def report_html(
         "environment": environment_rows(model),
         "files": file_rows(model),
         "reproduce": reproduce(model),
-        "warnings": said,
+        "warnings": all_warnings,
     }
     return render("report.html.j2", context, scripts=("uPlot.iife.min.js", "report.js"), data=data)
 
 
 def render(template: str, context: dict[str, Any], *, scripts: Sequence[str], data: Any = None) -> str:
-    """A page from a template: style, scripts and data inside, and a policy that allows nothing else."""
+    """Render a template with its style, scripts and data inlined, and a content-security policy that allows nothing else."""
     style = stylesheet()
     script = "\n".join(asset(name) for name in scripts)
     policy = (
         f"default-src 'none'; img-src data: 'self'; object-src data:; style-src 'self' '{_digest(style)}'; "
         f"script-src '{_digest(script)}'; base-uri 'none'; form-action 'none'"
     )
-    return (
-        _environment()
-        .get_template(template)
-        .render(
-            {
-                **context,
-                "policy": policy,
-                "style": style,
-                "script": script,
-                "licence": asset("uPlot.LICENSE") if "uPlot.iife.min.js" in scripts else "",
-                "data": None if data is None else json_for_page(data),
-            }
-        )
-    )
+    licence = asset("uPlot.LICENSE") if "uPlot.iife.min.js" in scripts else ""
+    inlined = {"style": style, "script": script, "data": None if data is None else json_for_page(data)}
+    return _environment().get_template(template).render(context | inlined, policy=policy, licence=licence)
 
 
 def json_for_page(data: Any) -> str:
@@ -151,7 +140,7 @@ def json_for_page(data: Any) -> str:
 
 
 def write_page(path: Path, html: str) -> None:
-    """The page, and beside it its style. Raises OSError, with the page as it was, if there is no room."""
+    """Write the page and its style sheet. If the disk is full, raises OSError and leaves the old page."""
     write_whole(path.with_name(PAGE_STYLE), stylesheet())
     write_whole(path, html)
 
@@ -196,11 +185,11 @@ def _environment() -> Environment:
 
 
 def with_code(text: str) -> Markup:
-    """Escaped text in which what stands between backticks is set as code."""
+    """Escape the text, and format what is between backticks as code."""
     parts = text.split("`")
     if len(parts) % 2 == 0:
         return escape(text)
-    return Markup().join(Markup("<code>{}</code>").format(one) if place % 2 else one for place, one in enumerate(parts))
+    return Markup().join(Markup("<code>{}</code>").format(one) if index % 2 else one for index, one in enumerate(parts))
 
 
 def _digest(text: str) -> str:
@@ -228,18 +217,18 @@ def _shrunk_run(model: RunModel) -> RunModel | None:
 def _findings(
     model: RunModel, part: Callable[[str, Callable[[], Any]], Any], rules: int = RULES_AT_MOST
 ) -> tuple[list[Finding], int]:
-    """One finding a rule, the one that was shrunk first, and how many rules are left out."""
+    """One finding per rule, starting with the rule that was shrunk, and the number of rules left out."""
     groups: dict[tuple[str, str], list[Violation]] = {}
     for check, violation in violations(model.results) if model.results else ():
         groups.setdefault((check, violation.rule), []).append(violation)
     made = []
-    leading = leading_violation(model.results.checks) if model.results else None
+    leading = leading_violation(model.checks)
     wanted = model.shrink.rule if model.shrink else leading.rule if leading else ""
     ordered = sorted(groups.items(), key=lambda item: item[0][1] != wanted)
     drawn_slots: dict[int, str] = {}
-    for place, ((check, _), group) in enumerate(ordered[:rules]):
+    for index, ((check, _), group) in enumerate(ordered[:rules]):
         violation, *others = group
-        drawn = place < DIAGRAMS_AT_MOST
+        drawn = index < DIAGRAMS_AT_MOST
         same_slot = "" if violation.slot is None else drawn_slots.get(violation.slot, "")
         draw = wire_diagram if model.is_black_box else diagram
         picture = part("space-time diagram", partial(draw, model, violation)) if drawn and not same_slot else None
@@ -269,7 +258,7 @@ def _fault_before(model: RunModel, time_ns: int) -> str:
     """``kill of r0, over for 158 ms``: the fault that ended last before that time; empty if none did."""
     over = [
         (fault.end_ns, fault)
-        for fault in (*model.faults, *model.final_faults)
+        for fault in model.all_faults
         if fault.landed and fault.end_ns is not None and fault.end_ns < time_ns
     ]
     if not over:
@@ -282,45 +271,24 @@ def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
     return [fault for fault, _, _ in model.fault_spans(time_ns, time_ns)]
 
 
-def fault_name(fault: FaultResult) -> str:
-    """Kind and targets: ``delay of a0``."""
-    return f"{fault.kind} of {wording.joined(fault.targets[:8])}" if fault.targets else fault.kind
-
-
 def headline(model: RunModel) -> list[tuple[str, str, str]]:
-    """The key figures: (name, value, what it says)."""
-    table = model.operations
-    ok = table["outcome"] == "ok"
-    latency = table.loc[ok, "latency_ns"]
-    heals = [fault.first_ok_after_heal_ns for fault in model.faults if fault.landed and fault.end_ns is not None]
-    recovery = censored_quantile(heals, 0.5)
-    landed = sum(fault.landed for fault in model.faults)
-    return [
-        ("operations", wording.count(len(table)), f"{wording.share(ok.mean() if len(table) else None)} succeeded"),
-        (
-            "latency p50",
-            wording.span(float(latency.quantile(0.5))) if len(latency) else "—",
-            f"p99 {wording.span(float(latency.quantile(0.99)))}" if len(latency) else "no success",
-        ),
-        *(
-            (
-                f"{kind} available",
-                wording.share(found.share),
-                f"of {wording.span(found.width_ns)} windows; {wording.span(found.outage_ns)} of outage",
-            )
-            for kind, found in model.availability_by_kind.items()
-        ),
-        (
-            "faults applied",
-            f"{landed} of {len(model.faults)}",
-            "took effect, with evidence" if model.faults else "none planned",
-        ),
-        (
-            "recovery p50",
-            "—" if recovery is None else wording.span(recovery),
-            "first success after a fault ended" if heals else "no fault was healed",
-        ),
-    ]
+    """The key figures, as (name, value, explanation)."""
+    total, latency = len(model.operations), model.succeeded["latency_ns"]
+    rows = [("operations", wording.count(total), f"{wording.share(len(latency) / total if total else None)} succeeded")]
+    if len(latency):
+        p50, p99 = (wording.span(float(latency.quantile(at))) for at in (0.5, 0.99))
+        rows.append(("latency p50", p50, f"p99 {p99}"))
+    else:
+        rows.append(("latency p50", "—", "no success"))
+    for kind, found in model.availability_by_kind.items():
+        windows = f"of {wording.span(found.width_ns)} windows; {wording.span(found.outage_ns)} of outage"
+        rows.append((f"{kind} available", wording.share(found.share), windows))
+    applied = f"{sum(fault.landed for fault in model.faults)} of {len(model.faults)}"
+    rows.append(("faults applied", applied, "took effect, with evidence" if model.faults else "none planned"))
+    recovery = censored_quantile(model.recovery_times, 0.5)
+    if recovery is None:
+        return [*rows, ("recovery p50", "—", "no fault was healed")]
+    return [*rows, ("recovery p50", wording.span(recovery), "first success after a fault ended")]
 
 
 def _outcome_counts(model: RunModel) -> dict[str, int]:

@@ -1,6 +1,7 @@
 """Colours and shapes. They are distinguishable with common colour-vision deficiencies, and colour is never the only cue.
 
-Never red against green. Hues after Okabe and Ito, "Color Universal Design" (2008), darkened where they carry text.
+Red and green are never contrasted. The hues follow Okabe and Ito, "Color Universal Design" (2008), darkened where they
+carry text.
 """
 
 from __future__ import annotations

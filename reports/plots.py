@@ -2,9 +2,9 @@
 
 Rules
 -----
-* matplotlib's object interface only, no global figure. Same run, same bytes: no date, no version inside.
-* The title tells verdict, name and seed; axes have units; legends have counts; windows scale with the run.
-* Untrusted text is ASCII with escapes: the bundled font has few letters.
+* matplotlib's object interface only, no global figure. The same run gives the same bytes: files contain no date or version.
+* The title shows the verdict, name and seed; axes have units; legends have counts; windows scale with the run.
+* Untrusted text is ASCII with escapes: the bundled font has few glyphs.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from typing import Any
 
 import matplotlib.style
 import numpy as np
+import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.axis import Axis
 from matplotlib.backends.backend_agg import FigureCanvasAgg
@@ -41,16 +42,16 @@ from reports.palette import (
     VERDICT_COLOURS,
     VERDICT_WORDS,
 )
-from reports.statistics import (
-    windowed_counts,
-    windowed_quantiles,
-)
+from reports.statistics import Floats, windowed_counts, windowed_quantiles
 from reports.wording import ascii_shown, backend_name, count, share, span
 
 DPI = 110
 COLOURS = 256
 WIDTH_INCHES = 11.0
 RECOVERY_ROWS_AT_MOST = 30
+_DOTS: dict[str, Any] = {"markersize": 2.0, "markeredgewidth": 0, "alpha": 0.5, "zorder": 2}
+_OUTLINES = {"markersize": 4.0, "markeredgewidth": 0.8, "markerfacecolor": "none", "alpha": 0.9, "zorder": 3}
+_OUTAGE: dict[str, Any] = {"facecolor": "white", "edgecolor": OUTAGE, "hatch": "xxxx"}
 STYLE: dict[str, Any] = {
     "font.family": "DejaVu Sans",
     "font.size": 9.5,
@@ -75,7 +76,7 @@ STYLE: dict[str, Any] = {
 
 def timeline_png(model: RunModel) -> bytes:
     """Fault lanes, latency of every operation by outcome, throughput and availability over one time axis."""
-    lanes = fault_lanes((*model.faults, *model.final_faults), model.duration_ns)
+    lanes = fault_lanes(model.all_faults, model.duration_ns)
     with matplotlib.style.context(["default", STYLE]):
         events = event_lanes(model)
         lane_height = 0.5 + 0.24 * max(1, len(lanes) + len(events))
@@ -93,7 +94,7 @@ def timeline_png(model: RunModel) -> bytes:
 
 def latency_png(model: RunModel) -> bytes:
     """Latency quantiles of successful operations over time, and their distribution over the whole run."""
-    lanes = fault_lanes((*model.faults, *model.final_faults), model.duration_ns)
+    lanes = fault_lanes(model.all_faults, model.duration_ns)
     with matplotlib.style.context(["default", STYLE]):
         figure, panels = figure_with_header(model, (2.6, 2.4), shared=False)
         _draw_quantiles(panels[0], model)
@@ -104,8 +105,8 @@ def latency_png(model: RunModel) -> bytes:
 
 
 def availability_png(model: RunModel) -> bytes:
-    """Share of reads and of writes that succeeded in each window, outages, and how long the service took after each fault."""
-    lanes = fault_lanes((*model.faults, *model.final_faults), model.duration_ns)
+    """Share of reads and of writes that succeeded in each window, outages, and the recovery time after each fault."""
+    lanes = fault_lanes(model.all_faults, model.duration_ns)
     begun = [fault for fault in model.faults if fault.begin_ns is not None]
     rows = min(len(begun), RECOVERY_ROWS_AT_MOST)
     kinds = list(model.availability_by_kind) or ["operations"]
@@ -166,6 +167,11 @@ def png_bytes(figure: Figure) -> bytes:
     return target.getvalue()
 
 
+def _latency_ms(operations: pd.DataFrame) -> Floats:
+    """At least 1 µs, so that it fits on a logarithmic axis."""
+    return np.maximum(operations["latency_ns"].to_numpy(np.float64), 1_000) / 1e6
+
+
 def _time_axis(panel: Axes, model: RunModel) -> None:
     panel.set_xlim(0, model.duration_ns / 1e9)
     panel.set_xlabel("time since the run began (s)")
@@ -195,20 +201,13 @@ def _draw_lanes(panel: Axes, lanes: list[Lane], events: list[Lane]) -> None:
     panel.set_ylim(max(1, len(rows)) - 0.4, -0.6)
     panel.set_yticks(range(len(rows)), _lane_names([lane.kind for lane in rows]))
     panel.tick_params(axis="y", length=0)
-    for place, lane in enumerate(lanes):
-        panel.axhline(place, color=GRID, linewidth=0.8, zorder=0)
+    for index, lane in enumerate(lanes):
+        panel.axhline(index, color=GRID, linewidth=0.8, zorder=0)
         for bar in lane.bars:
             begin, width = bar.begin_ns / 1e9, max(bar.end_ns - bar.begin_ns, 1) / 1e9
-            panel.barh(
-                place,
-                width,
-                left=begin,
-                height=0.62,
-                color=DEVICE_COLOURS[bar.device] if bar.landed else "white",
-                edgecolor=DEVICE_COLOURS[bar.device],
-                hatch=None if bar.landed else "////",
-                linewidth=0.8,
-            )
+            colour = DEVICE_COLOURS[bar.device]
+            fill: dict[str, Any] = {"color": colour} if bar.landed else {"color": "white", "hatch": "////"}
+            panel.barh(index, width, left=begin, height=0.62, edgecolor=colour, linewidth=0.8, **fill)
     if not rows:
         _empty(panel, "no faults")
         return
@@ -231,19 +230,11 @@ def _draw_scatter(panel: Axes, model: RunModel) -> None:
     _label_decades(panel.yaxis, _plain_number)
     for outcome in OUTCOMES:
         chosen = table["outcome"] == outcome
-        panel.plot(
-            table.loc[chosen, "intended_ns"].to_numpy() / 1e9,
-            np.maximum(table.loc[chosen, "latency_ns"].to_numpy(), 1_000) / 1e6,
-            linestyle="",
-            marker=OUTCOME_MARKERS[outcome],
-            markersize=2.0 if outcome == "ok" else 4.0,
-            markeredgewidth=0 if outcome == "ok" else 0.8,
-            markerfacecolor=OUTCOME_COLOURS[outcome] if outcome == "ok" else "none",
-            markeredgecolor=OUTCOME_COLOURS[outcome],
-            alpha=0.5 if outcome == "ok" else 0.9,
-            zorder=2 if outcome == "ok" else 3,
-            label=f"{OUTCOME_WORDS[outcome]} ({count(int(chosen.sum()))})",
-        )
+        colour, rows = OUTCOME_COLOURS[outcome], table[chosen]
+        style = {"markerfacecolor": colour, "markeredgecolor": colour} | (_DOTS if outcome == "ok" else _OUTLINES)
+        label = f"{OUTCOME_WORDS[outcome]} ({count(len(rows))})"
+        seconds = rows["intended_ns"].to_numpy() / 1e9
+        panel.plot(seconds, _latency_ms(rows), linestyle="", marker=OUTCOME_MARKERS[outcome], label=label, **style)
     _legend(panel, None, count(len(table), "operation"))
 
 
@@ -256,18 +247,13 @@ def _draw_throughput(panel: Axes, model: RunModel) -> None:
         return
     base: Any = None
     for outcome in OUTCOMES:
-        ends = table.loc[(table["outcome"] == outcome) & table["answered"], "end_ns"].to_numpy(np.int64)
+        ends = model.completions_ns(outcome)
         rate = windowed_counts(ends, model.duration_ns, width) / (width / 1e9)
         edges = np.append(np.arange(len(rate)) * width, model.duration_ns) / 1e9
         base = np.zeros(len(rate)) if base is None else base
+        label = f"{OUTCOME_WORDS[outcome]} ({count(len(ends))})"
         panel.stairs(
-            base + rate,
-            edges,
-            baseline=base,
-            fill=True,
-            color=OUTCOME_COLOURS[outcome],
-            alpha=0.85,
-            label=f"{OUTCOME_WORDS[outcome]} ({count(len(ends))})",
+            base + rate, edges, baseline=base, fill=True, color=OUTCOME_COLOURS[outcome], alpha=0.85, label=label
         )
         base = base + rate
     panel.set_ylim(bottom=0)
@@ -287,22 +273,19 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
         served = [(at * found.width_ns / 1e9, found.width_ns / 1e9) for at, ok in enumerate(found.succeeded) if ok]
         outages = [(begin / 1e9, (end - begin) / 1e9) for begin, end in found.outages]
         panel.broken_barh(served, (row + 0.12, 0.76), color=OUTCOME_COLOURS["ok"], linewidth=0)
-        panel.broken_barh(outages, (row + 0.12, 0.76), facecolor="white", edgecolor=OUTAGE, hatch="xxxx", linewidth=0)
-    handles = [
-        Patch(color=OUTCOME_COLOURS["ok"], label="available"),
-        Patch(facecolor="white", edgecolor=OUTAGE, hatch="xxxx", label="outage"),
-    ]
+        panel.broken_barh(outages, (row + 0.12, 0.76), linewidth=0, **_OUTAGE)
+    handles = [Patch(color=OUTCOME_COLOURS["ok"], label="available"), Patch(label="outage", **_OUTAGE)]
     _legend(panel, handles, ", ".join(f"{kind} {share(found.share)}" for kind, found in kinds.items()))
 
 
 def _draw_quantiles(panel: Axes, model: RunModel) -> None:
-    table = model.operations[model.operations["outcome"] == "ok"]
+    table = model.succeeded
     width = window_width_ns(model.duration_ns)
     panel.set_ylabel("latency (ms)")
     if table.empty:
         _empty(panel, "no operation succeeded")
         return
-    values = np.maximum(table["latency_ns"].to_numpy(np.float64), 1_000) / 1e6
+    values = _latency_ms(table)
     found = windowed_quantiles(
         table["intended_ns"].to_numpy(np.int64), values, model.duration_ns, width, list(QUANTILE_COLOURS)
     )
@@ -311,40 +294,33 @@ def _draw_quantiles(panel: Axes, model: RunModel) -> None:
     panel.set_yscale("log")
     _label_decades(panel.yaxis, _plain_number)
     for row, (quantile, colour) in enumerate(QUANTILE_COLOURS.items()):
-        panel.plot(
-            middle,
-            found[row],
-            color=colour,
-            linestyle=("-", "--", ":")[row],
-            linewidth=1.8,
-            marker="so^"[row],
-            markersize=2.6,
-            label=f"p{quantile * 100:g} (whole run {_ascii_span(overall[row] * 1e6)})",
-        )
+        label = f"p{quantile * 100:g} (whole run {_ascii_span(overall[row] * 1e6)})"
+        marker_and_line = ("s-", "o--", "^:")[row]
+        panel.plot(middle, found[row], marker_and_line, color=colour, linewidth=1.8, markersize=2.6, label=label)
     _legend(panel, None, f"{count(len(table), 'successful operation')}, windows of {_ascii_span(width)}")
 
 
 def _draw_distribution(panel: Axes, model: RunModel) -> None:
-    table = model.operations[model.operations["outcome"] == "ok"]
+    table = model.succeeded
     panel.set_xlabel("latency (ms)")
     panel.set_ylabel("share of operations\nthat took longer")
     if table.empty:
         _empty(panel, "no operation succeeded")
         return
-    values = np.sort(np.maximum(table["latency_ns"].to_numpy(np.float64), 1_000) / 1e6)
+    values = np.sort(_latency_ms(table))
     longer = 1.0 - np.arange(len(values)) / len(values)
     panel.loglog(values, longer, drawstyle="steps-post", color=OUTCOME_COLOURS["ok"], linewidth=1.6)
     _label_decades(panel.xaxis, _plain_number)
     _label_decades(panel.yaxis, lambda value, _: f"{100 * value:g} %")
     panel.set_ylim(0.7 / len(values), 1.3)
     low, high = panel.transScale.transform([(limit, 1) for limit in panel.get_xlim()])[:, 0]
-    roomy_until = low + 0.85 * (high - low)
+    label_fits_until = low + 0.85 * (high - low)
     for quantile in (0.5, 0.9, 0.99, 0.999):
         if (1 - quantile) * len(values) < 1:
             continue
         at = float(np.quantile(values, quantile))
         panel.plot([at], [1 - quantile], marker="o", markersize=5, color=OUTCOME_COLOURS["ok"])
-        to_the_left = quantile >= 0.99 or panel.transScale.transform((at, 1))[0] > roomy_until
+        to_the_left = quantile >= 0.99 or panel.transScale.transform((at, 1))[0] > label_fits_until
         panel.annotate(
             f"p{quantile * 100:g}  {_ascii_span(at * 1e6)}",
             (at, 1 - quantile),
@@ -373,15 +349,10 @@ def _draw_success_share(panel: Axes, model: RunModel, kind: str) -> None:
     edges = np.append(np.arange(len(part)) * width, model.duration_ns) / 1e9
     panel.stairs(part, edges, fill=True, color=OUTCOME_COLOURS["ok"], alpha=0.85, zorder=2)
     for begin, end in found.outages:
-        panel.axvspan(begin / 1e9, end / 1e9, facecolor="white", edgecolor=OUTAGE, hatch="xxxx", linewidth=0, zorder=3)
+        panel.axvspan(begin / 1e9, end / 1e9, linewidth=0, zorder=3, **_OUTAGE)
     handles = [
         Patch(color=OUTCOME_COLOURS["ok"], label="succeeded, of those that ended"),
-        Patch(
-            facecolor="white",
-            edgecolor=OUTAGE,
-            hatch="xxxx",
-            label=f"outage: none succeeded ({len(found.outages)}, {_ascii_span(found.outage_ns)} in all)",
-        ),
+        Patch(label=f"outage: none succeeded ({len(found.outages)}, {_ascii_span(found.outage_ns)} in all)", **_OUTAGE),
     ]
     _legend(panel, handles, f"available in {share(found.share)} of windows of {_ascii_span(width)}")
 
@@ -393,13 +364,8 @@ def _draw_recovery(panel: Axes, model: RunModel) -> None:
     if not faults:
         _empty(panel, "no faults")
         return
-    known = [
-        wait / 1e6
-        for fault in faults
-        for wait in (fault.first_ok_after_begin_ns, fault.first_ok_after_heal_ns)
-        if wait is not None
-    ]
-    limit = max([*known, 1.0]) * 1.18
+    waits = [wait for fault in faults for wait in (fault.first_ok_after_begin_ns, fault.first_ok_after_heal_ns) if wait]
+    limit = max([*waits, 1e6]) / 1e6 * 1.18
     panel.set_xlim(0, limit)
     panel.set_ylim(len(faults) - 0.45, -0.55)
     panel.grid(False, axis="y")
@@ -429,7 +395,7 @@ def _draw_recovery(panel: Axes, model: RunModel) -> None:
 
 def _lane_names(kinds: list[str]) -> list[str]:
     """A kind is named at its first lane; further lanes, for overlapping faults, have no label."""
-    return [ascii_shown(kind, 14) if place == 0 or kinds[place - 1] != kind else "" for place, kind in enumerate(kinds)]
+    return [ascii_shown(kind, 14) if index == 0 or kinds[index - 1] != kind else "" for index, kind in enumerate(kinds)]
 
 
 def _fault_name(fault: FaultResult) -> str:
@@ -438,14 +404,14 @@ def _fault_name(fault: FaultResult) -> str:
 
 
 def _shade(panel: Axes, lanes: list[Lane]) -> None:
-    """Once for each device, however many faults overlap: more faults are not darker."""
+    """Shade the periods with faults, once per device, so that overlapping faults are not darker."""
     for name, spans in shaded(lanes).items():
         for begin, end in spans:
             panel.axvspan(begin / 1e9, end / 1e9, color=DEVICE_COLOURS[name], alpha=0.11, linewidth=0, zorder=0.5)
 
 
 def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
-    """Above the panel: what it counts on the left, the legend on the right."""
+    """Put a title above the panel on the left, and the legend on the right."""
     panel.set_title(title, loc="left", fontsize=8.5, color=QUIET, pad=5)
     found = panel.get_legend_handles_labels()[0] if handles is None else handles
     if found:
@@ -463,13 +429,14 @@ def _empty(panel: Axes, words: str) -> None:
 
 
 def _label_decades(axis: Axis, label: Callable[[float, object], str]) -> None:
-    """Ticks of a logarithmic axis: powers of ten; in fewer than two decades also 2 and 5, in half a decade all between."""
+    """Label a logarithmic axis at powers of ten; also at 2 and 5 if it spans under two decades, and everywhere if under
+    half."""
 
-    def between(value: float, place: object) -> str:
+    def between(value: float, index: object) -> str:
         low, high = sorted(axis.get_view_interval())
         wanted = (2, 5) if high > 3 * low else range(2, 10)
         shown = high < 100 * low and round(value / 10 ** math.floor(math.log10(value * 1.001))) in wanted
-        return label(value, place) if shown else ""
+        return label(value, index) if shown else ""
 
     axis.set_major_formatter(FuncFormatter(label))
     axis.set_minor_formatter(FuncFormatter(between))

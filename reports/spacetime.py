@@ -31,26 +31,27 @@ PHASE_1 = ("Prepare", "Promise")
 CONTEXT_STEPS = 24
 """Steps shown before a violation that names no slot."""
 
+WIDTH = 940
 GUTTER = 84
 ROW = 34
 PAUSE_ROOM = 22
-"""Further height before a step that comes after a long pause."""
+"""Extra height before a step that follows a long pause."""
 MARGIN = 100
-"""Room for the label of the last lane, at least."""
+"""The minimum room for the label of the last lane."""
 LETTER_WIDTH = 7
 HEAD = 46
 LANE_LOWEST = 104
 LANE_HIGHEST = 220
 MARK_RADIUS = 11
-"""Arrows begin and end so far from the middle of a lane, not to run through the marks."""
+"""Arrows begin and end this far from the middle of a lane, so that they do not cross the marks."""
 _PAUSE_NS = 20_000_000
-_OF_A_SLOT = frozenset({"propose", "accepted", "chosen"})
-_OF_A_BALLOT = frozenset({"prepare", "promised", "leader", "step_down"})
+_SLOT_KINDS = frozenset({"propose", "accepted", "chosen"})
+_BALLOT_KINDS = frozenset({"prepare", "promised", "leader", "step_down"})
 _EXECUTION = ("exactly-once/", "decision/", "applied-order/")
 """Rules about what was executed: the steps that execute are drawn too."""
 _AT_THE_END = ("durability/", "liveness/")
 SLOTS_AT_MOST = 3
-_TELLS = {"Promise": "promised", "Accepted": "accepted"}
+_REPORTS = {"Promise": "promised", "Accepted": "accepted"}
 """Message -> what must be durable before it is sent."""
 _DRAWN: dict[str, tuple[str, str]] = {
     "prepare": ("triangle", "prepare"),
@@ -81,7 +82,7 @@ class Step:
     mark: str
     letter: str
     hue: int
-    """Place of the letter's colour, 0 to 3."""
+    """The index of the letter's colour, 0 to 3."""
     label: str
     when: str
     sentence: str
@@ -144,7 +145,7 @@ class Diagram:
     letters: tuple[tuple[str, str], ...]
     """(letter, what the value is)"""
     total: int
-    """Steps that belong here; ``len(steps)`` of them are drawn."""
+    """The number of relevant steps, of which ``len(steps)`` are drawn."""
     begins_ns: int
     """Time of the first row."""
     messages_recorded: bool
@@ -154,29 +155,31 @@ class Diagram:
 def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     """The steps that led to the violation; None if the trace of the run has none of them."""
     slots = _slots(model, violation)
-    shown_ns = _shown_ns(model, violation)
-    wanted = _of_slots(model, violation, slots, shown_ns) if slots else _before(model, violation)
+    visible_ns = _visible_ns(model, violation)
+    wanted = _steps_of_slots(model, violation, slots, visible_ns) if slots else _steps_before(model, violation)
     if not wanted:
         return None
-    wanted = sorted([*wanted, *_strikes(model, wanted)], key=_time)
-    told = _told(model)
-    remarks, reader = _remarks(model, wanted, told)
+    wanted = sorted([*wanted, *_fault_steps(model, wanted)], key=_time)
+    sent_at = _first_sent(model)
+    remarks, reader = _remarks(model, wanted, sent_at)
     if not any(remark.conflict for remark in remarks):
-        wanted = [*(item for item in wanted if item.time_ns <= shown_ns), _shows(violation, wanted, shown_ns)]
-        remarks, reader = _remarks(model, wanted, told)
+        wanted = [
+            *(item for item in wanted if item.time_ns <= visible_ns),
+            _violation_step(violation, wanted, visible_ns),
+        ]
+        remarks, reader = _remarks(model, wanted, sent_at)
     total = len(wanted)
     if total > STEPS_AT_MOST:
-        places = [*range(STEPS_AT_MOST // 4), *range(total - 3 * STEPS_AT_MOST // 4, total)]
-        wanted, remarks = [wanted[place] for place in places], [remarks[place] for place in places]
+        kept = [*range(STEPS_AT_MOST // 4), *range(total - 3 * STEPS_AT_MOST // 4, total)]
+        wanted, remarks = [wanted[index] for index in kept], [remarks[index] for index in kept]
     lanes = [name for name in model.agents if name in violation.agents or any(item.agent == name for item in wanted)]
-    lane_width = max(LANE_LOWEST, min(LANE_HIGHEST, (940 - GUTTER - MARGIN // 2) // len(lanes)))
-    xs = {name: GUTTER + lane_width * (place + 0.5) for place, name in enumerate(lanes)}
+    lane_width, xs = lane_positions(lanes, MARGIN)
     times = [item.time_ns for item in wanted]
     ys = row_heights(times)
     scale = time_scale(times, ys)
     ballots = {item.event.ballot for item in wanted if item.event.ballot is not None}
     arrows, recorded = _arrows(model, xs, scale, (times[0], times[-1]), slots, ballots)
-    durable = _durable(wanted, told, reader, xs, scale, (times[0], times[-1]), slots)
+    durable = _durable(wanted, sent_at, reader, xs, scale, (times[0], times[-1]), slots)
     return Diagram(
         width=xs[lanes[-1]] + _room([_label(item, slots) for item in wanted if item.agent == lanes[-1]]),
         height=ys[-1] + 0.7 * ROW,
@@ -200,7 +203,7 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
             for row, item in enumerate(wanted)
         ),
         bands=fault_bands(model, xs, lane_width, scale, times[0], times[-1]),
-        arrows=tuple(_beside(arrow, durable) for arrow in arrows),
+        arrows=tuple(_clear_of_notes(arrow, durable) for arrow in arrows),
         letters=tuple(reader.letters.legend),
         total=total,
         begins_ns=times[0],
@@ -211,16 +214,12 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
 
 def first_diagram(model: RunModel) -> Diagram | None:
     """The first violation of the run that can be drawn."""
-    checks = model.results.checks if model.results else ()
-    for violation in (violation for check in checks for violation in check.violations[:3]):
-        found = diagram(model, violation)
-        if found is not None:
-            return found
-    return None
+    diagrams = (diagram(model, violation) for check in model.checks for violation in check.violations[:3])
+    return next(filter(None, diagrams), None)
 
 
 def run_time(model: RunModel, time_ns: int) -> int:
-    """A time of the results as time of the run, also if a checker left it on the record's clock."""
+    """Convert a time in the results to time since the run began. Some checkers leave it on the record's clock."""
     on_clock = model.started_ns > model.duration_ns and time_ns >= model.started_ns
     return time_ns - model.started_ns if on_clock else time_ns
 
@@ -238,28 +237,30 @@ def _slots(model: RunModel, violation: Violation) -> tuple[int, ...]:
     return tuple(sorted(found[:SLOTS_AT_MOST]))
 
 
-def _of_slots(model: RunModel, violation: Violation, slots: tuple[int, ...], shown_ns: int) -> list[ProtocolEvent]:
+def _steps_of_slots(
+    model: RunModel, violation: Violation, slots: tuple[int, ...], visible_ns: int
+) -> list[ProtocolEvent]:
     """Everything about these slots, with the elections of the ballots that took part; repeated votes are left out."""
-    kinds = _OF_A_SLOT | {"applied"} if violation.rule.startswith(_EXECUTION) else _OF_A_SLOT
+    kinds = _SLOT_KINDS | {"applied"} if violation.rule.startswith(_EXECUTION) else _SLOT_KINDS
     about = [item for item in model.protocol if item.event.slot in slots and item.event.kind in kinds]
     if not about:
         return []
     ballots = {item.event.ballot for item in about if item.event.ballot is not None}
     begin = about[0].time_ns
-    end = max(about[-1].time_ns, shown_ns if violation.agents else 0)
+    end = max(about[-1].time_ns, visible_ns if violation.agents else 0)
     letters = Reader(0).letters
     seen: set[tuple[str, str, Ballot | None, int, str]] = set()
     found = []
     for item in model.protocol:
         event = item.event
-        if event.kind in _OF_A_SLOT or event.kind == "applied":
+        if event.kind in _SLOT_KINDS or event.kind == "applied":
             if event.kind not in kinds or event.slot not in slots:
                 continue
             name = (item.agent, event.kind, event.ballot, event.slot, letters.of(event.value))
             if name in seen and event.kind != "applied":
                 continue
             seen.add(name)
-        elif event.kind in _OF_A_BALLOT:
+        elif event.kind in _BALLOT_KINDS:
             if event.ballot not in ballots or item.time_ns > end:
                 continue
         elif event.kind not in EXPLAINED or event.kind == "stopped" or not begin <= item.time_ns <= end:
@@ -268,7 +269,7 @@ def _of_slots(model: RunModel, violation: Violation, slots: tuple[int, ...], sho
     return found
 
 
-def _before(model: RunModel, violation: Violation) -> list[ProtocolEvent]:
+def _steps_before(model: RunModel, violation: Violation) -> list[ProtocolEvent]:
     """The last steps of the violation's agents, and the elections of the ballots that they promised."""
     until = run_time(model, violation.time_ns)
     names = set(violation.agents)
@@ -283,29 +284,29 @@ def _before(model: RunModel, violation: Violation) -> list[ProtocolEvent]:
     return sorted([*own, *elections[-CONTEXT_STEPS:]], key=_time)
 
 
-def _shown_ns(model: RunModel, violation: Violation) -> int:
-    """When the violation can be seen: what is lost or never comes shows at the end only."""
+def _visible_ns(model: RunModel, violation: Violation) -> int:
+    """When the violation becomes visible. Lost writes and stalls show only at the end of the run."""
     return model.duration_ns if violation.rule.startswith(_AT_THE_END) else run_time(model, violation.time_ns)
 
 
-def _shows(violation: Violation, wanted: Sequence[ProtocolEvent], shown_ns: int) -> ProtocolEvent:
+def _violation_step(violation: Violation, wanted: Sequence[ProtocolEvent], visible_ns: int) -> ProtocolEvent:
     """The violation as a step of its own, on the lane of the first agent that it names."""
     lanes = {item.agent for item in wanted}
     lane = next((name for name in violation.agents if name in lanes), wanted[-1].agent)
-    return ProtocolEvent(shown_ns, lane, 0, AgentEvent(shown_ns, VERDICT, extra=violation.sentence.rstrip(".")))
+    return ProtocolEvent(visible_ns, lane, 0, AgentEvent(visible_ns, VERDICT, extra=violation.sentence.rstrip(".")))
 
 
-def _strikes(model: RunModel, wanted: Sequence[ProtocolEvent]) -> list[ProtocolEvent]:
-    """Begins and ends of the faults that struck these agents while the steps went on, as steps themselves."""
+def _fault_steps(model: RunModel, wanted: Sequence[ProtocolEvent]) -> list[ProtocolEvent]:
+    """Steps for the starts and ends of the faults that hit these agents during these steps."""
     begin, end = wanted[0].time_ns, wanted[-1].time_ns
     names = {item.agent for item in wanted}
     found = []
-    for fault in (*model.faults, *model.final_faults):
-        struck = [name for name in fault.targets if name in names]
+    for fault in model.all_faults:
+        hit = [name for name in fault.targets if name in names]
         for word, time in (("begins", fault.begin_ns), ("ends", fault.end_ns)):
-            if fault.landed and struck and time is not None and begin <= time <= end:
+            if fault.landed and hit and time is not None and begin <= time <= end:
                 extra = {"kind": fault.kind, "word": word, "fault": fault.describe}
-                found.append(ProtocolEvent(time, struck[0], 0, AgentEvent(time, FAULT, extra=extra)))
+                found.append(ProtocolEvent(time, hit[0], 0, AgentEvent(time, FAULT, extra=extra)))
     return sorted(found, key=_time)
 
 
@@ -313,7 +314,7 @@ def _time(item: ProtocolEvent) -> int:
     return item.time_ns
 
 
-def _told(model: RunModel) -> dict[tuple[str, Ballot, int], int] | None:
+def _first_sent(model: RunModel) -> dict[tuple[str, Ballot, int], int] | None:
     """(agent, ballot, slot; 0 for a promise) -> when it was first sent; None if the network recorded nothing.
 
     An acceptor also sends to itself: its own promise when it leads, its own vote when it learns the value.
@@ -328,7 +329,7 @@ def _told(model: RunModel) -> dict[tuple[str, Ballot, int], int] | None:
         if event.kind == "message" and isinstance(event.extra, dict):
             recorded = True
             sent, source = event.extra.get("sent_ns"), str(event.extra.get("source"))
-            step = _TELLS.get(str(event.extra.get("name")))
+            step = _REPORTS.get(str(event.extra.get("name")))
             if step is not None and isinstance(sent, int):
                 name = (source, event.ballot, event.slot if step == "accepted" else 0)
                 found[name] = min(found.get(name, sent - model.started_ns), sent - model.started_ns)
@@ -337,8 +338,8 @@ def _told(model: RunModel) -> dict[tuple[str, Ballot, int], int] | None:
     return found if recorded else None
 
 
-def _beside(arrow: Arrow, durable: Sequence[Durable]) -> Arrow:
-    """The arrow, ending before what stands at the left of a lane: a head under it could not be seen."""
+def _clear_of_notes(arrow: Arrow, durable: Sequence[Durable]) -> Arrow:
+    """Shorten the arrow so that no "disk" note hides its ends."""
     x1, x2 = arrow.x1, arrow.x2
     for item in durable:
         if item.left < x1 < item.x and abs(item.y - arrow.y1) < 12:
@@ -350,7 +351,7 @@ def _beside(arrow: Arrow, durable: Sequence[Durable]) -> Arrow:
 
 def _durable(
     wanted: Sequence[ProtocolEvent],
-    told: Mapping[tuple[str, Ballot, int], int] | None,
+    sent_at: Mapping[tuple[str, Ballot, int], int] | None,
     reader: Reader,
     xs: dict[str, float],
     scale: Callable[[int], float],
@@ -361,9 +362,9 @@ def _durable(
     found = []
     for item in wanted:
         kind, ballot = item.event.kind, item.event.ballot
-        if told is None or ballot is None or kind not in _TELLS.values():
+        if sent_at is None or ballot is None or kind not in _REPORTS.values():
             continue
-        sent = told.get((item.agent, ballot, item.event.slot if kind == "accepted" else 0))
+        sent = sent_at.get((item.agent, ballot, item.event.slot if kind == "accepted" else 0))
         if sent is None or not max(rows[0], item.time_ns) <= sent <= rows[1]:
             continue
         letter = reader.letters.of(item.event.value)
@@ -375,16 +376,16 @@ def _durable(
 
 
 def _remarks(
-    model: RunModel, wanted: Sequence[ProtocolEvent], told: Mapping[tuple[str, Ballot, int], int] | None
+    model: RunModel, wanted: Sequence[ProtocolEvent], sent_at: Mapping[tuple[str, Ballot, int], int] | None
 ) -> tuple[list[Remark], Reader]:
     """A remark on each wanted step. All others up to the last one are only remembered."""
     acceptors = {item.agent for item in model.protocol if item.event.kind in ("promised", "accepted")}
-    reader = Reader(len(acceptors), told)
-    said = {id(item) for item in wanted}
+    reader = Reader(len(acceptors), sent_at)
+    explained = {id(item) for item in wanted}
     remarks: list[Remark] = []
-    others = (item for item in model.protocol if id(item) not in said)
+    others = (item for item in model.protocol if id(item) not in explained)
     for item in merge(others, wanted, key=_time):
-        if id(item) in said:
+        if id(item) in explained:
             remarks.append(reader.remark(item))
         else:
             reader.read(item)
@@ -399,18 +400,24 @@ def _label(item: ProtocolEvent, slots: tuple[int, ...]) -> str:
     word = _DRAWN[item.event.kind][1]
     if item.event.kind == "recovered":
         ballot = item.event.ballot
-        back = [f"promise {ballot_name(ballot)}" if ballot is not None and ballot[0] >= 0 else "no promise"]
+        state = [f"promise {ballot_name(ballot)}" if ballot is not None and ballot[0] >= 0 else "no promise"]
         if slots and item.event.slot < slots[-1]:
             votes = votes_recovered(item)
-            back += [f"vote {ballot_name(votes[slot])}" if slot in votes else "no vote" for slot in slots[-1:]]
-        return f"{word}: {', '.join(back)}"
-    where = f" {item.event.slot}" if len(slots) > 1 and item.event.kind in _OF_A_SLOT | {"applied"} else ""
+            state += [f"vote {ballot_name(votes[slot])}" if slot in votes else "no vote" for slot in slots[-1:]]
+        return f"{word}: {', '.join(state)}"
+    where = f" {item.event.slot}" if len(slots) > 1 and item.event.kind in _SLOT_KINDS | {"applied"} else ""
     return f"{word}{where} {ballot_name(item.event.ballot)}" if item.event.ballot else f"{word}{where}"
 
 
 def _room(labels: Sequence[str]) -> float:
     """Room to the right of the last lane."""
     return max([MARGIN, *(20 + LETTER_WIDTH * len(label) for label in labels)])
+
+
+def lane_positions(lanes: Sequence[str], last_label: int) -> tuple[int, dict[str, float]]:
+    """The width of a lane, and the x of each lane's middle. ``last_label``: the room to the right of the last lane."""
+    width = max(LANE_LOWEST, min(LANE_HIGHEST, (WIDTH - GUTTER - last_label // 2) // len(lanes)))
+    return width, {name: GUTTER + width * (index + 0.5) for index, name in enumerate(lanes)}
 
 
 def row_heights(times: Sequence[int]) -> list[float]:
@@ -428,9 +435,9 @@ def pause_before(times: Sequence[int], row: int) -> str:
 
 
 def time_scale(times: Sequence[int], ys: Sequence[float]) -> Callable[[int], float]:
-    """Time -> height: between two rows in proportion, beyond the ends half a row away."""
+    """Returns a function from time to y. It interpolates between rows, and puts other times half a row beyond the ends."""
 
-    def place(time_ns: int) -> float:
+    def y_of(time_ns: int) -> float:
         if time_ns < times[0]:
             return ys[0] - 0.5 * ROW
         if time_ns > times[-1]:
@@ -441,7 +448,7 @@ def time_scale(times: Sequence[int], ys: Sequence[float]) -> Callable[[int], flo
         part = (time_ns - times[row - 1]) / (times[row] - times[row - 1])
         return ys[row - 1] + part * (ys[row] - ys[row - 1])
 
-    return place
+    return y_of
 
 
 def fault_bands(
@@ -449,7 +456,7 @@ def fault_bands(
 ) -> tuple[Band, ...]:
     """Faults that took effect on these lanes within the rows."""
     found: list[Band] = []
-    for fault in (*model.faults, *model.final_faults):
+    for fault in model.all_faults:
         until = end + 1 if fault.end_ns is None else fault.end_ns
         if fault.begin_ns is None or not fault.landed or fault.begin_ns > end or until < begin:
             continue
@@ -478,7 +485,7 @@ def _arrows(
     slots: tuple[int, ...],
     ballots: set[Ballot],
 ) -> tuple[tuple[Arrow, ...], bool]:
-    """(messages between these lanes about these ballots' phase 1 or these slots, whether any message was recorded)."""
+    """The messages between these lanes about these slots or these ballots' phase 1, and whether any message was recorded."""
     begin, end = rows
     recorded = False
     found: list[Arrow] = []

@@ -38,12 +38,11 @@ _HOLLOW = frozenset({"triangle", "diamond", "ring"})
 
 def spacetime_png(model: RunModel) -> bytes | None:
     """None if no violation of the run can be drawn."""
-    checks = model.results.checks if model.results else ()
-    first = leading_violation(checks)
+    first = leading_violation(model.checks)
     found = wire_diagram(model, first) if first and model.is_black_box else first_diagram(model)
     if found is None:
         return None
-    lines = _words(found)
+    lines = _caption(found)
     height = found.height / DPI + 0.25
     below = 0.3 + 0.19 * len(lines)
     with matplotlib.style.context(["default", STYLE]):
@@ -75,12 +74,8 @@ def _draw(panel: Axes, found: Diagram) -> None:
         panel.text(x, 22, ascii_shown(name, 14), ha="center", fontweight="bold")
     for arrow in found.arrows:
         line = "--" if arrow.lost else "-"
-        panel.annotate(
-            "",
-            (arrow.x2, arrow.y2),
-            (arrow.x1, arrow.y1),
-            arrowprops={"arrowstyle": "-" if arrow.lost else "->", "linestyle": line, "color": QUIET, "linewidth": 0.9},
-        )
+        style = {"arrowstyle": "-" if arrow.lost else "->", "linestyle": line, "color": QUIET, "linewidth": 0.9}
+        panel.annotate("", (arrow.x2, arrow.y2), (arrow.x1, arrow.y1), arrowprops=style)
         if arrow.lost:
             panel.plot([arrow.x2], [arrow.y2], marker="x", color=OUTAGE, markersize=6)
     for item in found.durable:
@@ -95,17 +90,8 @@ def _draw_step(panel: Axes, step: Step, width: float) -> None:
     panel.text(76, step.y, ascii_shown(step.when, 14), ha="right", va="center", color=QUIET, fontsize=8.5)
     if step.pause:
         panel.plot([84, width], [step.y - 27, step.y - 27], color=GRID, linestyle=":", linewidth=1.5)
-    panel.plot(
-        [step.x],
-        [step.y],
-        linestyle="",
-        marker=_MARKERS[step.mark],
-        markersize=11,
-        markerfacecolor="white" if step.mark in _HOLLOW else colour,
-        markeredgecolor=OUTAGE if step.conflict else colour,
-        markeredgewidth=1.6,
-        zorder=3,
-    )
+    face, edge = "white" if step.mark in _HOLLOW else colour, OUTAGE if step.conflict else colour
+    panel.plot(step.x, step.y, marker=_MARKERS[step.mark], markersize=11, mfc=face, mec=edge, mew=1.6, zorder=3)
     if step.letter:
         panel.text(step.x, step.y + 0.5, step.letter, color="white", ha="center", va="center", fontsize=7.5,
                    fontweight="bold", zorder=4)  # fmt: skip
@@ -122,7 +108,7 @@ def _draw_step(panel: Axes, step: Step, width: float) -> None:
     )
 
 
-def _words(found: Diagram) -> list[str]:
+def _caption(found: Diagram) -> list[str]:
     """What the letters stand for, how much is drawn, and the steps that break a rule."""
     drawn = f"{len(found.steps)} of {found.total}" if len(found.steps) < found.total else f"{found.total}"
     lines = [f"{drawn} steps from {instant(found.begins_ns)}, one lane per process, time runs downwards, not to scale"]

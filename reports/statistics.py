@@ -27,9 +27,9 @@ def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_n
     """Quantiles of ``values`` in each window of time: shape (len(at), windows); NaN where a window has none."""
     windows = max(1, -(-duration_ns // width_ns))
     found = np.full((len(at), windows), np.nan)
-    place = np.clip(times_ns // width_ns, 0, windows - 1)
-    order = np.argsort(place, kind="stable")
-    cuts = np.searchsorted(place[order], np.arange(windows + 1))
+    window_of = np.clip(times_ns // width_ns, 0, windows - 1)
+    order = np.argsort(window_of, kind="stable")
+    cuts = np.searchsorted(window_of[order], np.arange(windows + 1))
     sorted_values = values[order]
     for window in range(windows):
         inside = sorted_values[cuts[window] : cuts[window + 1]]
@@ -52,14 +52,15 @@ def censored_quantile(times: Iterable[float | None], at: float) -> float | None:
 
 
 class RatioInterval(msgspec.Struct, frozen=True):
-    """Newer against older code, as a ratio with its bootstrap interval. ``worse`` holds only beyond the limit."""
+    """The ratio of new code to old, with its bootstrap interval. It is ``worse`` only if the whole interval exceeds 1 +
+    ``floor``."""
 
     ratio: float
     low: float
     high: float
     floor: float
     p_value: float
-    """Share of resamples whose ratio does not exceed 1 + floor (one is added above and below: never 0)."""
+    """Share of resamples whose ratio does not exceed 1 + floor (with add-one smoothing, so never 0)."""
     pairs: int
 
     @property
@@ -152,7 +153,7 @@ def _weights(pairs: int, resamples: int, seed: int) -> Floats:
 
 
 def _interval(estimate: float, logs: Floats, floor: float, confidence: float, pairs: int) -> RatioInterval:
-    """From the logarithms of the ratio and of its resamples."""
+    """Build the interval from the logarithms of the ratio and of its resamples."""
     low, high = np.quantile(logs, [1.0 - confidence, confidence], method="nearest")
     beyond = int((logs <= math.log1p(floor)).sum())
     return RatioInterval(
@@ -166,7 +167,7 @@ def _interval(estimate: float, logs: Floats, floor: float, confidence: float, pa
 
 
 def sign_test(base_only: int, head_only: int) -> float:
-    """One-sided p-value that head shows something more often than base, from the pairs in which only one of both did."""
+    """One-sided p-value that head shows something more often than base, from the pairs in which only one of them did."""
     trials = base_only + head_only
     at_least = sum(math.comb(trials, count) for count in range(head_only, trials + 1))
     return float(at_least / 2**trials)
@@ -199,11 +200,11 @@ def _exp(value: float) -> float:
 
 
 def holm(p_values: Mapping[str, float], alpha: float = 0.05) -> dict[str, bool]:
-    """Which hypotheses fall when all are tested together (Holm 1979): family-wise error at most ``alpha``."""
-    fallen = dict.fromkeys(p_values, False)
+    """Which hypotheses are rejected when all are tested together (Holm 1979): family-wise error at most ``alpha``."""
+    rejected = dict.fromkeys(p_values, False)
     ranked = sorted(p_values, key=lambda name: (p_values[name], name))
     for rank, name in enumerate(ranked):
         if p_values[name] > alpha / (len(ranked) - rank):
             break
-        fallen[name] = True
-    return fallen
+        rejected[name] = True
+    return rejected

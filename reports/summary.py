@@ -20,7 +20,7 @@ BYTES_AT_MOST = 60_000
 VIOLATIONS_AT_MOST = 10
 FAULTS_AT_MOST = 60
 ANNOTATIONS_AT_MOST = 10
-"""GitHub shows ten errors a step."""
+"""GitHub shows ten errors per step."""
 _SPECIAL = re.compile(r"([\\`*_{}\[\]()#+.!|<>~&$-])")
 _BACKTICKS = re.compile(r"`+")
 
@@ -80,9 +80,8 @@ def _blocks(model: RunModel) -> Iterator[str]:
     facts = reproduce(model)
     yield f"Reproduce: {code(facts['command'], 600)}"
     yield table(("", "", ""), [(name, f"**{value}**", about) for name, value, about in headline(model)])
-    if results:
-        for check in results.checks:
-            yield from _check(model, check)
+    for check in model.checks:
+        yield from _check(model, check)
     if model.faults:
         yield f"### Faults ({sum(fault.landed for fault in model.faults)} of {len(model.faults)} took effect)"
         rows = [

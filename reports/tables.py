@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -53,7 +54,7 @@ class FaultRow:
     fault: FaultResult
     evidence: str
     silence: str
-    """The longest time without a success that touches the fault."""
+    """The longest time without a success that overlaps the fault."""
     recovered: str
     """yes, never, or not healed"""
 
@@ -63,19 +64,14 @@ def fault_rows(model: RunModel) -> list[FaultRow]:
     faults = sorted(
         model.faults, key=lambda fault: (fault.landed and fault.first_ok_after_heal_ns is not None, fault.index)
     )
-    table = model.operations
-    done = np.sort(table.loc[table["outcome"] == "ok", "end_ns"].to_numpy(np.int64))
+    done = np.sort(model.completions_ns("ok"))
     edges = np.concatenate(([0], done, [model.duration_ns]))
     rows = []
     for fault in sorted(faults[:FAULTS_AT_MOST], key=lambda fault: fault.index):
         never = fault.first_ok_after_heal_ns is None
+        recovered = "not healed" if fault.end_ns is None else "never" if never else "yes"
         rows.append(
-            FaultRow(
-                fault=fault,
-                evidence=evidence_text(fault.evidence),
-                silence=_silence(edges, fault, model.duration_ns),
-                recovered="not healed" if fault.end_ns is None else "never" if never else "yes",
-            )
+            FaultRow(fault, evidence_text(fault.evidence), _longest_outage(edges, fault, model.duration_ns), recovered)
         )
     return rows
 
@@ -96,7 +92,7 @@ def evidence_text(evidence: dict[str, Any], limit: int = 400) -> str:
     return shown(", ".join(parts), limit) if parts else "none"
 
 
-def _silence(edges: Any, fault: FaultResult, duration_ns: int) -> str:
+def _longest_outage(edges: Any, fault: FaultResult, duration_ns: int) -> str:
     """Longest gap between successes that overlaps the fault."""
     if fault.begin_ns is None:
         return "—"
@@ -112,34 +108,28 @@ class Coverage:
     functions: tuple[tuple[str, tuple[int, ...]], ...]
     """(function, operations by outcome in the order of OUTCOMES)"""
     inside: int
-    """Operations that succeeded while a fault was in force."""
+    """Operations that succeeded while a fault was active."""
     planned: int
     landed: int
     agents: tuple[str, ...]
     cells: tuple[tuple[str, tuple[int, ...]], ...]
-    """(kind of fault, how often it landed on each agent)"""
+    """(kind of fault, how often it took effect on each agent)"""
     empty: tuple[str, ...]
     """Kinds used here, with the agents that they never hit."""
     unused: tuple[str, ...]
-    """Kinds of the vocabulary that this run did not use."""
+    """The fault kinds that this run did not use."""
     checks: tuple[tuple[str, str, str, str], ...]
     """(name, verdict, summary, what it verifies)"""
     counts: tuple[tuple[str, str], ...]
     situations: tuple[str, ...]
-    """What came up of the situations that a campaign counts, as far as the record shows it."""
+    """The coverage points that the run reached, as far as the record shows."""
     not_tested: tuple[tuple[str, str], ...] = ()
 
 
 def coverage(model: RunModel) -> Coverage:
-    table = model.operations
-    by_function = table.groupby(["f", "outcome"], observed=False).size().unstack(fill_value=0) if len(table) else None
-    functions = (
-        tuple(
-            (shown(name, 24), tuple(int(row[outcome]) for outcome in OUTCOMES)) for name, row in by_function.iterrows()
-        )
-        if by_function is not None
-        else ()
-    )
+    totals = Counter(zip(model.operations["f"], model.operations["outcome"], strict=True))
+    names = sorted({name for name, _ in totals})
+    functions = tuple((shown(name, 24), tuple(totals[name, outcome] for outcome in OUTCOMES)) for name in names)
     landed = [fault for fault in model.faults if fault.landed]
     kinds = list(dict.fromkeys(fault.kind for fault in model.faults))
     cells = tuple(
@@ -154,7 +144,7 @@ def coverage(model: RunModel) -> Coverage:
     results = model.results
     return Coverage(
         functions=functions,
-        inside=_inside(model, landed),
+        inside=_successes_under_faults(model, landed),
         planned=len(model.faults),
         landed=len(landed),
         agents=model.agents,
@@ -163,7 +153,7 @@ def coverage(model: RunModel) -> Coverage:
         unused=tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)),
         checks=tuple(
             (shown(check.name, 60), str(check.verdict), shown(check.summary, 400), shown(check.about, 400))
-            for check in (results.checks if results else ())
+            for check in model.checks
         ),
         not_tested=_by_reason(results.not_tested) if results else (),
         counts=tuple(_counts(results.counts))[:KEYS_AT_MOST] if results else (),
@@ -186,10 +176,9 @@ def _by_reason(missing: dict[str, str]) -> tuple[tuple[str, str], ...]:
     )
 
 
-def _inside(model: RunModel, landed: list[FaultResult]) -> int:
-    """Successes that ended while some fault was in force; each counts once."""
-    table = model.operations
-    done = table.loc[table["outcome"] == "ok", "end_ns"].to_numpy(np.int64)
+def _successes_under_faults(model: RunModel, landed: list[FaultResult]) -> int:
+    """Successes that ended while some fault was active; each counts once."""
+    done = model.completions_ns("ok")
     inside = np.zeros(len(done), dtype=np.bool_)
     for fault in landed:
         if fault.begin_ns is not None:
@@ -237,7 +226,7 @@ def _flat(data: dict[str, Any], prefix: str = "") -> list[tuple[str, str]]:
 
 
 def file_rows(model: RunModel) -> list[tuple[str, str, str]]:
-    """(path, size, what it is for) of everything in the run directory; agents' data are one row a folder."""
+    """(path, size, what it is for) of everything in the run directory; a folder gets one row."""
     purposes = PURPOSES | (dict(model.results.files) if model.results else {})
     rows = []
     for path in sorted(model.directory.iterdir()):
@@ -251,15 +240,15 @@ def file_rows(model: RunModel) -> list[tuple[str, str, str]]:
         elif not name.endswith(".tmp") and name != PAGE_STYLE:
             size = 0 if name in OWN_OUTPUT else path.stat().st_size
             rows.append((name, _size(size) if size else "", purposes.get(name, "")))
-    missing = [name for name in ("report.html",) if not any(row[0] == name for row in rows)]
-    rows += [(name, "", purposes[name]) for name in missing]
+    if not (model.directory / "report.html").exists():
+        rows.append(("report.html", "", purposes["report.html"]))
     return rows[:FILES_AT_MOST]
 
 
 PAGE_STYLE = "report.css"
-"""Belongs to the page, and is not yet there when it is made for the first time."""
+"""The page's style sheet. It is not listed, because it does not exist yet when the page is first rendered."""
 OWN_OUTPUT = frozenset({"report.html", "index.html"})
-"""Written after the table is made: their sizes would make a second rendering differ from the first."""
+"""These are written after the table is made, so their sizes would make a second rendering differ from the first."""
 
 
 def _size(number: int) -> str:

@@ -2,9 +2,9 @@
 
 Rules
 -----
-* Every operation that did not succeed is kept, and every slow one; the rest is thinned evenly in time. The page says
-  "N of M". Only if those alone exceed ``POINTS_AT_MOST`` are they thinned too.
-* Columns travel as base64 of little-endian numbers: a third of the size of JSON, and no parsing of untrusted text.
+* Every operation that did not succeed is kept, and every slow one; the rest is thinned evenly in time. The page says "N of
+  M". Only if those alone exceed ``POINTS_AT_MOST`` are they thinned too.
+* Columns are encoded as base64 of little-endian numbers: a third of the size of JSON, and no parsing of untrusted text.
 """
 
 from __future__ import annotations
@@ -29,19 +29,19 @@ ORDINARY_AT_MOST = 8_000
 SLOW_QUANTILE = 0.99
 """A successful operation is slow if it took longer than this quantile of them all."""
 NAMES_AT_MOST = 400
-"""Different keys whose names travel; beyond, a key is shown as "another key"."""
+"""The most key names in the page. Further keys are shown as "another key"."""
 
 
 @dataclass(frozen=True)
 class Sample:
-    """Rows of the operations table, rising."""
+    """The sampled rows of the operations table, in ascending order."""
 
     rows: npt.NDArray[np.int64]
     total: int
     slow_ns: float
     """Successful operations slower than this are all kept."""
     complete: bool
-    """Everything not ok and everything slow is there."""
+    """Whether every unsuccessful or slow operation is included."""
 
 
 def sample(model: RunModel) -> Sample:
@@ -76,15 +76,10 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
     keys, key_ids = _names(part["key"].tolist())
     clients, client_ids = np.unique(part["process"].to_numpy(np.int64), return_inverse=True)
     outcome = part["outcome"].cat.codes.to_numpy(np.int64)
-    ok = table[table["outcome"] == "ok"]
-    quantiles = windowed_quantiles(
-        ok["intended_ns"].to_numpy(np.int64),
-        ok["latency_ns"].to_numpy(np.float64) / 1e6,
-        model.duration_ns,
-        width,
-        (0.5, 0.95, 0.99),
-    )
-    lanes = fault_lanes((*model.faults, *model.final_faults), model.duration_ns)
+    ok = model.succeeded
+    starts_ns, latency_ms = ok["intended_ns"].to_numpy(np.int64), ok["latency_ns"].to_numpy(np.float64) / 1e6
+    quantiles = windowed_quantiles(starts_ns, latency_ms, model.duration_ns, width, (0.5, 0.95, 0.99))
+    lanes = fault_lanes(model.all_faults, model.duration_ns)
     unit_ns = 1000 * max(1, -(-model.duration_ns // (1000 * (2**32 - 1))))
     return {
         "duration_us": model.duration_ns / 1e3,
@@ -150,16 +145,15 @@ def _packed(values: npt.NDArray[Any], kind: type[np.unsignedinteger[Any]]) -> st
 
 
 def _names(values: list[Any]) -> tuple[list[str], npt.NDArray[np.int64]]:
-    places: dict[Any, int] = {}
-    ids = [places.setdefault(value, len(places)) for value in values]
-    names = [shown(value, 24) for value in list(places)[:NAMES_AT_MOST]]
-    if len(places) > NAMES_AT_MOST:
+    index_of: dict[Any, int] = {}
+    ids = [index_of.setdefault(value, len(index_of)) for value in values]
+    names = [shown(value, 24) for value in list(index_of)[:NAMES_AT_MOST]]
+    if len(index_of) > NAMES_AT_MOST:
         names.append("another key")
     return names, np.minimum(np.array(ids, dtype=np.int64), NAMES_AT_MOST)
 
 
 def _rates(model: RunModel, outcome: str, width: int) -> list[float]:
-    """Operations a second that ended in each window."""
-    table = model.operations
-    ends = table.loc[(table["outcome"] == outcome) & table["answered"], "end_ns"].to_numpy(np.int64)
+    """Operations per second that ended in each window."""
+    ends = model.completions_ns(outcome)
     return [round(float(rate), 2) for rate in windowed_counts(ends, model.duration_ns, width) / (width / 1e9)]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 
 def write_whole(path: Path, text: str) -> None:
-    """Replace the file. Raises OSError, with nothing left behind, if there is no room."""
+    """Replace the file. If the disk is full, raises OSError and leaves no temporary file."""
     scratch = path.with_name(f"{path.name}.tmp")
     try:
         scratch.write_text(text, encoding="utf-8", newline="\n")

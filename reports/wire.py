@@ -22,16 +22,15 @@ from reports import spacetime
 from reports.log_view import mentions, weigh
 from reports.model import RunModel
 from reports.operations import operation_rows
-from reports.spacetime import GUTTER, LETTER_WIDTH, MARK_RADIUS, ROW, STEPS_AT_MOST, Arrow, Diagram, Step
+from reports.spacetime import LETTER_WIDTH, MARK_RADIUS, ROW, STEPS_AT_MOST, Arrow, Diagram, Step
 from reports.wording import count, shown, span
 
 FILE = "trace/wire.jsonl"
 CLIENTS = "clients"
-WIDTH = 940
 LAST_LABEL = 260
 """Room to the right of the last lane."""
 NEAR_NS = 50_000_000
-"""How long before an event other things count as near it."""
+"""Anything within this time before an event counts as near it."""
 
 
 class _Message(msgspec.Struct, array_like=True, tag="message", gc=False):
@@ -86,7 +85,7 @@ def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
     """None if the run recorded no traffic, or the violation has no time."""
     if not violation.time_ns or not (model.directory / FILE).is_file():
         return None
-    own, foci = _own(model, violation)
+    own, foci = _violation_rows(model, violation)
 
     def near(time_ns: int) -> bool:
         return any(focus.is_near(time_ns) for focus in foci)
@@ -102,17 +101,15 @@ def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
     return _laid_out(model, items, len(own) + len(others))
 
 
-def _own(model: RunModel, violation: Violation) -> tuple[list[_Item], list[_Focus]]:
-    """The rows of the violation's events, of which the last one shows it."""
+def _violation_rows(model: RunModel, violation: Violation) -> tuple[list[_Item], list[_Focus]]:
+    """Rows for the violation's own events, of which the last is marked as the conflict, and their times and nodes."""
     items: list[_Item] = []
     foci: list[_Focus] = []
     rows = operation_rows(model, violation)
     for event in violation.events:
         time_ns, node, text, kind = event["time_ns"], event["node"], event["text"], event["kind"]
         if kind == "fault":
-            hit = next(
-                (fault.targets for fault in (*model.faults, *model.final_faults) if fault.index == event["fault"]), ()
-            )
+            hit = next((fault.targets for fault in model.all_faults if fault.index == event["fault"]), ())
             items.append(_Item(time_ns, hit[0] if hit else CLIENTS, "bolt", text, f"Fault: {text}."))
         elif kind == "operation":
             row = model.commands.get((event["process"], event["seq"]))
@@ -123,7 +120,7 @@ def _own(model: RunModel, violation: Violation) -> tuple[list[_Item], list[_Focu
             mark, verb = {"leader": ("star", ""), "log": ("diamond", "logs: ")}.get(kind, ("cross", ""))
             items.append(_Item(time_ns, node, mark, text, f"{node} {verb}{text}", kind != "leader"))
             foci += [_Focus(time_ns, time_ns, node)] * (kind != "leader")
-    last = max((place for place, item in enumerate(items) if item.notable), default=None)
+    last = max((index for index, item in enumerate(items) if item.notable), default=None)
     if last is None:
         node = violation.agents[0] if violation.agents else CLIENTS
         items.append(_Item(violation.time_ns, node, "burst", "violation", violation.sentence, True, True))
@@ -180,10 +177,7 @@ def _laid_out(model: RunModel, items: list[_Item], total: int) -> Diagram:
     items = [replace(item, lane=item.lane.partition(".")[0], target=item.target.partition(".")[0]) for item in items]
     names = {name for item in items for name in (item.lane, item.target) if name}
     lanes = sorted(names, key=lambda name: (name != CLIENTS, len(name), name))
-    lane_width = max(
-        spacetime.LANE_LOWEST, min(spacetime.LANE_HIGHEST, (WIDTH - GUTTER - LAST_LABEL // 2) // len(lanes))
-    )
-    xs = {name: GUTTER + lane_width * (place + 0.5) for place, name in enumerate(lanes)}
+    lane_width, xs = spacetime.lane_positions(lanes, LAST_LABEL)
     width = xs[lanes[-1]] + LAST_LABEL
     times = [item.time_ns for item in items]
     ys = spacetime.row_heights(times)
@@ -194,40 +188,17 @@ def _laid_out(model: RunModel, items: list[_Item], total: int) -> Diagram:
         label = shown(item.label.replace('"', "").replace("`", ""), 400)  # JSON is shorter without its quotes
         label = label if len(label) <= room else f"{label[: room - 1]}…"
         when, pause = f"{item.time_ns / 1e9:.6f}", spacetime.pause_before(times, row)
+        sentence = shown(item.sentence, 300)
         steps.append(
-            Step(
-                row + 1,
-                item.lane,
-                x,
-                ys[row],
-                item.mark,
-                "",
-                0,
-                label,
-                when,
-                shown(item.sentence, 300),
-                item.conflict,
-                pause,
-            )
+            Step(row + 1, item.lane, x, ys[row], item.mark, "", 0, label, when, sentence, item.conflict, pause)
         )
         if item.target and item.target != item.lane:
             lost, to_x = item.arrives_ns is None, xs[item.target]
             stop = x + 0.8 * (to_x - x) if lost else to_x - MARK_RADIUS / 3 * (1 if to_x > x else -1)
             to_y = ys[row] + ROW / 2 if item.arrives_ns is None else max(ys[row] + ROW / 2, scale(item.arrives_ns))
-            arrows.append(Arrow(x, ys[row], stop, to_y, lost, shown(item.sentence, 300)))
-    bands = tuple(
-        replace(band, label="") for band in spacetime.fault_bands(model, xs, lane_width, scale, times[0], times[-1])
-    )
+            arrows.append(Arrow(x, ys[row], stop, to_y, lost, sentence))
+    labelled = spacetime.fault_bands(model, xs, lane_width, scale, times[0], times[-1])
+    bands, height = tuple(replace(band, label="") for band in labelled), ys[-1] + 0.7 * ROW
     return Diagram(
-        width,
-        ys[-1] + 0.7 * ROW,
-        lane_width,
-        tuple(xs.items()),
-        tuple(steps),
-        bands,
-        tuple(arrows),
-        (),
-        total,
-        times[0],
-        True,
+        width, height, lane_width, tuple(xs.items()), tuple(steps), bands, tuple(arrows), (), total, times[0], True
     )

@@ -15,10 +15,10 @@ from typing import Any
 from harness.record.rows import Command, client_name
 
 VALUE_LIMIT = 80
-"""Characters of an untrusted value that a report shows; beyond, it says how long the value is."""
+"""A report shows this many characters of an untrusted value, and then its length."""
 
 _HIDDEN = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"})
-"""Unicode categories that change what is around them or have no shape: written as escapes."""
+"""Unicode categories that are invisible or affect the surrounding text. They are written as escapes."""
 _STEPS = ((1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "µs"))
 _ASCII = str.maketrans({"…": "...", "µ": "u", "→": "->", "≠": "!=", "—": "-"})
 
@@ -34,7 +34,7 @@ def shown(value: Any, limit: int = VALUE_LIMIT) -> str:
 
 
 def ascii_shown(value: Any, limit: int = VALUE_LIMIT) -> str:
-    """As ``shown``, in ASCII: for pictures, whose font has few letters."""
+    """As ``shown``, in ASCII: for pictures, whose font has few glyphs."""
     return shown(value, limit).translate(_ASCII).encode("ascii", "backslashreplace").decode()
 
 
@@ -89,7 +89,7 @@ def count(number: float, noun: str = "") -> str:
 
 
 def share(number: float | None) -> str:
-    """A share of one as percent: 100 % only if it is all, never rounded up to it."""
+    """Format a fraction as a percentage. It is never rounded up to 100 %."""
     if number is None or number != number:
         return "—"
     percent = 100.0 * number
@@ -116,11 +116,11 @@ def ballot_name(ballot: Sequence[int] | None) -> str:
 
 
 def command_text(command: Command) -> str:
-    """``write k1 = v7 (client 3, operation 12)``: two commands never read alike."""
-    return f"{_asked(command)} (client {client_name(command.client)}, operation {command.seq})"
+    """``write k1 = v7 (client 3, operation 12)``: different commands never look the same."""
+    return f"{_request_text(command)} (client {client_name(command.client)}, operation {command.seq})"
 
 
-def _asked(command: Command) -> str:
+def _request_text(command: Command) -> str:
     if not command.key and command.value is None:
         return shown(command.f, 16)
     what = shown(command.key, 24)

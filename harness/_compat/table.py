@@ -613,6 +613,7 @@ NAMES = {
     "paxos_impl.process.host": _now_in("harness.ipc.children", "die_with_parent"),
     "paxos_impl.process.mailbox": _now_in("harness.ipc.frames", "HEAD decode_control targets_of")
     | _now_in("harness.ipc.seq_queue", "KERNEL_BYTES MAX_FRAME_BYTES MAX_PACKET_BYTES PIECE SOCKET_BUFFER_BYTES"),
+    "reports.model": {"READABLE": "READ_ERRORS"},
     "reports.nodes": _now_in("harness._compat.retired", "LONGEST_LOG"),
 }
 """Current module -> old name -> ``module:name``, just ``name`` if it is in the same module, or
