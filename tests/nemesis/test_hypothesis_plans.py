@@ -24,21 +24,21 @@ def simplest(strategy: st.SearchStrategy[Drawn]) -> Drawn:
 
 @settings(max_examples=200, deadline=None)
 @given(plans(kinds=tuple(KINDS)), st.sampled_from((0.5, 3.0, 10.0)))
-def test_drawn_plans_are_valid_and_survive_writing_and_scaling(plan: Plan, factor: float) -> None:
+def test_generated_plans_are_valid_after_encoding_and_scaling(plan: Plan, factor: float) -> None:
     validate(plan)
     assert decode_plan(encode_plan(plan)) == plan
     validate(scaled(plan, factor))
 
 
 @given(plans(base=Plan(cluster=Cluster(nodes=4), name="mine"), kinds=("kill",), most_faults=2, triggers=False))
-def test_what_the_caller_fixes_is_kept(plan: Plan) -> None:
+def test_settings_fixed_by_the_caller_are_kept(plan: Plan) -> None:
     assert plan.cluster.nodes == 4
     assert plan.name == "mine"
     assert len(plan.faults) <= 2
     assert all(fault.kind == "kill" and fault.at_ns is not None for fault in plan.faults)
 
 
-def test_the_simplest_plan_is_short_and_calm_and_the_simplest_fault_is_early() -> None:
+def test_plans_shrink_to_no_faults_and_faults_to_early_ones() -> None:
     # What shrinking leads to. (Where a search for something certain ends is another matter in each version of Hypothesis.)
     plan = simplest(plans())
     assert (plan.cluster, plan.duration_ns, plan.faults) == (Cluster(), SECOND, ())
@@ -46,12 +46,12 @@ def test_the_simplest_plan_is_short_and_calm_and_the_simplest_fault_is_early() -
 
 
 @pytest.mark.parametrize("kind", list(KINDS))
-def test_every_kind_is_drawn_with_times_and_triggers(kind: str) -> None:
+def test_every_fault_kind_is_generated_with_times_and_triggers(kind: str) -> None:
     drawn = faults(Plan(), kinds=(kind,))
     assert simplest(drawn.filter(lambda fault: fault.trigger is None)).kind == kind
     assert simplest(drawn.filter(lambda fault: fault.trigger is not None)).kind == kind
 
 
-def test_nobody_else_imports_hypothesis() -> None:
+def test_other_modules_do_not_import_hypothesis() -> None:
     code = "import sys, nemesis.scheduler, harness.paxos.strategies.portfolio; print('hypothesis' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout == "False\n"

@@ -33,7 +33,7 @@ def fates(links: Links, count: int, gap_ns: int = MS) -> list[tuple[int, ...]]:
     return [links.fate(0, 1, number * gap_ns) for number in range(count)]
 
 
-def test_a_link_without_rules_is_no_key_at_all() -> None:
+def test_link_without_faults_has_no_entry() -> None:
     links = Links(seed=1)
     assert not links.by_link
     assert links.fate(0, 1, 0) == UNTOUCHED
@@ -45,14 +45,14 @@ def test_a_link_without_rules_is_no_key_at_all() -> None:
     assert not links.by_link
 
 
-def test_removing_twice_says_nothing() -> None:
+def test_removing_a_fault_twice_returns_no_evidence() -> None:
     links = Links(seed=1)
     links.add([rule("drop")])
     assert links.remove(0)["messages"] == 0
     assert links.remove(0) == {}
 
 
-def test_drop_loses_about_its_share() -> None:
+def test_drop_loses_about_the_requested_fraction() -> None:
     links = Links(seed=1)
     links.add([rule("drop", probability=0.25)])
     lost = fates(links, 4000).count(LOST)
@@ -74,7 +74,7 @@ def test_duplicate_sends_a_later_copy() -> None:
     assert all(first == 0 < copy <= 5 * MS for first, copy in fates(links, 100))
 
 
-def test_reorder_holds_a_share_back() -> None:
+def test_reorder_delays_the_requested_fraction() -> None:
     links = Links(seed=1)
     links.add([rule("reorder", probability=0.5)])
     held = [extra for (extra,) in fates(links, 1000) if extra]
@@ -92,13 +92,13 @@ def test_throttle_lets_messages_through_at_its_rate_and_bounds_the_queue() -> No
     assert (evidence["throttled"], evidence["dropped"]) == (3, 2)
 
 
-def test_a_limit_counts_over_all_links_of_the_fault() -> None:
+def test_message_limit_is_shared_by_all_links_of_a_fault() -> None:
     links = Links(seed=1)
     links.add([rule("delay", limit=2, jitter_ns=0), rule("delay", source=0, target=2, limit=2, jitter_ns=0)])
     assert [links.fate(0, 1 + number % 2, 0) for number in range(4)] == [(20 * MS,), (20 * MS,), (0,), (0,)]
 
 
-def test_rules_of_several_faults_add_up_and_leave_one_by_one() -> None:
+def test_several_faults_on_a_link_combine_and_heal_separately() -> None:
     links = Links(seed=1)
     links.add([rule("delay", fault=0, delay_ns=MS, jitter_ns=0)])
     links.add([rule("delay", fault=1, delay_ns=2 * MS, jitter_ns=0)])
@@ -107,7 +107,7 @@ def test_rules_of_several_faults_add_up_and_leave_one_by_one() -> None:
     assert links.fate(0, 1, 0) == (2 * MS,)
 
 
-def test_a_cut_comes_before_all_else() -> None:
+def test_partition_applies_before_other_link_faults() -> None:
     links = Links(seed=1)
     links.add([rule("throttle", fault=0), rule("partition", fault=1)])
     assert links.fate(0, 1, 0) == LOST
@@ -115,7 +115,7 @@ def test_a_cut_comes_before_all_else() -> None:
     assert links.remove(0) == {"links": 1, "messages": 0, "throttled": 0, **told}
 
 
-def test_a_fault_that_touched_nothing_says_why() -> None:
+def test_ineffective_link_fault_reports_why() -> None:
     def why(*rules: LinkRule, messages: int = 8) -> Any:
         links = Links(seed=1)
         links.add(rules)
@@ -133,7 +133,7 @@ def test_a_fault_that_touched_nothing_says_why() -> None:
     assert Links(seed=1).add([]) == {"links": 0, "untouched": ANY}
 
 
-def test_what_others_took_is_told_apart_from_what_met_the_fault() -> None:
+def test_messages_dropped_by_earlier_faults_are_counted_separately() -> None:
     links = Links(seed=1)
     links.add([rule("drop", fault=1, probability=0.5), rule("drop", fault=2, source=2, probability=1.0)])
     links.add([rule("reorder", probability=1.0), rule("reorder", source=2, probability=1.0)])
@@ -150,7 +150,7 @@ def test_what_others_took_is_told_apart_from_what_met_the_fault() -> None:
     assert re.search("chance.* 2 .*fault 3 .* 3 more", links.remove(4)["untouched"])
 
 
-def test_draws_of_a_fault_do_not_move_when_another_one_leaves() -> None:
+def test_removing_a_fault_does_not_change_the_randomness_of_others() -> None:
     both, alone = Links(seed=1), Links(seed=1)
     both.add([rule("drop", fault=0, probability=0.5)])
     fates(both, 100)
@@ -160,7 +160,7 @@ def test_draws_of_a_fault_do_not_move_when_another_one_leaves() -> None:
     assert fates(both, 100) == fates(alone, 100)
 
 
-def test_links_draw_from_streams_of_their_own() -> None:
+def test_each_link_has_its_own_random_stream() -> None:
     links = Links(seed=1)
     links.add([rule("drop", source=0, target=1), rule("drop", source=1, target=0)])
     there = [links.fate(0, 1, 0) for _ in range(64)]
@@ -168,12 +168,12 @@ def test_links_draw_from_streams_of_their_own() -> None:
     assert there != back
 
 
-def test_streams_are_the_ones_every_python_version_draws() -> None:
+def test_random_streams_are_equal_in_every_python_version() -> None:
     assert (stream("paxos")(), stream("made simple")()) == (0.1074996377836327, 0.16463980267580536)
 
 
 @pytest.mark.parametrize("way", ["in", "out", "both"])
-def test_way_and_peer_choose_the_links(way: str) -> None:
+def test_direction_and_peer_parameters_select_the_links(way: str) -> None:
     agents = views(Cluster(nodes=3))
     inward, outward = {(1, 0), (2, 0)}, {(0, 1), (0, 2)}
     expected = {"in": inward, "out": outward, "both": inward | outward}[way]
@@ -202,7 +202,7 @@ def cut(shape: str, cluster: Cluster, targets: list[int], seed: int = 0, **more:
     return set(links)
 
 
-def test_isolate_cuts_a_group_off_and_leaves_it_together() -> None:
+def test_isolated_group_stays_connected_internally() -> None:
     assert cut("isolate", Cluster(nodes=4), [0, 1]) == {
         (0, 2), (0, 3), (1, 2), (1, 3), (2, 0), (3, 0), (2, 1), (3, 1)
     }  # fmt: skip
@@ -210,7 +210,7 @@ def test_isolate_cuts_a_group_off_and_leaves_it_together() -> None:
     assert cut("isolate", Cluster(nodes=2), [0], clients=True) == {(0, 1), (1, 0), (0, CLIENTS), (CLIENTS, 0)}
 
 
-def test_one_way_makes_a_node_deaf_or_mute() -> None:
+def test_one_way_partition_cuts_only_one_direction() -> None:
     assert cut("one_way", Cluster(nodes=3), [0], direction="deaf") == {(1, 0), (2, 0)}
     assert cut("one_way", Cluster(nodes=3), [0], direction="mute") == {(0, 1), (0, 2)}
 
@@ -228,7 +228,7 @@ def components(links: set[tuple[int, int]], members: list[int]) -> list[set[int]
 
 @pytest.mark.parametrize("nodes", [3, 4, 5, 7])
 @pytest.mark.parametrize("seed", range(8))
-def test_the_shapes_of_partitions(nodes: int, seed: int) -> None:
+def test_each_partition_shape_cuts_the_expected_links(nodes: int, seed: int) -> None:
     cluster, everyone = Cluster(nodes=nodes), list(range(nodes))
     halves = components(cut("halves", cluster, [], seed), everyone)
     assert [len(half) for half in halves] == [nodes // 2, nodes - nodes // 2]
@@ -243,7 +243,7 @@ def test_the_shapes_of_partitions(nodes: int, seed: int) -> None:
     assert len(set(heard)) == nodes
 
 
-def test_holes_cut_each_directed_link_on_its_own() -> None:
+def test_holes_partition_cuts_directed_links_independently() -> None:
     agents = views(CLASSIC)
     links = set(permutations(range(len(agents)), 2))
     cuts = [set(holes(agents, 0.4, stream(f"holes {seed}"))) for seed in range(20)]
@@ -254,7 +254,7 @@ def test_holes_cut_each_directed_link_on_its_own() -> None:
 
 
 @pytest.mark.parametrize("shape", ["halves", "majority", "ring", "bridge"])
-def test_agents_that_do_not_vote_stand_beside_a_voter(shape: str) -> None:
+def test_non_voters_share_a_partition_side_with_a_voter(shape: str) -> None:
     for seed in range(10):
         links = cut(shape, CLASSIC, [], seed)
         acceptors = range(2, 7)
@@ -266,7 +266,7 @@ def test_agents_that_do_not_vote_stand_beside_a_voter(shape: str) -> None:
             )
 
 
-def test_every_link_kind_of_the_vocabulary_makes_rules_that_work() -> None:
+def test_every_link_fault_kind_produces_working_rules() -> None:
     for kind in KINDS.values():
         if kind.device == "link":
             links = Links(seed=0)

@@ -31,7 +31,7 @@ from paxos_impl.kv import LONGEST_TEXT_BYTES
 MS = MILLISECOND
 
 
-def test_a_plan_comes_back_as_it_was_written(tmp_path: Path) -> None:
+def test_plan_round_trips_through_json(tmp_path: Path) -> None:
     plan = Plan(
         seed=7,
         cluster=Cluster(deployment="classic"),
@@ -108,19 +108,19 @@ def test_a_plan_comes_back_as_it_was_written(tmp_path: Path) -> None:
         ({"durations_ns": 5}, r"top level: unknown field 'durations_ns' \(did you mean 'duration_ns'"),
     ],
 )  # fmt: skip
-def test_a_mistake_is_refused_with_its_place_and_what_is_allowed(change: dict[str, Any], complaint: str) -> None:
+def test_invalid_plan_error_names_the_field_and_allowed_values(change: dict[str, Any], complaint: str) -> None:
     with pytest.raises(PlanError, match=complaint):
         decode_plan(msgspec.json.encode(change), "bad.json")
 
 
-def test_all_problems_are_told_at_once() -> None:
+def test_all_validation_problems_are_reported_at_once() -> None:
     with pytest.raises(PlanError) as caught:
         decode_plan(b'{"faults": [{"kind": "kil", "at_ns": -1, "target": "x"}], "duration_ns": 0}', "bad.json")
     assert len(caught.value.problems) == 4
     assert str(caught.value).startswith("bad.json ")
 
 
-def test_text_that_is_no_json_is_shown_by_line_and_column() -> None:
+def test_invalid_json_is_reported_with_line_and_column() -> None:
     with pytest.raises(PlanError, match="line 2, column 3: not JSON"):
         decode_plan(b"{\n  oops: 1}")
     with pytest.raises(PlanError, match="not JSON"):
@@ -129,7 +129,7 @@ def test_text_that_is_no_json_is_shown_by_line_and_column() -> None:
         decode_plan(b"3")
 
 
-def test_a_written_plan_holds_its_defaults_so_that_it_outlives_them() -> None:
+def test_encoded_plan_includes_its_default_values() -> None:
     written = msgspec.json.decode(encode_plan(Plan()))
     assert written["version"] == 1
     assert written["timing"]["election_timeout_ns"] == Timing().election_timeout_ns
@@ -146,7 +146,7 @@ def test_agents_are_named_by_their_roles() -> None:
     assert classic == [("p0", "proposer"), ("a0", "acceptor"), ("l0", "learner")]
 
 
-def test_scaling_stretches_all_times_and_the_rates() -> None:
+def test_scaling_adjusts_all_times_and_rates() -> None:
     plan = Plan(
         timing=Timing(scale=5.0),
         faults=(
@@ -172,7 +172,7 @@ def test_scaling_stretches_all_times_and_the_rates() -> None:
         scaled(plan, 0)
 
 
-def test_keys_of_faults_do_not_depend_on_other_faults() -> None:
+def test_random_stream_key_of_a_fault_does_not_depend_on_other_faults() -> None:
     kill, twin, pause = Fault("kill", "one", at_ns=1), Fault("kill", "all", at_ns=1), Fault("pause", trigger="leader")
     plan = Plan(faults=(kill, twin, pause, msgspec.structs.replace(pause, after_ns=5)))
     assert [fault_key(plan, index) for index in range(4)] == ["kill@1", "kill@1#1", "pause@leader", "pause@leader+5"]
@@ -207,18 +207,18 @@ def test_a_fault_is_described_in_one_sentence(fault: Fault, targets: list[str], 
     assert describe(fault, 3, targets) == sentence
 
 
-def test_every_kind_has_a_sentence_that_fits_its_parameters() -> None:
+def test_every_fault_description_template_matches_its_parameters() -> None:
     for name in KINDS:
         assert "{" not in describe(Fault(name, "role:acceptor", at_ns=0, duration_ns=MS), 0)
 
 
-def test_times_are_told_in_the_unit_that_fits() -> None:
+def test_times_are_formatted_in_a_suitable_unit() -> None:
     assert [human_ns(time) for time in (0, 7, 1_500, 120_000_000, 1_234_567_890, -2_000_000)] == [
         "0 s", "7 ns", "1.5 µs", "120 ms", "1.235 s", "-2 ms"
     ]  # fmt: skip
 
 
-def test_a_plan_may_write_the_longest_value_that_our_store_takes() -> None:
+def test_plan_accepts_the_largest_value_size_of_the_store() -> None:
     longest = msgspec.structs.replace(Plan(), workload=Workload(value_bytes=LONGEST_TEXT_BYTES))
     validate(longest)
     with pytest.raises(PlanError, match=r"workload\.value_bytes: must be at most 65536"):
@@ -226,5 +226,5 @@ def test_a_plan_may_write_the_longest_value_that_our_store_takes() -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
-def test_a_plan_may_be_saved_as_windows_saves_text(encoding: str) -> None:
+def test_plan_may_be_utf16_or_have_a_byte_order_mark(encoding: str) -> None:
     assert decode_plan('{"duration_ns": 5}'.encode(encoding)).duration_ns == 5

@@ -54,21 +54,21 @@ def eventually(true: Callable[[], bool], within_s: float = 10.0) -> bool:
     return True
 
 
-def test_kill_is_seen_dead_and_reaps_nobody(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_kill_is_confirmed_without_reaping_the_process(spawn: Spawn, faults: ProcessFaults) -> None:
     victims = [spawn("r0"), spawn("r1", BUSY)]
     evidence = faults.kill(victims)
     assert {name: seen["state"] for name, seen in evidence.items()} == {"r0": "gone", "r1": "gone"}
     assert os.waitpid(victims[0].process.pid, os.WNOHANG)[1] == signal.SIGKILL
 
 
-def test_pause_and_resume_are_seen(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_pause_and_resume_are_confirmed(spawn: Spawn, faults: ProcessFaults) -> None:
     victims = [spawn("r0", BUSY), spawn("r1", FOUR_THREADS)]
     assert {seen["state"] for seen in faults.pause(victims).values()} == {"stopped"}
     assert {seen["state"] for seen in faults.resume(victims).values()} <= {"running", "sleeping", "disk-sleep"}
     faults.resume(victims)
 
 
-def test_a_stopped_process_can_be_killed_and_resumed_no_more(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_paused_process_can_be_killed_and_is_not_resumed(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn()
     faults.pause([victim])
     assert faults.kill([victim])["r0"]["state"] == "gone"
@@ -86,7 +86,7 @@ def test_signals_to_a_reaped_process_do_nothing(spawn: Spawn, faults: ProcessFau
     assert faults.end_hog(1)["hog_cpu_ms"] >= 0
 
 
-def test_heal_continues_what_is_stopped(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_heal_resumes_paused_processes(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn()
     faults.pause([victim])
     faults.heal()
@@ -94,7 +94,7 @@ def test_heal_continues_what_is_stopped(spawn: Spawn, faults: ProcessFaults) -> 
     assert faults.heal() == {}
 
 
-def test_stutter_stops_again_and_again_and_leaves_it_running(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_stutter_pauses_repeatedly_and_leaves_the_process_running(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn(code=BUSY)
     faults.stutter(3, [victim], running=0.2, period_ns=20_000_000)
     assert eventually(lambda: victim.state() == "stopped")
@@ -128,7 +128,7 @@ def test_a_stutter_ends_when_its_victim_dies(spawn: Spawn, faults: ProcessFaults
     assert faults.end_stutter(0)["r0"]["ended"] == "gone"
 
 
-def test_a_killed_stutterer_leaves_nobody_stopped(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_killed_stutter_helper_leaves_no_process_paused(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn()
     pid = faults.stutter(0, [victim], running=0.01, period_ns=1_000_000_000)["r0"]["stutterer_pid"]
     assert eventually(lambda: victim.state() == "stopped")
@@ -138,7 +138,7 @@ def test_a_killed_stutterer_leaves_nobody_stopped(spawn: Spawn, faults: ProcessF
 
 
 @pytest.mark.parametrize("held", [False, True])
-def test_the_death_of_the_harness_leaves_nobody_stopped_by_a_stutter(spawn: Spawn, held: bool) -> None:
+def test_harness_death_during_a_stutter_leaves_no_process_paused(spawn: Spawn, held: bool) -> None:
     victim = spawn()
     harness_code = f"""
 import sys, time
@@ -166,7 +166,7 @@ time.sleep(600)
     assert victim.state() != "stopped"
 
 
-def test_hog_shares_one_cpu_and_gives_back_what_was_allowed(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_hog_pins_to_one_cpu_and_restores_the_affinity(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn(code=FOUR_THREADS)
     assert eventually(lambda: victim.process.num_threads() == 4)
     threads = [thread.id for thread in victim.process.threads()]
@@ -182,7 +182,7 @@ def test_hog_shares_one_cpu_and_gives_back_what_was_allowed(spawn: Spawn, faults
     assert faults.end_hog(1) == {}
 
 
-def test_hog_shows_what_it_took(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_hog_reports_the_cpu_time_it_used(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn(code=BUSY)
     before = psutil.Process().children()
     faults.hog(0, [victim], 2)

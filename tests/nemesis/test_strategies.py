@@ -49,7 +49,7 @@ def test_plans_are_valid_and_differ_by_seed(name: str) -> None:
         assert {plan.strategy for plan in plans} == {name}
 
 
-def test_plans_do_not_depend_on_the_process() -> None:
+def test_plans_are_equal_in_another_process() -> None:
     code = (
         "from hashlib import sha256; from nemesis.plan import encode_plan; from nemesis.strategies import *\n"
         "print(sha256(b''.join(encode_plan(generate(n, s)) for n in STRATEGIES for s in range(20))).hexdigest())"
@@ -63,7 +63,7 @@ def test_plans_do_not_depend_on_the_process() -> None:
         assert there.stdout.strip() == here
 
 
-def test_what_the_frame_gives_is_kept() -> None:
+def test_settings_fixed_by_the_caller_are_kept() -> None:
     frame = Frame(
         Plan(name="mine"),
         deployment="classic",
@@ -81,7 +81,7 @@ def test_what_the_frame_gives_is_kept() -> None:
             assert plan.workload == Workload(clients=1)
 
 
-def test_random_plans_are_short_and_of_three_or_five_in_both_deployments() -> None:
+def test_random_plans_are_short_and_have_three_or_five_nodes() -> None:
     plans = [generate("portfolio", seed) for seed in range(200)]
     ordinary = [plan for plan in plans if plan.strategy not in ("molasses", "margins", "calm", *SHORT)]
     assert all(plan.duration_ns <= 3.2 * SECOND for plan in plans if plan.strategy in ("calm", *SHORT))
@@ -90,7 +90,7 @@ def test_random_plans_are_short_and_of_three_or_five_in_both_deployments() -> No
     assert {plan.cluster.nodes for plan in ordinary if plan.cluster.deployment == "collapsed"} == {3, 5}
 
 
-def test_plans_at_the_margin_have_sizes_that_others_do_not_have() -> None:
+def test_extreme_sizes_strategy_reaches_sizes_that_others_do_not() -> None:
     plans = [generate("margins", seed) for seed in SEEDS]
     voting = {p.cluster.nodes if p.cluster.deployment == "collapsed" else p.cluster.acceptors for p in plans}
     assert {3, 4, 5} <= voting
@@ -101,7 +101,7 @@ def test_plans_at_the_margin_have_sizes_that_others_do_not_have() -> None:
     assert 0 < len(full) < len(plans) / 4
 
 
-def test_the_portfolio_is_made_of_all_with_a_weight() -> None:
+def test_portfolio_includes_every_weighted_strategy() -> None:
     names = {generate("portfolio", seed).strategy for seed in range(400)}
     assert names == {name for name, strategy in STRATEGIES.items() if strategy.weight > 0} | {
         "second_try",
@@ -110,7 +110,7 @@ def test_the_portfolio_is_made_of_all_with_a_weight() -> None:
     }
 
 
-def test_a_part_of_the_portfolio_has_real_sizes_and_the_rest_is_as_without_them() -> None:
+def test_only_some_portfolio_plans_have_processing_costs() -> None:
     sized = [seed for seed in range(400) if generate("portfolio", seed).costs is not None]
     assert 0.08 * 400 < len(sized) < 0.16 * 400
     plan = generate("portfolio", sized[0])
@@ -123,18 +123,18 @@ def test_a_part_of_the_portfolio_has_real_sizes_and_the_rest_is_as_without_them(
     assert all(generate("portfolio", seed, frame).costs is None for seed in sized)
 
 
-def test_plans_with_many_clients_last_twice_as_long_as_leaders_may_take_to_settle() -> None:
+def test_plans_with_many_clients_have_a_long_settle_time() -> None:
     plans = [generate("sizes", seed) for seed in range(40)] + [generate("portfolio", 6100219)]
     for plan in plans:
         assert plan.workload.clients <= 8 or plan.settle_ns >= 2 * SETTLED_TIMEOUTS * plan.timing.election_timeout_ns
 
 
-def test_impatient_clients_wait_longer_for_a_slow_machine() -> None:
+def test_client_timeouts_grow_on_a_slow_machine() -> None:
     small, slow = generate("portfolio", 7001529), generate("sizes", 7001529)
     assert slow.timing.operation_timeout_ns == slow.costs.slower * small.timing.operation_timeout_ns == 400_000_000
 
 
-def test_the_optional_rules_meet_in_one_plan() -> None:
+def test_optional_features_are_combined_in_one_plan() -> None:
     plans = [generate("together", seed) for seed in range(200)]
     leased = [(plan, {fault.kind for fault in plan.faults}) for plan in plans if plan.cluster.reads == "lease"]
     assert any(
@@ -143,11 +143,11 @@ def test_the_optional_rules_meet_in_one_plan() -> None:
     assert not any("clock_jump" in kinds for _, kinds in leased), "leases rely on clocks"
 
 
-def test_calm_has_no_faults() -> None:
+def test_no_faults_strategy_has_no_faults() -> None:
     assert not any(generate("calm", seed).faults for seed in SEEDS)
 
 
-def test_fast_uniform_strikes_about_every_election_timeout_with_every_kind() -> None:
+def test_fast_uniform_injects_every_kind_about_once_per_timeout() -> None:
     kinds: set[str] = set()
     for seed in SEEDS:
         plan = generate("fast_uniform", seed)
@@ -157,20 +157,20 @@ def test_fast_uniform_strikes_about_every_election_timeout_with_every_kind() -> 
     assert kinds == set(KINDS_AND_WEIGHTS)
 
 
-def test_swarm_leaves_kinds_out() -> None:
+def test_swarm_omits_some_fault_kinds() -> None:
     kinds = [{fault.kind for fault in generate("swarm", seed).faults} for seed in SEEDS]
     assert sum(len(one) for one in kinds) / len(kinds) < len(KINDS_AND_WEIGHTS) / 2
     assert set().union(*kinds) == set(KINDS_AND_WEIGHTS)
 
 
-def test_aimed_uses_triggers_and_the_leader() -> None:
+def test_critical_steps_strategy_uses_triggers_and_targets_the_leader() -> None:
     plans = [generate("aimed", seed) for seed in SEEDS]
     triggers = {parse_trigger(f.trigger).kind for plan in plans for f in plan.faults if f.trigger is not None}
     assert {"appended", "synced", "promised", "accepted", "sent_accept", "leader", "prepare"} <= triggers
     assert any(fault.target == "leader" for plan in plans for fault in plan.faults)
 
 
-def test_untimely_strikes_single_messages() -> None:
+def test_late_messages_strategy_affects_single_messages() -> None:
     for seed in SEEDS:
         faults = generate("untimely", seed).faults
         jumps = {fault.trigger for fault in faults if fault.kind == "clock_jump"}
@@ -194,7 +194,7 @@ def test_pct_slows_single_directed_links_without_gaps() -> None:
             assert all(one[1] == other[0] for one, other in pairwise(spans))
 
 
-def test_a_power_sweep_has_each_boundary_once_lost_and_torn() -> None:
+def test_power_sweep_covers_each_write_and_sync_with_lost_and_torn_data() -> None:
     plan = Plan(cluster=Cluster(nodes=3))
     plans = list(sweep(plan, {"r0": {"appended": 2, "synced": 1}, "r2": {"appended": 1}}, targets=("it", "all")))
     cuts = [(cut.faults[0].trigger, cut.faults[0].target, cut.faults[0].params["unsynced"]) for cut in plans]
@@ -204,7 +204,7 @@ def test_a_power_sweep_has_each_boundary_once_lost_and_torn() -> None:
         validate(one)
 
 
-def test_jepsen_has_one_fault_at_a_time() -> None:
+def test_jepsen_strategy_has_one_fault_at_a_time() -> None:
     for seed in SEEDS:
         plan = generate("jepsen", seed, Frame(duration_ns=20 * SECOND))
         begins = [fault.at_ns or 0 for fault in plan.faults]
@@ -215,7 +215,7 @@ def test_jepsen_has_one_fault_at_a_time() -> None:
 
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
 @pytest.mark.parametrize("seconds", [15, 60, 120])
-def test_torture_has_every_process_and_link_kind_and_target_class(deployment: str, seconds: int) -> None:
+def test_torture_strategy_covers_every_process_and_link_fault_and_target(deployment: str, seconds: int) -> None:
     everything = {kind.name for kind in KINDS.values() if kind.device in ("process", "link")}
     for seed in SEEDS:
         frame = Frame(deployment=deployment, nodes=5, duration_ns=seconds * SECOND)  # type: ignore[arg-type]
@@ -230,7 +230,7 @@ def test_torture_has_every_process_and_link_kind_and_target_class(deployment: st
             assert shapes == {"isolate", "halves", "majority", "ring", "bridge", "one_way"}
 
 
-def test_torture_touches_some_message_even_of_who_hardly_speaks() -> None:
+def test_torture_strategy_affects_messages_even_of_idle_nodes() -> None:
     silent = [
         fault
         for seed in range(60)
@@ -264,7 +264,7 @@ def test_an_unknown_strategy_is_refused_with_a_suggestion() -> None:
         generate("swarmm", 1)
 
 
-def test_usurp_replaces_living_leaders() -> None:
+def test_live_leaders_are_replaced_by_clock_jumps() -> None:
     for seed in SEEDS:
         plan = generate("usurp", seed)
         assert plan.faults[0].kind == "reorder" and plan.faults[0].duration_ns == -1
@@ -273,7 +273,7 @@ def test_usurp_replaces_living_leaders() -> None:
     assert any(fault.target == "others" for seed in SEEDS for fault in generate("usurp", seed).faults)
 
 
-def test_islands_change_who_hears_whom_all_the_time() -> None:
+def test_random_link_cuts_change_throughout_the_run() -> None:
     for seed in SEEDS:
         plan = generate("islands", seed)
         holes = [fault for fault in plan.faults if fault.params.get("shape") == "holes"]
@@ -281,7 +281,7 @@ def test_islands_change_who_hears_whom_all_the_time() -> None:
             assert one.at_ns is not None and one.at_ns + one.duration_ns == other.at_ns
 
 
-def test_brink_crashes_the_same_agent_twice() -> None:
+def test_crash_in_recovery_strategy_crashes_a_node_twice() -> None:
     twice = 0
     for seed in SEEDS:
         crashes = [fault for fault in generate("brink", seed).faults if fault.kind in ("kill", "power")]
@@ -289,7 +289,7 @@ def test_brink_crashes_the_same_agent_twice() -> None:
     assert twice > len(SEEDS) / 2
 
 
-def test_relapse_strikes_again_what_has_just_caught_up() -> None:
+def test_repeated_crash_strategy_hits_a_node_that_just_caught_up() -> None:
     again = 0
     for seed in SEEDS:
         falls = [fault for fault in generate("relapse", seed).faults if (fault.trigger or "").endswith("installed")]
@@ -297,7 +297,7 @@ def test_relapse_strikes_again_what_has_just_caught_up() -> None:
     assert again > len(SEEDS) / 2
 
 
-def test_coup_names_who_stands_up_and_who_elects_it() -> None:
+def test_random_quorums_strategy_picks_the_candidate_and_its_voters() -> None:
     for plan in (generate("coup", seed) for seed in SEEDS):
         if plan.heal == "majority":
             continue  # its ending may be a jump of clocks too
@@ -308,7 +308,7 @@ def test_coup_names_who_stands_up_and_who_elects_it() -> None:
         assert any(fault.params.get("peer") for fault in plan.faults)
 
 
-def test_answers_to_a_former_ballot_come_when_the_same_one_stands_up_again() -> None:
+def test_replies_to_an_old_ballot_arrive_when_the_node_campaigns_again() -> None:
     late = [
         (plan, fault)
         for plan in (generate("coup", seed) for seed in SEEDS)
@@ -321,7 +321,7 @@ def test_answers_to_a_former_ballot_come_when_the_same_one_stands_up_again() -> 
         assert (fault.at_ns or 0) + fault.duration_ns in stands
 
 
-def test_twins_stand_up_at_once_and_one_of_them_is_late() -> None:
+def test_same_round_candidates_campaign_together_and_one_is_delayed() -> None:
     for seed in SEEDS[:10]:
         plan = generate("twins", seed)
         both = [
@@ -333,12 +333,12 @@ def test_twins_stand_up_at_once_and_one_of_them_is_late() -> None:
 
 
 @pytest.mark.parametrize("name", list(STRATEGIES))
-def test_even_a_millisecond_makes_a_plan(name: str) -> None:
+def test_one_millisecond_duration_gives_a_valid_plan(name: str) -> None:
     for seed in SEEDS:
         assert generate(name, seed, Frame(duration_ns=MILLISECOND)).duration_ns == MILLISECOND
 
 
-def test_strategies_of_one_story_keep_to_a_short_frame() -> None:
+def test_single_scenario_strategies_fit_a_short_duration() -> None:
     for name in SHORT:
         for nodes in (1, 2, 3):
             for seed in range(10):
@@ -346,7 +346,7 @@ def test_strategies_of_one_story_keep_to_a_short_frame() -> None:
                 assert generate(name, seed, frame).duration_ns == SECOND // 10
 
 
-def test_in_a_legacy_one_that_was_silent_goes_for_good_when_another_leads() -> None:
+def test_only_witness_fails_for_good_at_the_next_election() -> None:
     plans = [generate("legacy", seed) for seed in SEEDS]
     assert all(plan.heal == "majority" and plan.faults[-1].duration_ns == -1 for plan in plans)
     assert any((plan.faults[-1].trigger or "").endswith("leader") for plan in plans)
@@ -354,7 +354,7 @@ def test_in_a_legacy_one_that_was_silent_goes_for_good_when_another_leads() -> N
     assert any(fault.target == plan.faults[-1].target for plan in plans for fault in silent)
 
 
-def test_doubt_lets_requests_come_again_when_their_client_has_gone() -> None:
+def test_lost_replies_strategy_duplicates_requests_after_the_client_timeout() -> None:
     plans = [generate("doubt", seed) for seed in SEEDS]
     lasting = [(plan, fault) for plan in plans for fault in plan.faults if fault.at_ns == 0 and fault.duration_ns == -1]
     again = [(p, f) for p, f in lasting if f.kind == "duplicate" and f.params.get("peer") == "clients"]
@@ -363,7 +363,7 @@ def test_doubt_lets_requests_come_again_when_their_client_has_gone() -> None:
     assert all(plan.limits.max_sessions == plan.workload.clients <= 2 for plan, _ in again)
 
 
-def test_clients_in_doubt_have_time_for_two_commands() -> None:
+def test_short_client_timeouts_leave_time_for_two_commands() -> None:
     """A client that gives up sooner can neither open a session nor have an operation executed, and comes back as a
     new client for ever."""
     plans = [generate(name, seed) for seed in range(300) for name in ("doubt", "margins")]
@@ -375,7 +375,7 @@ def test_clients_in_doubt_have_time_for_two_commands() -> None:
     assert min(plan.timing.operation_timeout_ns for plan in plans) == 100 * MILLISECOND
 
 
-def test_a_castaway_is_a_leader_cut_off_at_work_and_then_loses_its_power_with_its_new_state() -> None:
+def test_isolated_leader_loses_power_after_installing_a_snapshot() -> None:
     plans = [generate("castaway", seed) for seed in SEEDS]
     assert all(plan.limits.batch_commands == 1 and 1 <= plan.limits.snapshot_every <= 10 for plan in plans)
     deaf = 0
@@ -393,14 +393,14 @@ def test_a_castaway_is_a_leader_cut_off_at_work_and_then_loses_its_power_with_it
     assert cuts and all((fault.trigger or "").split()[-1] in ("installed", "snapshot") for fault in cuts)
 
 
-def test_of_a_castaway_most_voters_may_be_gone_for_longer_than_a_leader_may_lead_alone() -> None:
+def test_isolated_leader_strategy_can_take_down_a_majority() -> None:
     plans = [generate("castaway", seed) for seed in SEEDS]
     gone = [(plan, fault) for plan in plans for fault in plan.faults if fault.target == "majority"]
     assert {fault.kind for _, fault in gone} >= {"kill", "pause", "partition"}
     assert all(fault.duration_ns > 2 * timeout_ns(plan) for plan, fault in gone)
 
 
-def test_gaps_lose_a_value_and_let_the_one_behind_it_through_to_few() -> None:
+def test_log_gaps_strategy_drops_one_proposal_and_most_of_the_next() -> None:
     for seed in SEEDS:
         plan = generate("gaps", seed)
         assert 2 <= plan.limits.window <= 4 and plan.limits.batch_commands == 1
@@ -410,7 +410,7 @@ def test_gaps_lose_a_value_and_let_the_one_behind_it_through_to_few() -> None:
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
-def test_in_a_schism_less_than_a_quorum_hears_the_first_leader_and_others_the_second(nodes: int) -> None:
+def test_conflicting_leaders_reach_different_minorities(nodes: int) -> None:
     for seed in SEEDS:
         plan = generate("schism", seed, Frame(nodes=nodes, deployment="collapsed"))
         jumps = [
@@ -428,7 +428,7 @@ def test_in_a_schism_less_than_a_quorum_hears_the_first_leader_and_others_the_se
         assert first in away and second not in away and len(away) <= nodes // 2
 
 
-def test_in_a_schism_some_see_a_gap() -> None:
+def test_conflicting_values_strategy_sometimes_leaves_a_gap() -> None:
     plans = [generate("schism", seed) for seed in SEEDS]
     gaps = [plan for plan in plans if any(fault.params.get("limit") == 1 for fault in plan.faults)]
     assert 10 < len(gaps) < 40
@@ -464,7 +464,7 @@ def test_a_clock_may_be_set_back_just_when_an_accept_is_lost() -> None:
         assert any(one.kind == "drop" and one.trigger == fault.trigger for one in plan.faults)
 
 
-def test_a_hangover_has_hardly_any_load_and_ends_with_the_heal() -> None:
+def test_bad_clocks_strategy_has_light_load_and_faults_until_the_heal() -> None:
     plans = [generate("hangover", seed) for seed in SEEDS]
     assert all(plan.workload.rate <= 30 for plan in plans)
     jumps = [(plan, fault) for plan in plans for fault in plan.faults if fault.kind == "clock_jump"]
@@ -477,7 +477,7 @@ def test_a_hangover_has_hardly_any_load_and_ends_with_the_heal() -> None:
     assert any(plan.cluster.proposers == 1 for plan in lost if plan.cluster.deployment == "classic")
 
 
-def test_the_heir_is_another_one_than_the_one_that_knows() -> None:
+def test_next_leader_differs_from_the_node_that_compacted() -> None:
     for seed in SEEDS:
         plan = generate("heir", seed, Frame(deployment="collapsed"))
         jumps = [fault for fault in plan.faults if fault.kind == "clock_jump"]
@@ -486,13 +486,13 @@ def test_the_heir_is_another_one_than_the_one_that_knows() -> None:
         assert 1 <= plan.limits.snapshot_every <= 3
 
 
-def test_laggard_cuts_logs_early() -> None:
+def test_snapshot_catch_up_strategy_compacts_logs_early() -> None:
     plans = [generate("laggard", seed) for seed in SEEDS]
     assert all(0 < plan.limits.snapshot_every <= 20 and plan.limits.keep_slots <= 10 for plan in plans)
     assert any("installed" in (fault.trigger or "") for plan in plans for fault in plan.faults)
 
 
-def test_now_and_then_only_a_link_stays_broken() -> None:
+def test_some_plans_leave_only_a_link_broken() -> None:
     plans = [plan for seed in range(1000) if (plan := generate("scatter", seed)).heal == "majority"]
     last = [plan.faults[-1] for plan in plans]
     links = [fault for fault in last if fault.kind == "drop"]
@@ -502,7 +502,7 @@ def test_now_and_then_only_a_link_stays_broken() -> None:
     assert {fault.target.partition(":")[0] for fault in links} == {"leader", "agent"}
 
 
-def test_molasses_lasts_until_the_heal() -> None:
+def test_slow_everything_faults_last_until_the_heal() -> None:
     plans = [generate("molasses", seed) for seed in SEEDS]
     lasting = [
         any(f.duration_ns == -1 or (f.at_ns or 0) + f.duration_ns > p.duration_ns for f in p.faults) for p in plans
@@ -521,14 +521,14 @@ def test_there_is_a_session_for_each_client(strategy: str) -> None:
 
 
 @pytest.mark.parametrize("strategy", [name for name in STRATEGIES if name != "torture"])
-def test_a_page_holds_some_values(strategy: str) -> None:
+def test_page_size_fits_several_values(strategy: str) -> None:
     """With one value a page, a learner that misses forty slots needs forty round trips, and clients give up
     meanwhile."""
     plans = [generate(strategy, seed) for seed in range(60)]
     assert all(plan.limits.page_bytes >= min(4 * plan.workload.value_bytes, HIGHEST_MESSAGE_BYTES) for plan in plans)
 
 
-def test_most_plans_of_the_portfolio_open_with_a_blow_at_the_first_leader() -> None:
+def test_most_portfolio_plans_start_with_a_fault_at_the_first_leader() -> None:
     drawn = [generate("portfolio", seed) for seed in range(320)]
     plans = [plan for plan in drawn if not (may_forget(plan) or changes_members(plan)) and plan.cluster.reads == "log"]
     plans = [plan for plan in plans if not plan.limits.checksum_every]
@@ -538,13 +538,13 @@ def test_most_plans_of_the_portfolio_open_with_a_blow_at_the_first_leader() -> N
     assert not any(plan.strategy in ("calm", "power_sweep") for plan in opened)
 
 
-def test_in_all_plans_of_the_portfolio_who_would_forget_shows_it() -> None:
+def test_portfolio_plans_cut_power_when_a_node_would_lose_sent_state() -> None:
     plans = [generate("portfolio", seed) for seed in range(100)]
     assert all(plan.faults[-1].trigger == "first would_forget" for plan in plans)
     assert all(plan.faults[-1].kind == "power" for plan in plans)
 
 
-def test_now_and_then_who_has_just_asked_for_promises_is_gone_for_good() -> None:
+def test_some_plans_kill_a_candidate_for_good_after_its_prepare() -> None:
     plans = [generate("fast_uniform", seed) for seed in range(400)]
     told: list[tuple[Plan, list[Fault]]] = []
     for plan in plans:
@@ -575,6 +575,6 @@ def test_all_clients_can_be_served_before_they_give_up() -> None:
 
 
 @pytest.mark.parametrize("strategy", STRATEGIES)
-def test_the_longest_values_can_be_asked_for(strategy: str) -> None:
+def test_largest_value_size_gives_a_valid_plan(strategy: str) -> None:
     for seed in range(10):
         validate(generate(strategy, seed, Frame(workload=Workload(value_bytes=65_536))))

@@ -46,33 +46,33 @@ def test_minorities_and_majorities_are_counted_over_voters(target: str, count: i
         assert all(name.startswith("a") for name in found)
 
 
-def test_every_agent_can_be_the_one() -> None:
+def test_random_target_can_be_any_node() -> None:
     assert {names("one", CLASSIC, seed)[0] for seed in range(200)} == {name for name, _ in members(CLASSIC)}
 
 
-def test_random_targets_avoid_the_dead_and_named_ones_do_not() -> None:
+def test_random_targets_skip_dead_nodes_but_named_targets_do_not() -> None:
     down = ("r0", "r1")
     assert all(names("one", Cluster(), seed, down) == ["r2"] for seed in range(20))
     assert names("agent:r0,r2", Cluster(), down=down) == ["r0", "r2"]
     assert names("all", Cluster(), down=down) == ["r0", "r1", "r2"]
 
 
-def test_if_all_are_down_one_of_them_is_taken() -> None:
+def test_random_target_picks_a_dead_node_if_all_are_down() -> None:
     assert names("one", Cluster(), down=("r0", "r1", "r2"))
 
 
-def test_without_a_leader_somebody_who_could_lead_is_taken() -> None:
+def test_leader_target_falls_back_to_a_possible_leader() -> None:
     assert names("leader", CLASSIC, leader=1) == ["p1"]
     assert {names("leader", CLASSIC, seed)[0] for seed in range(50)} == {"p0", "p1"}
 
 
-def test_others_spare_the_leader_or_the_one_that_triggered() -> None:
+def test_others_target_excludes_the_leader_or_the_triggering_node() -> None:
     assert names("others", Cluster(), leader=1) == ["r0", "r2"]
     assert names("others", Cluster(), leader=1, it=2) == ["r0", "r1"]
     assert len(names("others", Cluster())) == 2
 
 
-def test_it_is_nobody_without_a_trigger() -> None:
+def test_it_target_is_empty_without_a_trigger() -> None:
     assert names("it", Cluster(), it=2) == ["r2"]
     assert names("it", Cluster()) == []
 

@@ -14,7 +14,7 @@ from reports.render import render_run
 MakeRun = Callable[..., Path]
 
 
-def test_a_run_beside_itself_is_equal_in_everything(make_run: MakeRun) -> None:
+def test_run_compared_with_itself_is_equal(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=200))
     found = compare_runs(model, model)
     assert found.same_plan
@@ -23,7 +23,7 @@ def test_a_run_beside_itself_is_equal_in_everything(make_run: MakeRun) -> None:
 
 
 @pytest.mark.slow
-def test_another_plan_is_said_and_ratios_are_those_of_the_figures(make_run: MakeRun) -> None:
+def test_comparison_notes_a_different_plan_and_shows_ratios(make_run: MakeRun) -> None:
     run, base = make_run("pass", operations=400), make_run("agreement", operations=200, seed=8)
     found = compare_runs(load(run), load(base))
     assert not found.same_plan
@@ -40,7 +40,7 @@ def test_another_plan_is_said_and_ratios_are_those_of_the_figures(make_run: Make
     assert "Compared with a baseline" not in (run / "report.html").read_text(encoding="utf-8")
 
 
-def test_an_empty_baseline_compares_with_nothing(make_run: MakeRun, tmp_path: Path) -> None:
+def test_empty_baseline_gives_no_ratios(make_run: MakeRun, tmp_path: Path) -> None:
     (tmp_path / "empty").mkdir()
     found = compare_runs(load(make_run("pass", operations=40)), load(tmp_path / "empty"))
     assert {row.name: row.before for row in found.figures}["latency p50"] == "—"

@@ -27,7 +27,7 @@ def first(model: RunModel) -> Violation:
     return next(one for check in model.results.checks for one in check.violations)
 
 
-def test_a_line_has_the_same_time_in_the_log_in_events_and_in_the_report(model: RunModel) -> None:
+def test_log_line_has_one_time_in_the_log_events_and_report(model: RunModel) -> None:
     assert "    5.100 became leader" in (model.directory / "logs" / "n1.2.log").read_text()
     printed = CliRunner().invoke(events.command, [str(model.directory), "--who", "n1", "--json"]).output
     assert [row["time_ns"] for row in json.loads(printed)["events"] if "became" in row["what"]] == [5_100_000_000]
@@ -79,5 +79,5 @@ def test_logged_values_get_the_agreement_view(tmp_path: Path) -> None:
         (5_141_550_000, 5_142_200_000, ["5.141 s +0.6 ms", "+0.8 ms", "+1 ms", "+1.2 ms"]),
     ],
 )
-def test_ticks_are_round(begin_ns: int, end_ns: int, labels: list[str]) -> None:
+def test_time_axis_ticks_are_round_numbers(begin_ns: int, end_ns: int, labels: list[str]) -> None:
     assert [label for _, label in time_ticks(begin_ns, end_ns)] == labels

@@ -24,7 +24,7 @@ def test_failures_link_to_their_first_run_wherever_the_store_was_moved(
     assert "<script>document.title" not in html and "\u202e" not in html
 
 
-def test_strategies_are_counted_and_damage_is_said(make_campaign: MakeCampaign, tmp_path: Path) -> None:
+def test_campaign_counts_strategies_and_warns_of_damaged_rows(make_campaign: MakeCampaign, tmp_path: Path) -> None:
     directory = make_campaign(tmp_path / "campaign")
     with (directory / "rows.jsonl").open("a") as rows:
         rows.write('{"strategy": "ai')
@@ -35,7 +35,7 @@ def test_strategies_are_counted_and_damage_is_said(make_campaign: MakeCampaign, 
     assert warnings == ["rows.jsonl: 1 damaged rows are left out"]
 
 
-def test_cells_that_were_never_tried_are_named() -> None:
+def test_untried_fault_and_target_pairs_are_listed() -> None:
     found = grid({"kill leader": 3, "kill one": 1, "drop leader": 2, "partition cluster": 1})
     assert found is not None
     assert found.targets == ("one", "leader", "cluster")
@@ -45,7 +45,7 @@ def test_cells_that_were_never_tried_are_named() -> None:
     assert grid({}) is None
 
 
-def test_situations_are_told_with_the_rarest_first(make_campaign: MakeCampaign, tmp_path: Path) -> None:
+def test_coverage_points_are_listed_rarest_first(make_campaign: MakeCampaign, tmp_path: Path) -> None:
     directory = make_campaign(tmp_path / "campaign")
     told = situations(read_campaign(directory))
     assert [(name, runs) for name, _, runs in told] == [("late leader", 0), ("same round", 1), ("catch-up", 3)]
@@ -54,9 +54,7 @@ def test_situations_are_told_with_the_rarest_first(make_campaign: MakeCampaign, 
     assert "a leader proposes although there is a leader with a higher ballot" in html
 
 
-def test_a_campaign_without_failures_passes_and_one_without_counts_says_so(
-    make_campaign: MakeCampaign, tmp_path: Path
-) -> None:
+def test_campaign_page_handles_no_failures_and_missing_counts(make_campaign: MakeCampaign, tmp_path: Path) -> None:
     html = write_campaign_page(make_campaign(tmp_path / "campaign", failures=False, cells={})).read_text()
     assert "Passed" in html and "3 runs, no violation." in html
     assert "recorded before they were counted" in html
@@ -73,12 +71,12 @@ def test_the_index_lists_campaigns_with_their_verdict(make_campaign: MakeCampaig
     assert [entry.verdict for entry in entries(tmp_path / "store")] == ["NONE"]
 
 
-def test_a_damaged_campaign_is_the_callers_to_tell(tmp_path: Path) -> None:
+def test_damaged_campaign_file_raises(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError):
         write_campaign_page(tmp_path)
 
 
-def test_a_campaign_that_trouble_ended_early_is_no_pass(make_campaign: MakeCampaign, tmp_path: Path) -> None:
+def test_aborted_campaign_does_not_pass(make_campaign: MakeCampaign, tmp_path: Path) -> None:
     directory = make_campaign(tmp_path / "store" / "campaign" / "20260101T000000-1", failures=False)
     told = json.loads((directory / "campaign.json").read_text())
     (directory / "campaign.json").write_text(json.dumps(told | {"trouble": "memory ran out"}))

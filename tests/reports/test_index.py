@@ -13,7 +13,7 @@ from reports.index import entries, write_index
 MakeRun = Callable[..., Path]
 
 
-def test_every_run_is_listed_newest_first_and_links_are_passed_over(make_run: MakeRun) -> None:
+def test_index_lists_runs_newest_first_and_skips_symlinks(make_run: MakeRun) -> None:
     runs = [make_run(story, operations=40) for story in ("pass", "agreement", "hostile")]
     store = runs[0].parent.parent
     (store / "latest").symlink_to(runs[0])
@@ -37,7 +37,7 @@ def test_the_index_is_bounded_and_says_so(make_run: MakeRun, monkeypatch: pytest
     assert html.count("<tr data-verdict=") == 2 and "3 runs" in html and "the newest 2 are listed" in html
 
 
-def test_an_empty_store_and_no_store(tmp_path: Path) -> None:
+def test_index_handles_an_empty_or_missing_store(tmp_path: Path) -> None:
     assert "No runs yet" in write_index(tmp_path).read_text(encoding="utf-8")
     with pytest.raises(NotADirectoryError, match="not a directory of runs"):
         write_index(tmp_path / "absent")

@@ -39,13 +39,13 @@ def test_a_campaign_shows_packages_unreached_functions_and_lines_under_faults(ca
 
 
 @pytest.mark.skipif(not shutil.which("lcov"), reason="needs lcov")
-def test_lcov_reads_the_file(campaign):
+def test_lcov_tool_accepts_the_coverage_file(campaign):
     write_campaign_page(campaign)
     done = subprocess.run(["lcov", "--summary", campaign / "coverage.lcov"], capture_output=True, text=True, check=True)
     assert "5 of 7 lines" in done.stdout + done.stderr and "2 of 3 functions" in done.stdout + done.stderr
 
 
-def test_a_run_that_skipped_known_lines_claims_no_share(tmp_path):
+def test_partial_line_coverage_reports_no_percentage(tmp_path):
     (tmp_path / FILE).write_bytes(msgspec.json.encode(one_run(tmp_path, [1], [1], partial=True)))
     assert line_coverage.summary_line(tmp_path) == ""
     assert line_coverage.section(tmp_path) == {"programs": [], "lcov": ""}

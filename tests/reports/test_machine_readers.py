@@ -22,7 +22,7 @@ COUNTS = {"pass": (0, 0), "agreement": (1, 0), "linearizability": (1, 0), "incon
 
 
 @pytest.mark.parametrize("story", COUNTS)
-def test_junit_tells_a_violation_from_missing_evidence(make_run: MakeRun, story: str) -> None:
+def test_junit_distinguishes_violations_from_missing_evidence(make_run: MakeRun, story: str) -> None:
     root = ET.fromstring(junit_xml(load(make_run(story, operations=80))))
     suite = root[0]
     failures, errors = COUNTS[story]
@@ -42,12 +42,12 @@ def test_the_same_failure_has_the_same_name_with_another_seed(make_run: MakeRun)
     assert names[0] == names[1] and names[0][0][0] == f"torture.{read_results(run).world}"
 
 
-def test_junit_of_a_run_that_was_not_judged_is_an_error(tmp_path: Path) -> None:
+def test_junit_reports_an_unchecked_run_as_an_error(tmp_path: Path) -> None:
     root = ET.fromstring(junit_xml(load(tmp_path)))
     assert root.get("errors") == "1"
 
 
-def test_a_verdict_that_no_check_carries_has_a_case_of_its_own(make_run: MakeRun) -> None:
+def test_verdict_without_a_failing_check_gets_its_own_junit_case(make_run: MakeRun) -> None:
     run = make_run("pass", operations=80)
     results = read_results(run)
     write_results(run, msgspec.structs.replace(results, verdict=Verdict.INCONCLUSIVE, interrupted=True))
@@ -56,7 +56,7 @@ def test_a_verdict_that_no_check_carries_has_a_case_of_its_own(make_run: MakeRun
     assert [case.get("name") for case in suite.findall("testcase")] == ["agreement", "linearizable", "run"]
 
 
-def test_the_summary_says_verdict_sentence_and_how_to_reproduce(make_run: MakeRun) -> None:
+def test_summary_has_the_verdict_and_the_reproduction_command(make_run: MakeRun) -> None:
     words = markdown(load(make_run("agreement", operations=200)))
     assert words.startswith("## ✕ Violation found: torture, seed 7")
     assert "torture run --plan" in words
@@ -64,7 +64,7 @@ def test_the_summary_says_verdict_sentence_and_how_to_reproduce(make_run: MakeRu
     assert "6 of 6 took effect" in words
 
 
-def test_foreign_text_cannot_mark_up_the_summary(make_run: MakeRun) -> None:
+def test_untrusted_text_cannot_inject_markdown(make_run: MakeRun) -> None:
     words = markdown(load(make_run("hostile", operations=80)))
     outside = [part for place, part in enumerate(words.replace("``", "`").split("`")) if place % 2 == 0]
     for part in outside:
@@ -85,7 +85,7 @@ def test_the_summary_is_bounded(make_run: MakeRun) -> None:
     assert words.rstrip().endswith("*Shortened: the rest is in report.html.*")
 
 
-def test_code_spans_hold_backticks_and_pipes() -> None:
+def test_code_spans_escape_backticks_and_pipes() -> None:
     assert code("a`b", 20) == "``a`b``"
     assert code("`a", 20) == "`` `a ``"
     assert code("a|b", 20) == "`a\\|b`"
@@ -101,7 +101,7 @@ def test_annotations_follow_the_verdict(make_run: MakeRun, story: str, levels: l
     assert [line.split(" ")[0] for line in lines] == [f"::{level}" for level in levels]
 
 
-def test_annotations_are_one_command_a_line_whatever_the_text(make_run: MakeRun) -> None:
+def test_each_annotation_stays_on_one_line(make_run: MakeRun) -> None:
     lines = github_annotations(load(make_run("hostile", operations=80))).splitlines()
     assert len(lines) == 1 and lines[0].count("::") == 2 and "{%25 raw %25}" in lines[0]
 

@@ -19,7 +19,7 @@ MakeRun = Callable[..., Path]
 MS = 1_000_000
 
 
-def test_a_run_is_read_at_times_of_the_run(make_run: MakeRun) -> None:
+def test_model_times_count_from_the_start_of_the_run(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=300))
     assert model.verdict is Verdict.PASS
     assert model.warnings == ()
@@ -37,7 +37,7 @@ def _history(directory: Path, rows: list[Operation]) -> Path:
     return directory
 
 
-def test_latency_counts_from_the_intended_time_and_outcomes_are_those_of_the_completions(tmp_path: Path) -> None:
+def test_latency_counts_from_the_scheduled_start(tmp_path: Path) -> None:
     run = _history(
         tmp_path,
         [
@@ -57,7 +57,7 @@ def test_latency_counts_from_the_intended_time_and_outcomes_are_those_of_the_com
     assert table["value"].tolist()[:2] == ["a", "a"], "a read shows what it returned"
 
 
-def test_repeated_and_orphaned_events_are_said(tmp_path: Path) -> None:
+def test_duplicate_and_orphaned_events_give_warnings(tmp_path: Path) -> None:
     run = _history(
         tmp_path,
         [
@@ -88,7 +88,7 @@ def test_without_results_there_is_no_verdict_but_the_faults_come_from_the_record
 @pytest.mark.parametrize(
     "missing", ["history", "faults", "decided", "trace", "logs", "plan.json", "env.json", "results.json"]
 )
-def test_any_part_may_be_missing(make_run: MakeRun, missing: str) -> None:
+def test_model_loads_with_any_file_missing(make_run: MakeRun, missing: str) -> None:
     run = make_run("agreement", operations=200)
     path = run / missing
     shutil.rmtree(path) if path.is_dir() else path.unlink()
@@ -98,7 +98,7 @@ def test_any_part_may_be_missing(make_run: MakeRun, missing: str) -> None:
         assert any(missing in warning for warning in model.warnings)
 
 
-def test_torn_and_foreign_files_are_left_out_and_said(make_run: MakeRun) -> None:
+def test_truncated_and_unknown_files_are_skipped_with_a_warning(make_run: MakeRun) -> None:
     run = make_run("pass", operations=600)
     whole = len(load(run).operations)
     torn = run / "history" / "clients-1.rows"
@@ -120,13 +120,13 @@ def test_torn_and_foreign_files_are_left_out_and_said(make_run: MakeRun) -> None
         assert name in said
 
 
-def test_an_empty_directory_is_a_run_with_nothing_on_record(tmp_path: Path) -> None:
+def test_empty_directory_loads_as_an_empty_run(tmp_path: Path) -> None:
     model = load(tmp_path)
     assert model.operations.empty and model.learned.empty and model.faults == ()
     assert model.duration_ns > 0
 
 
-def test_no_directory_is_the_callers_mistake(tmp_path: Path) -> None:
+def test_missing_directory_raises(tmp_path: Path) -> None:
     with pytest.raises(NotADirectoryError, match="not a run directory"):
         load(tmp_path / "absent")
 

@@ -1,4 +1,4 @@
-"""Beside what happened to the nodes of another program stands what they printed then."""
+"""Each event of a black-box node is shown with the log lines that followed it."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -10,7 +10,7 @@ from reports.nodes import moments
 SECOND = 10**9
 
 
-def test_lines_stand_at_the_moment_in_which_they_were_printed(tmp_path: Path) -> None:
+def test_log_lines_are_grouped_under_the_preceding_event(tmp_path: Path) -> None:
     writer = RowWriter(tmp_path / "faults" / "nemesis.rows")
     writer.write(
         [

@@ -1,4 +1,4 @@
-"""report.html as text: what it says, that it is closed to the outside, and that foreign values stay values."""
+"""report.html: its content, its security policy, and the escaping of untrusted values."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def _page(run: Path) -> str:
 
 
 @pytest.mark.parametrize("story", WORDS)
-def test_the_verdict_comes_first_in_words(make_run: MakeRun, story: str) -> None:
+def test_page_starts_with_the_verdict(make_run: MakeRun, story: str) -> None:
     outline = Outline(_page(make_run(story, operations=200)))
     assert outline.text.index(WORDS[story]) < 400
     expected = [name for name in SECTIONS if name != "counterexample" or WORDS[story] == "Violation found"]
@@ -93,21 +93,21 @@ def test_a_linearizability_violation_shows_operations_and_reasons(make_run: Make
         assert words in text
 
 
-def test_faults_that_missed_or_never_recovered_are_marked(make_run: MakeRun) -> None:
+def test_faults_without_effect_or_recovery_are_marked(make_run: MakeRun) -> None:
     text = Outline(_page(make_run("inconclusive", operations=400))).text
     assert "✕ no" in text and "this machine cannot stop processes" in text
     assert "✕ never" in text
     assert "4 of 5 planned faults took effect" in text
 
 
-def test_what_was_not_covered_is_named(make_run: MakeRun) -> None:
+def test_page_lists_coverage_gaps(make_run: MakeRun) -> None:
     text = Outline(_page(make_run("pass", operations=200))).text
     assert "kill never hit p1, a0, a1, a2, l0 or l1" in text
     assert "did not use: " in text and "disk_full" in text
     assert "reached, as far as the record shows: late leader, catch-up." in text
 
 
-def test_the_policy_lets_in_only_the_pages_own_script_and_style(make_run: MakeRun) -> None:
+def test_security_policy_allows_only_the_inlined_script_and_style(make_run: MakeRun) -> None:
     html = _page(make_run("agreement", operations=100))
     outline = Outline(html)
     policy = next(value for tag, name, value in outline.attributes if tag == "meta" and value.startswith("default-src"))
@@ -121,12 +121,12 @@ def test_the_policy_lets_in_only_the_pages_own_script_and_style(make_run: MakeRu
     assert not [value for value in sources if re.match(r"(?!data:)\w+:|//", value)]
 
 
-def test_the_library_comes_with_its_licence() -> None:
+def test_page_includes_the_plot_library_licence() -> None:
     assert "Permission is hereby granted, free of charge" in asset("uPlot.LICENSE")
     assert asset("uPlot.iife.min.js").startswith("/*! https://github.com/leeoniya/uPlot (v1.6.32) */")
 
 
-def test_foreign_values_stay_values(make_run: MakeRun) -> None:
+def test_untrusted_values_are_escaped(make_run: MakeRun) -> None:
     html = _page(make_run("hostile", operations=200))
     plain = Outline(_page(make_run("linearizability", operations=200)))
     outline = Outline(html)
@@ -137,11 +137,11 @@ def test_foreign_values_stay_values(make_run: MakeRun) -> None:
     assert not re.search(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\u202a-\u202e\u2066-\u2069]", html)
 
 
-def test_data_cannot_end_its_element() -> None:
+def test_embedded_json_cannot_close_its_script_element() -> None:
     assert "<" not in json_for_page({"</script><!--": "\u2028&"}) and "\u2028" not in json_for_page("\u2028")
 
 
-def test_a_part_that_cannot_be_made_is_a_warning_and_the_rest_stands(
+def test_failed_section_becomes_a_warning_and_the_rest_renders(
     make_run: MakeRun, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def broken(_: object) -> None:
@@ -161,7 +161,7 @@ def test_a_directory_with_nothing_in_it_still_makes_a_page(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_everything_is_written_and_a_second_time_is_the_same(make_run: MakeRun) -> None:
+def test_rendering_twice_writes_identical_files(make_run: MakeRun) -> None:
     run = make_run("agreement", operations=200)
     names = [
         "timeline.png",
@@ -183,7 +183,7 @@ def test_everything_is_written_and_a_second_time_is_the_same(make_run: MakeRun) 
         assert f'href="{name}"' in html
 
 
-def test_what_cannot_be_written_is_a_warning(make_run: MakeRun) -> None:
+def test_unwritable_report_becomes_a_warning(make_run: MakeRun) -> None:
     run = make_run("pass", operations=60)
     (run / "summary.md").mkdir()
     rendered = render_run(run)

@@ -55,19 +55,19 @@ def test_rare_colours_survive_the_palette(make_run: MakeRun) -> None:
 
 
 @pytest.mark.parametrize("story", ["agreement", "hostile", "interrupted", "error"])
-def test_every_story_can_be_drawn(make_run: MakeRun, story: str) -> None:
+def test_plots_render_for_every_sample_run(make_run: MakeRun, story: str) -> None:
     written, warnings = draw_all(load(make_run(story, operations=120)))
     assert warnings == []
     assert {path.name for path in written} >= PICTURES.keys() - {"spacetime.png"}
 
 
-def test_a_run_with_nothing_on_record_can_be_drawn(tmp_path: Path) -> None:
+def test_plots_render_for_an_empty_run(tmp_path: Path) -> None:
     written, warnings = draw_all(load(tmp_path))
     assert warnings == [] and len(written) == 3
 
 
 @pytest.mark.slow
-def test_a_counterexample_is_drawn_and_goes_when_there_is_none(make_run: MakeRun) -> None:
+def test_counterexample_plot_is_removed_when_there_is_no_violation(make_run: MakeRun) -> None:
     run = make_run("agreement", operations=120)
     written, _ = draw_all(load(run))
     assert run / "spacetime.png" in written
@@ -92,7 +92,7 @@ def test_no_window_system_and_no_global_figure_are_used() -> None:
     assert answer.stdout.strip() == "False"
 
 
-def test_a_second_lane_of_a_kind_bears_no_name() -> None:
+def test_only_the_first_lane_of_a_fault_kind_is_labelled() -> None:
     assert _lane_names(["kill", "partition", "partition", "drop"]) == ["kill", "partition", "", "drop"]
 
 
@@ -104,9 +104,7 @@ def test_a_second_lane_of_a_kind_bears_no_name() -> None:
         (0.5, 4_000, ["1", "10", "100", "1,000"]),
     ],
 )
-def test_an_axis_of_logarithms_is_labelled_in_plain_numbers_however_short(
-    low: float, high: float, labels: list[str]
-) -> None:
+def test_short_logarithmic_axis_has_plain_number_labels(low: float, high: float, labels: list[str]) -> None:
     figure = Figure()
     FigureCanvasAgg(figure)
     panel = figure.subplots()

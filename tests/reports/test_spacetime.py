@@ -25,7 +25,7 @@ def _violation(model: RunModel) -> Violation:
     return next(iter(violations(model.results)))[1]
 
 
-def test_two_values_in_a_slot_are_told_step_by_step(make_run: MakeRun) -> None:
+def test_two_values_in_a_slot_are_explained_step_by_step(make_run: MakeRun) -> None:
     model = load(make_run("agreement", operations=400))
     found = diagram(model, _violation(model))
     assert found is not None
@@ -54,7 +54,7 @@ def test_messages_are_arrows_only_if_the_network_recorded_them(make_run: MakeRun
     assert silent is not None and not silent.messages_recorded and silent.arrows == ()
 
 
-def test_an_acceptor_that_told_of_a_vote_and_recovers_without_it_is_the_conflict(make_run: MakeRun) -> None:
+def test_recovering_without_a_sent_vote_is_marked_as_the_conflict(make_run: MakeRun) -> None:
     steps = [("a0", "promised", (2, 0), None, None, 0), ("a0", "accepted", (2, 0), A, None, 4)]
     back = ("a0", "recovered", (2, 0), None, [], 0)
     for told, conflict in (({("a0", (2, 0), 4)}, True), (set(), False), (None, False)):
@@ -78,7 +78,7 @@ def test_a_command_executed_in_two_slots_is_the_conflict_unless_it_is_skipped() 
     assert other.conflict and "different outcome than r0" in other.sentence
 
 
-def test_a_violation_that_no_rule_of_the_trace_explains_is_a_step_of_its_own(make_run: MakeRun) -> None:
+def test_unexplained_violation_gets_its_own_step(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=200))
     found = diagram(model, Violation("x/y", "It is seen here.", time_ns=model.duration_ns, slot=3, agents=("a1",)))
     assert found is not None
@@ -86,7 +86,7 @@ def test_a_violation_that_no_rule_of_the_trace_explains_is_a_step_of_its_own(mak
     assert found.steps[-1].sentence.endswith(": It is seen here.")
 
 
-def test_the_sending_of_a_vote_shows_that_it_is_on_disk(make_run: MakeRun) -> None:
+def test_sent_vote_is_marked_as_durable(make_run: MakeRun) -> None:
     model = load(make_run("agreement", operations=400))
     found = diagram(model, _violation(model))
     assert found is not None
@@ -94,7 +94,7 @@ def test_the_sending_of_a_vote_shows_that_it_is_on_disk(make_run: MakeRun) -> No
     assert found.durable[0].x == dict(found.lanes)["a0"]
 
 
-def test_without_the_trace_the_learners_alone_are_shown_and_without_those_nothing(make_run: MakeRun) -> None:
+def test_diagram_falls_back_to_learners_without_a_trace(make_run: MakeRun) -> None:
     run = make_run("agreement", operations=200)
     violation = _violation(load(run))
     for path in (run / "trace").iterdir():
@@ -114,7 +114,7 @@ def test_a_violation_without_a_slot_shows_what_its_agents_did_before(make_run: M
     assert diagram(model, Violation("x/y", "…", time_ns=model.duration_ns)) is None
 
 
-def test_a_forgotten_promise_shows_who_asked_for_it_and_led_on_it(make_run: MakeRun) -> None:
+def test_forgotten_promise_diagram_shows_the_ballots_election(make_run: MakeRun) -> None:
     model = load(make_run("agreement", operations=400))
     at_ns = next(item.time_ns for item in model.protocol if item.agent == "a1" and item.event.kind == "recovered")
     found = diagram(model, Violation("promise/forgotten", "…", time_ns=at_ns, agents=("a1",)))
@@ -125,7 +125,7 @@ def test_a_forgotten_promise_shows_who_asked_for_it_and_led_on_it(make_run: Make
     assert "A promise must survive a crash" in found.steps[-1].sentence
 
 
-def test_an_arrow_ends_before_what_stands_beside_the_lane() -> None:
+def test_arrow_ends_before_the_disk_note() -> None:
     beside = (Durable(500.0, 100.0, "disk 1.1"),)
     assert _beside(Arrow(100.0, 60.0, 489.0, 101.0, False, ""), beside).x2 == beside[0].left - 2
     assert _beside(Arrow(489.0, 99.0, 100.0, 140.0, False, ""), beside).x1 == beside[0].left - 2
@@ -133,7 +133,7 @@ def test_an_arrow_ends_before_what_stands_beside_the_lane() -> None:
         assert _beside(elsewhere, beside) == elsewhere
 
 
-def test_a_fault_is_told_by_its_number_and_what_it_does() -> None:
+def test_fault_step_shows_its_number_and_description() -> None:
     def told(describe: str) -> str:
         extra = {"kind": "power", "word": "begins", "fault": describe}
         return Reader(3).remark(ProtocolEvent(0, "r2", 1, AgentEvent(0, "fault", extra=extra))).sentence
@@ -195,7 +195,7 @@ def test_a_broken_rule_is_named_at_the_step_that_breaks_it(
         [("l0", "chosen", (2, 0), A), ("l1", "chosen", None, A), ("l0", "chosen", (2, 0), A)],
     ],
 )
-def test_lawful_near_misses_are_not_called_conflicts(
+def test_legal_near_misses_are_not_marked_as_conflicts(
     steps: list[tuple[str, str, Ballot | None, tuple[Command, ...] | None]],
 ) -> None:
     assert not [remark.sentence for remark in _read(*steps) if remark.conflict]
@@ -206,7 +206,7 @@ def test_the_vote_that_makes_a_majority_is_named() -> None:
     assert ["majority" in remark.sentence for remark in remarks] == [False, True, False]
 
 
-def test_forcing_operations_are_numbered_bars(make_run: MakeRun) -> None:
+def test_operations_of_the_violation_are_numbered_bars(make_run: MakeRun) -> None:
     model = load(make_run("linearizability", operations=400))
     found = operation_diagram(model, _violation(model))
     assert found is not None
@@ -225,14 +225,14 @@ def test_operations_that_the_history_lacks_cannot_be_drawn(make_run: MakeRun) ->
     )
 
 
-def test_operations_read_as_words() -> None:
+def test_operations_are_formatted_readably() -> None:
     assert operation_text("cas", "k", ["a", "b"]) == "cas k: a → b"
     assert operation_text("read", "k", None) == "read k → nothing"
     assert operation_text("read", "k", None, answered=False) == "read k"
     assert operation_text("write", "k", "\x00") == "write k = \\x00"
 
 
-def test_times_on_the_records_clock_are_brought_to_the_run(make_run: MakeRun) -> None:
+def test_absolute_times_are_converted_to_run_time(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=60))
     assert run_time(model, 5) == 5
     assert run_time(model, model.started_ns + 5) == 5

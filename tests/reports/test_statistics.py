@@ -25,7 +25,7 @@ def _ints(*values: int) -> np.ndarray[tuple[int], np.dtype[np.int64]]:
     return np.array(values, dtype=np.int64)
 
 
-def test_quantiles_and_counts_of_windows() -> None:
+def test_quantiles_and_counts_are_computed_per_window() -> None:
     times = _ints(1 * MS, 2 * MS, 3 * MS, 25 * MS)
     values = np.array([1.0, 2.0, 3.0, 9.0])
     found = windowed_quantiles(times, values, 30 * MS, 10 * MS, (0.5, 1.0))
@@ -49,7 +49,7 @@ def _runs(rng: np.random.Generator, slower: float) -> tuple[list[float], list[fl
     return base.tolist(), head.tolist()
 
 
-def test_a_slowdown_of_a_fifth_is_seen_and_no_slowdown_is_not() -> None:
+def test_twenty_percent_slowdown_is_detected_without_false_alarms() -> None:
     rng = np.random.Generator(np.random.PCG64(1))
     seen = sum(paired_ratio(*_runs(rng, 1.2), floor=0.05, resamples=500).worse for _ in range(100))
     cried = sum(paired_ratio(*_runs(rng, 1.0), floor=0.05, resamples=500).worse for _ in range(100))
@@ -57,7 +57,7 @@ def test_a_slowdown_of_a_fifth_is_seen_and_no_slowdown_is_not() -> None:
     assert cried <= 1
 
 
-def test_the_interval_holds_the_ratio_and_is_the_same_each_time() -> None:
+def test_bootstrap_interval_contains_the_ratio_and_is_deterministic() -> None:
     base, head = _runs(np.random.Generator(np.random.PCG64(2)), 1.5)
     first, again = (paired_ratio(base, head, floor=0.05) for _ in range(2))
     assert first == again
@@ -81,30 +81,30 @@ def test_censored_pairs_rank_as_infinite_and_cancel() -> None:
         ([0.0] * 5, [1.0] * 5, "positive"),
     ],
 )
-def test_what_cannot_be_compared_is_refused(base: list[float], head: list[float], words: str) -> None:
+def test_invalid_pairs_are_rejected(base: list[float], head: list[float], words: str) -> None:
     with pytest.raises(ValueError, match=words):
         paired_ratio(base, head, floor=0.05)
 
 
-def test_holm_shares_one_error_among_all() -> None:
+def test_holm_correction_controls_the_family_wise_error() -> None:
     assert holm({"a": 0.01, "b": 0.04, "c": 0.03}) == {"a": True, "b": False, "c": False}
     assert holm({"a": 0.01, "b": 0.02, "c": 0.03}) == {"a": True, "b": True, "c": True}
     assert holm({}) == {}
 
 
-def test_the_mean_over_pairs_sees_what_touches_some_and_the_median_does_not() -> None:
+def test_mean_ratio_detects_a_change_in_few_pairs_that_the_median_misses() -> None:
     base = [10.0] * 40
     head = [20.0 if place % 3 == 0 else 10.0 for place in range(40)]
     assert paired_mean_ratio(base, head, floor=0.05).worse
     assert not paired_ratio(base, head, floor=0.05).worse
 
 
-def test_equal_pairs_have_ratio_one_and_no_width() -> None:
+def test_equal_pairs_give_ratio_one_and_an_empty_interval() -> None:
     found = paired_mean_ratio([3.0, 5.0, 7.0, 9.0, 1.0], [3.0, 5.0, 7.0, 9.0, 1.0], floor=0.05)
     assert (found.low, found.ratio, found.high, found.worse) == (1.0, 1.0, 1.0, False)
 
 
-def test_a_share_is_pooled_over_pairs_also_where_most_hold_none() -> None:
+def test_pooled_ratio_works_when_most_pairs_are_zero() -> None:
     base = [(0, 100)] * 20 + [(50, 100)] * 20
     head = [(0, 100)] * 20 + [(65, 100)] * 20
     assert pooled_ratio(base, head, floor=0.05).ratio == pytest.approx(1.3, abs=0.01)
@@ -115,7 +115,7 @@ def test_a_share_is_pooled_over_pairs_also_where_most_hold_none() -> None:
         pooled_ratio([(0, 0)] * 9, [(0, 100)] * 9, floor=0.05)
 
 
-def test_the_sign_test_is_that_of_a_fair_coin() -> None:
+def test_sign_test_matches_the_binomial_distribution() -> None:
     assert sign_test(0, 5) == 1 / 32
     assert sign_test(5, 0) == 1.0
     assert sign_test(0, 0) == 1.0

@@ -1,4 +1,4 @@
-"""What travels with the page: a bounded, honest sample, fault lanes, slots by learners, leaders."""
+"""The data embedded in the page: sampled operations, fault lanes, the agreement grid and leaderships."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_a_small_run_is_shown_whole(make_run: MakeRun) -> None:
     assert len(chosen.rows) == chosen.total == 300 and chosen.complete
 
 
-def test_everything_unusual_is_kept_and_the_rest_thinned(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sampling_keeps_all_slow_and_failed_operations(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(timeline, "ORDINARY_AT_MOST", 50)
     model = load(make_run("pass", operations=2_000))
     chosen = sample(model)
@@ -38,13 +38,15 @@ def test_everything_unusual_is_kept_and_the_rest_thinned(make_run: MakeRun, monk
     assert np.all(np.diff(chosen.rows) > 0)
 
 
-def test_when_even_the_unusual_is_too_much_the_page_says_so(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_page_notes_when_slow_or_failed_operations_are_sampled(
+    make_run: MakeRun, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(timeline, "POINTS_AT_MOST", 10)
     chosen = sample(load(make_run("pass", operations=600)))
     assert not chosen.complete and len(chosen.rows) == 10
 
 
-def test_columns_unpack_to_the_table(make_run: MakeRun) -> None:
+def test_packed_columns_match_the_operations_table(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=300))
     data = timeline_data(model, sample(model))
     points = data["points"]
@@ -67,7 +69,7 @@ def test_columns_unpack_to_the_table(make_run: MakeRun) -> None:
     assert "NaN" not in json.dumps(data)
 
 
-def test_the_final_power_cut_is_drawn_but_is_no_fault_of_the_plan(make_run: MakeRun) -> None:
+def test_final_power_cut_is_drawn_but_not_counted_as_a_fault(make_run: MakeRun) -> None:
     run = make_run("pass", operations=200)
     writer = RowWriter(run / "faults" / "final.rows")
     started = load(run).started_ns
@@ -119,7 +121,7 @@ def test_lanes_are_bounded() -> None:
     assert sum(len(lane.bars) for lane in lanes) == 501
 
 
-def test_slots_by_learners_show_gaps_and_mismatches(make_run: MakeRun) -> None:
+def test_agreement_grid_shows_gaps_and_mismatches(make_run: MakeRun) -> None:
     found = slots(load(make_run("agreement", operations=600)))
     assert found is not None
     assert found.mismatch_total == 1 and found.mismatches[0].slot == 17
@@ -136,7 +138,7 @@ def test_without_decided_slots_there_is_no_table(tmp_path: Path) -> None:
     assert slots(load(tmp_path)) is None
 
 
-def test_two_leaders_at_once_are_a_duel(make_run: MakeRun) -> None:
+def test_overlapping_leaderships_are_flagged(make_run: MakeRun) -> None:
     found = leaders(load(make_run("agreement", operations=400)))
     assert found.duels == 1 and found.lanes == ("p0", "p1")
     assert [item.duel for item in found.leaderships] == [True, True]

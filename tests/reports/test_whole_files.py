@@ -9,7 +9,7 @@ import pytest
 from reports.whole_files import write_whole
 
 
-def test_a_file_is_replaced(tmp_path: Path) -> None:
+def test_atomic_write_replaces_the_file(tmp_path: Path) -> None:
     path = tmp_path / "report.html"
     path.write_text("old")
     write_whole(path, "new \u2713\n")
@@ -17,7 +17,7 @@ def test_a_file_is_replaced(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == [path]
 
 
-def test_what_cannot_be_replaced_stays_and_nothing_is_left_behind(tmp_path: Path) -> None:
+def test_failed_write_keeps_the_old_file_and_no_temporary_one(tmp_path: Path) -> None:
     path = tmp_path / "report.html"
     path.mkdir()
     with pytest.raises(OSError, match="report"):

@@ -1,4 +1,4 @@
-"""How times, shares and foreign values are written."""
+"""The formatting of times, percentages and untrusted values."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from reports.wording import ascii_shown, count, joined, share, shown, span, valu
         (float("nan"), "never"),
     ],
 )
-def test_a_length_of_time_has_three_digits_and_a_unit(ns: float | None, words: str) -> None:
+def test_durations_have_three_digits_and_a_unit(ns: float | None, words: str) -> None:
     assert span(ns) == words
 
 
@@ -37,7 +37,7 @@ def test_a_length_of_time_has_three_digits_and_a_unit(ns: float | None, words: s
     ("part", "words"),
     [(None, "—"), (0.0, "0 %"), (1.0, "100 %"), (0.99999, "99.9 %"), (0.5, "50.0 %"), (0.0004, "0.0 %")],
 )
-def test_a_share_is_never_rounded_up_to_all(part: float | None, words: str) -> None:
+def test_percentage_is_never_rounded_up_to_100(part: float | None, words: str) -> None:
     assert share(part) == words
 
 
@@ -56,7 +56,7 @@ def test_any_text_becomes_one_line_without_hidden_characters(text: str) -> None:
     assert ascii_shown(text).isascii()
 
 
-def test_long_and_empty_values_say_so() -> None:
+def test_long_and_empty_values_are_marked() -> None:
     assert shown("x" * 1_000).endswith("… (1,000 characters)")
     assert len(shown("x" * 1_000_000)) < 120
     assert shown("") == "(empty)"

@@ -133,9 +133,5 @@ def _broken_by_plan(case: Case, name: str, time_ns: int, kinds: frozenset[str]) 
 
 
 def _violation(name: str, incarnation: int, row: AgentEvent, rule: str) -> Violation:
-    return Violation(
-        rule=rule,
-        sentence=f"{name} (incarnation {incarnation}) crashed: {row.extra['type']}: {row.extra['error']}",
-        time_ns=row.time_ns,
-        agents=(name,),
-    )
+    sentence = f"{name} (incarnation {incarnation}) crashed: {row.extra['type']}: {row.extra['error']}"
+    return Violation(rule, sentence, row.time_ns, agents=(name,))

@@ -18,6 +18,7 @@ from harness.checkers.case import Call, Case, conclude
 from harness.paxos.checkers.crashes import excused, failed_disks, lost_majority
 from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
+from harness.paxos.checkers.violations import about_call
 from harness.record.results import CheckResult, Violation
 from nemesis.plan import changes_members
 
@@ -39,7 +40,8 @@ def check(case: Case) -> CheckResult:
     for index, call in acknowledged.items():
         execution = case.execution_of.get(index)
         if execution is None:
-            violations.append(_not_in_log(call))
+            sentence = f"{call.name} was acknowledged, but no slot of the agreed log executed it"
+            violations.append(about_call("durability/acknowledged-not-chosen", sentence, call))
         elif execution.slot > safe_slot:
             lost.append((call, execution.slot))
     case.look_for_holes()
@@ -55,26 +57,10 @@ def check(case: Case) -> CheckResult:
     return result if len(lost) < len(violations) else excused(result, lost_majority(case) + failed_disks(case))
 
 
-def _not_in_log(call: Call) -> Violation:
-    return Violation(
-        rule="durability/acknowledged-not-chosen",
-        sentence=f"{call.name} was acknowledged, but no slot of the agreed log executed it",
-        time_ns=call.ret_ns or call.call_ns,
-        key=call.key,
-        operations=(call.as_dict(),),
-    )
-
-
 def _lost_write(call: Call, slot: int, positions: dict[str, int], needed: int) -> Violation:
     states = ", ".join(f"{name} up to slot {position}" for name, position in sorted(positions.items()))
-    return Violation(
-        rule="durability/acknowledged-lost",
-        sentence=(
-            f"{call.name} was acknowledged (slot {slot}), but at the end fewer than {needed} learners hold it: {states}"
-        ),
-        time_ns=call.ret_ns or call.call_ns,
-        slot=slot,
-        key=call.key,
-        agents=tuple(sorted(name for name, position in positions.items() if position < slot)),
-        operations=(call.as_dict(),),
+    sentence = (
+        f"{call.name} was acknowledged (slot {slot}), but at the end fewer than {needed} learners hold it: {states}"
     )
+    behind = tuple(sorted(name for name, position in positions.items() if position < slot))
+    return about_call("durability/acknowledged-lost", sentence, call, slot, agents=behind)

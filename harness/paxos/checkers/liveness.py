@@ -244,12 +244,9 @@ def _reported_no_progress(case: Case, healed: int, bound: int) -> Iterable[Viola
     """The run waited for every client, and some made no progress."""
     for event in case.faults:
         if event.fault == -1 and event.kind == "settled" and event.evidence.get("every_client_progressed") is False:
-            yield Violation(
-                rule="liveness/no-progress",
-                sentence=f"not every client got an answer within {bound / 1e9:g} s of the heal",
-                time_ns=event.time_ns,
-                details={"waited_ns": event.time_ns - healed, **event.evidence},
-            )
+            sentence = f"not every client got an answer within {bound / 1e9:g} s of the heal"
+            details = {"waited_ns": event.time_ns - healed, **event.evidence}
+            yield Violation("liveness/no-progress", sentence, event.time_ns, details=details)
 
 
 def _left_broken(case: Case, healed: int) -> set[str]:
@@ -271,14 +268,14 @@ def _lagging_learners(case: Case, healed: int) -> Iterable[Violation]:
     furthest = max(positions.values(), default=0)
     for name, slot in positions.items():
         if slot < furthest:
-            yield Violation(
-                rule="liveness/not-converged",
-                sentence=f"after the load had ended learner {name} stayed at slot {slot}, others reached {furthest}",
-                time_ns=healed + case.plan.settle_ns,
-                slot=furthest,
-                agents=(name,),
-                details={"positions": positions},
-            )
+            sentence = f"after the load had ended learner {name} stayed at slot {slot}, others reached {furthest}"
+            yield _behind(name, sentence, healed + case.plan.settle_ns, furthest, positions)
+
+
+def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[str, int]) -> Violation:
+    return Violation(
+        "liveness/not-converged", sentence, time_ns, slot, agents=(name,), details={"positions": positions}
+    )
 
 
 def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
@@ -355,13 +352,7 @@ def _not_converged(case: Case, healed: int) -> Iterable[Violation]:
     for name in case.roster.learner_names:
         position = positions.get(name, 0)
         if position < target and name not in excused:
-            yield Violation(
-                rule="liveness/not-converged",
-                sentence=(
-                    f"learner {name} ended at slot {position}, but slot {target} was chosen before the heal or acknowledged"
-                ),
-                time_ns=case.ended_ns,
-                slot=target,
-                agents=(name,),
-                details={"positions": positions},
+            sentence = (
+                f"learner {name} ended at slot {position}, but slot {target} was chosen before the heal or acknowledged"
             )
+            yield _behind(name, sentence, case.ended_ns, target, positions)

@@ -17,6 +17,7 @@ from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, conclude
 from harness.checkers.model import shown
+from harness.paxos.checkers.violations import about_call
 from harness.record.results import CheckResult, Violation
 
 NAME = "local-reads"
@@ -40,14 +41,11 @@ def _version_regressions(reads: Iterable[Call]) -> Iterable[Violation]:
     for call in reads:
         before = highest.get(call.process)
         if before is not None and call.seen < before.seen:
-            yield Violation(
-                rule="local-reads/version-sank",
-                sentence=f"{call.name} returned the state after slot {call.seen}, but its client had seen slot {before.seen}",
-                time_ns=call.ret_ns or call.call_ns,
-                slot=call.seen,
-                key=call.key,
-                operations=(before.as_dict(), call.as_dict()),
+            sentence = (
+                f"{call.name} returned the state after slot {call.seen}, but its client had seen slot {before.seen}"
             )
+            both = (before.as_dict(), call.as_dict())
+            yield about_call("local-reads/version-sank", sentence, call, call.seen, operations=both)
         else:
             highest[call.process] = call
 
@@ -57,12 +55,6 @@ def _differing(case: Case, reads: list[Call]) -> Iterable[Violation]:
     for call in sorted(reads, key=lambda call: call.seen):
         expected = case.replay.local[call.index]
         if call.result != expected and call.index not in case.excused:
-            yield Violation(
-                rule="local-reads/value-differs",
-                sentence=f"{call.name} returned {shown(call.result)}; "
-                f"after slot {call.seen} the agreed log gives {shown(expected)}",
-                time_ns=call.ret_ns or call.call_ns,
-                slot=call.seen,
-                key=call.key,
-                operations=(call.as_dict(),),
-            )
+            sentence = f"{call.name} returned {shown(call.result)}; "
+            sentence += f"after slot {call.seen} the agreed log gives {shown(expected)}"
+            yield about_call("local-reads/value-differs", sentence, call, call.seen)

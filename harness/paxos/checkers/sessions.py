@@ -15,9 +15,10 @@ Source: Ongaro's thesis, section 6.3.
 
 from __future__ import annotations
 
-from harness.checkers.case import Case, Learner, conclude
+from typing import Any
+
+from harness.checkers.case import Case, Entry, conclude
 from harness.record.results import CheckResult, Violation
-from harness.record.rows import AgentEvent, Command
 from paxos_impl.decrees import DECREES
 
 NAME = "sessions"
@@ -64,17 +65,26 @@ def check(case: Case) -> CheckResult:
             if why is None:
                 if uses.must_exist(client):
                     before = opened.get(client, [entry.slot])[-1]
-                    violations.append(_opened_twice(command, entry.slot, before, *entry.applied))
+                    what = f"opened another session for client {client}, whose session of slot {before} must still be there"
+                    violations.append(_violation("opened-twice", entry, what))
                 opened.setdefault(client, []).append(entry.slot)
                 session_of.pop(client, None)
         elif why is None:
             if len(executed) > uses.most and uses.is_gone(client):
-                violations.append(_outlived(command, entry.slot, uses.most, *entry.applied))
+                what = (
+                    f"executed operation {command.seq} of client {client}, although {uses.most} other sessions were "
+                    "used since its last one, so its session should have expired"
+                )
+                violations.append(_violation("outlived", entry, what, key=command.key))
             session_of[client] = command.session
         elif why == "expired" and uses.must_exist(client):
             only = client not in session_of and len(opened.get(client, ())) == 1
             if only or session_of.get(client) == command.session:
-                violations.append(_expired_early(command, entry.slot, uses.most, *entry.applied))
+                what = (
+                    f"rejected operation {command.seq} of client {client} as expired, although fewer than {uses.most} "
+                    "other sessions were used since its last one"
+                )
+                violations.append(_violation("expired-early", entry, what))
         used[client] = now
         if why is None:
             executed[client] = now
@@ -82,39 +92,8 @@ def check(case: Case) -> CheckResult:
     return conclude(NAME, ABOUT, case, ("decided",), violations, summary, {"sessions": len(opened)})
 
 
-def _opened_twice(command: Command, slot: int, before: int, learner: Learner, row: AgentEvent) -> Violation:
-    return Violation(
-        rule="sessions/opened-twice",
-        sentence=f"slot {slot}: {learner[0]} opened another session for client {command.client}, whose session of slot "
-        f"{before} must still be there",
-        time_ns=row.time_ns,
-        slot=slot,
-        agents=(learner[0],),
-    )
-
-
-def _expired_early(command: Command, slot: int, most: int, learner: Learner, row: AgentEvent) -> Violation:
-    return Violation(
-        rule="sessions/expired-early",
-        sentence=(
-            f"slot {slot}: {learner[0]} rejected operation {command.seq} of client {command.client} as expired, "
-            f"although fewer than {most} other sessions were used since its last one"
-        ),
-        time_ns=row.time_ns,
-        slot=slot,
-        agents=(learner[0],),
-    )
-
-
-def _outlived(command: Command, slot: int, most: int, learner: Learner, row: AgentEvent) -> Violation:
-    return Violation(
-        rule="sessions/outlived",
-        sentence=(
-            f"slot {slot}: {learner[0]} executed operation {command.seq} of client {command.client}, although {most} "
-            "other sessions were used since its last one, so its session should have expired"
-        ),
-        time_ns=row.time_ns,
-        slot=slot,
-        key=command.key,
-        agents=(learner[0],),
-    )
+def _violation(rule: str, entry: Entry, what: str, **more: Any) -> Violation:
+    assert entry.applied is not None
+    (agent, _), row = entry.applied
+    sentence = f"slot {entry.slot}: {agent} {what}"
+    return Violation(f"sessions/{rule}", sentence, row.time_ns, entry.slot, agents=(agent,), **more)

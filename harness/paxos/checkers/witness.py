@@ -19,6 +19,7 @@ from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, Entry, conclude
 from harness.checkers.model import KNOWN, Outcome, difference
+from harness.paxos.checkers.violations import about_call
 from harness.record.results import CheckResult, Violation
 
 NAME = "witness"
@@ -44,10 +45,12 @@ def _missing(case: Case) -> list[Violation]:
             continue
         execution = execution_of.get(call.index)
         if call.type == "ok" and execution is None and call.index not in case.acknowledged:
-            found.append(_violation("answer-without-slot", f"{call.name} was answered, but no slot executed it", call))
+            found.append(
+                about_call("witness/answer-without-slot", f"{call.name} was answered, but no slot executed it", call)
+            )
         elif call.type == "fail" and execution is not None:
             sentence = f"{call.name} was reported as failed, but slot {execution.slot} executed it"
-            found.append(_violation("failed-but-executed", sentence, call, execution))
+            found.append(about_call("witness/failed-but-executed", sentence, call, execution.slot))
     return found
 
 
@@ -66,9 +69,8 @@ def _replay(case: Case) -> list[Violation]:
                 and call.index not in case.excused
                 and not _is_explained(call, case.replay.again.get(call.index, ()))
             ):
-                found.append(
-                    _violation("answer-differs", f"{call.name}, slot {execution.slot}: {differs}", call, execution)
-                )
+                sentence = f"{call.name}, slot {execution.slot}: {differs}"
+                found.append(about_call("witness/answer-differs", sentence, call, execution.slot))
         if latest is not None and call.ret_ns is not None and call.type == "ok" and call.ret_ns < latest.call_ns:
             found.append(_order(call, execution, latest, latest_slot))
         if latest is None or call.call_ns > latest.call_ns:
@@ -86,31 +88,15 @@ def _is_explained(call: Call, again: Iterable[Outcome]) -> bool:
     return any(difference(call.f, call.result, call.applied, call.seen, outcome) is None for outcome in again)
 
 
-def _violation(rule: str, sentence: str, call: Call, execution: Entry | None = None) -> Violation:
-    return Violation(
-        rule=f"witness/{rule}",
-        sentence=sentence,
-        time_ns=call.ret_ns or call.call_ns,
-        slot=None if execution is None else execution.slot,
-        key=call.key,
-        operations=(call.as_dict(),),
-    )
-
-
 def _order(early: Call, execution: Entry, late: Call, late_slot: int) -> Violation:
     assert early.ret_ns is not None
-    return Violation(
-        rule="witness/real-time-order",
-        sentence=(
-            f"{early.name} ended {(late.call_ns - early.ret_ns) / 1e6:.3f} ms before {late.name} began, "
-            f"but follows it in the log: slot {execution.slot} after slot {late_slot}"
-        ),
-        time_ns=early.ret_ns,
-        slot=execution.slot,
-        key=early.key,
-        operations=(early.as_dict(), late.as_dict()),
-        because=(
-            f"real time: {early.name} returned at {early.ret_ns}, {late.name} was invoked at {late.call_ns}",
-            f"log: {late.name} in slot {late_slot}, {early.name} in slot {execution.slot}",
-        ),
+    sentence = (
+        f"{early.name} ended {(late.call_ns - early.ret_ns) / 1e6:.3f} ms before {late.name} began, "
+        f"but follows it in the log: slot {execution.slot} after slot {late_slot}"
     )
+    because = (
+        f"real time: {early.name} returned at {early.ret_ns}, {late.name} was invoked at {late.call_ns}",
+        f"log: {late.name} in slot {late_slot}, {early.name} in slot {execution.slot}",
+    )
+    both = (early.as_dict(), late.as_dict())
+    return about_call("witness/real-time-order", sentence, early, execution.slot, operations=both, because=because)

@@ -62,7 +62,7 @@ def _own_requests(browser: Any, report: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("story", WORDS)
-def test_the_verdict_is_seen_nothing_fails_and_nothing_is_fetched(browser: Any, make_run: MakeRun, story: str) -> None:
+def test_page_shows_the_verdict_without_errors_or_network_requests(browser: Any, make_run: MakeRun, story: str) -> None:
     report = _open(browser, make_run(story, operations=400))
     assert browser.run("document.querySelector('#verdict').getBoundingClientRect().bottom") < 300
     assert browser.run("document.querySelector('#verdict').innerText") == WORDS[story]
@@ -72,7 +72,7 @@ def test_the_verdict_is_seen_nothing_fails_and_nothing_is_fetched(browser: Any, 
     assert browser.run("document.querySelector('#panels').dataset.panels") == "5"
 
 
-def test_steps_move_by_button_and_by_key(browser: Any, make_run: MakeRun) -> None:
+def test_diagram_steps_advance_by_button_and_key(browser: Any, make_run: MakeRun) -> None:
     _open(browser, make_run("agreement", operations=200))
     state = "[document.querySelector('.spacetime').dataset.at, document.querySelector('.stepper output').textContent]"
     assert browser.run(state)[0] == "0"
@@ -102,7 +102,7 @@ def test_a_step_comes_into_view_on_a_narrow_screen(browser: Any, make_run: MakeR
     assert browser.run("document.documentElement.scrollWidth") == 400
 
 
-def test_zoom_links_the_panels(browser: Any, make_run: MakeRun) -> None:
+def test_zoom_applies_to_all_timeline_panels(browser: Any, make_run: MakeRun) -> None:
     _open(browser, make_run("pass", operations=400))
     ranges = """new Promise(done => setTimeout(() => done([...new Set(
       [...document.querySelectorAll("[data-panel]")].map(panel => panel.dataset.range))]), 100))"""
@@ -117,7 +117,7 @@ def test_zoom_links_the_panels(browser: Any, make_run: MakeRun) -> None:
     assert low == 0 and high > 3.9
 
 
-def test_hovering_reads_values(browser: Any, make_run: MakeRun) -> None:
+def test_hovering_over_the_timeline_shows_values(browser: Any, make_run: MakeRun) -> None:
     _open(browser, make_run("pass", operations=400))
     box = browser.run(
         "(b => [b.x, b.y, b.width, b.height])(document.querySelector('[data-panel=points] .u-over').getBoundingClientRect())"
@@ -150,7 +150,7 @@ def test_hovering_an_operation_names_its_client(browser: Any, make_run: MakeRun)
     raise AssertionError("no operation was found under the pointer")
 
 
-def test_values_are_read_without_a_mouse(browser: Any, make_run: MakeRun) -> None:
+def test_timeline_values_are_accessible_by_keyboard(browser: Any, make_run: MakeRun) -> None:
     _open(browser, make_run("pass", operations=400))
     browser.run("panels.focus()")
     readout = "[document.querySelector('#readout').textContent, document.querySelector('#readout').ariaLive]"
@@ -169,7 +169,7 @@ def test_values_are_read_without_a_mouse(browser: Any, make_run: MakeRun) -> Non
 
 @pytest.mark.parametrize("dark", [False, True])
 @pytest.mark.parametrize("story", ["agreement", "linearizability", "inconclusive", "hostile"])
-def test_a_narrow_screen_is_legible(browser: Any, make_run: MakeRun, story: str, dark: bool) -> None:
+def test_page_is_legible_on_a_narrow_screen(browser: Any, make_run: MakeRun, story: str, dark: bool) -> None:
     _open(browser, make_run(story, operations=400), width=400, dark=dark)
     assert browser.run("document.documentElement.scrollWidth") == 400
     assert browser.run(OUTSIDE) == []
@@ -177,7 +177,7 @@ def test_a_narrow_screen_is_legible(browser: Any, make_run: MakeRun, story: str,
     assert browser.run(PALE) == []
 
 
-def test_without_script_the_static_pictures_stand_there(browser: Any, make_run: MakeRun) -> None:
+def test_static_plots_are_shown_without_javascript(browser: Any, make_run: MakeRun) -> None:
     _open(browser, make_run("agreement", operations=200), scripted=False)
     words = " ".join(browser.call("DOMSnapshot.captureSnapshot", computedStyles=[])["strings"])
     assert "This breaks agreement" in words and "Violation found" in words
@@ -191,7 +191,7 @@ def test_without_script_the_static_pictures_stand_there(browser: Any, make_run: 
         assert shown == visible, selector
 
 
-def test_a_hundred_thousand_operations(browser: Any, make_run: MakeRun) -> None:
+def test_page_handles_100_000_operations(browser: Any, make_run: MakeRun) -> None:
     report = _open(browser, make_run("pass", operations=100_000))
     assert report.stat().st_size <= 1_500_000
     text = browser.run("document.querySelector('#timeline').innerText")
@@ -199,7 +199,7 @@ def test_a_hundred_thousand_operations(browser: Any, make_run: MakeRun) -> None:
     assert browser.problems == []
 
 
-def test_the_index_filters(browser: Any, make_run: MakeRun) -> None:
+def test_index_page_filters_runs(browser: Any, make_run: MakeRun) -> None:
     runs = [make_run(story, operations=40) for story in ("pass", "agreement", "hostile")]
     store = runs[0].parent.parent
     browser.open(write_index(store))
@@ -214,7 +214,7 @@ def test_the_index_filters(browser: Any, make_run: MakeRun) -> None:
 
 
 @pytest.mark.parametrize("dark", [False, True])
-def test_the_pages_of_campaigns_and_of_the_matrix_are_closed_and_legible(
+def test_campaign_and_matrix_pages_are_self_contained_and_legible(
     browser: Any, make_campaign: MakeRun, tmp_path: Path, dark: bool
 ) -> None:
     campaign = write_campaign_page(make_campaign(tmp_path / "store" / "campaign" / "20260101T000000-1"))
@@ -229,7 +229,7 @@ def test_the_pages_of_campaigns_and_of_the_matrix_are_closed_and_legible(
     assert "A02" in browser.run("[...document.querySelectorAll('#runs tbody tr')].find(r => !r.hidden).innerText")
 
 
-def test_a_baseline_stands_beside_the_run(browser: Any, make_run: MakeRun) -> None:
+def test_baseline_is_shown_beside_the_run(browser: Any, make_run: MakeRun) -> None:
     run, base = make_run("pass", operations=200), make_run("pass", operations=100, seed=8)
     render_run(run, base)
     browser.open(run / "report.html", width=400)
@@ -237,7 +237,7 @@ def test_a_baseline_stands_beside_the_run(browser: Any, make_run: MakeRun) -> No
     assert (browser.run("document.documentElement.scrollWidth"), browser.problems) == (400, [])
 
 
-def test_paper_shows_the_pictures_and_every_step(browser: Any, make_run: MakeRun) -> None:
+def test_printed_page_shows_the_plots_and_every_step(browser: Any, make_run: MakeRun) -> None:
     _open(browser, make_run("agreement", operations=200))
     browser.run("document.querySelector('[data-go=\"1\"]').click()")
     browser.call("Emulation.setEmulatedMedia", media="print")
@@ -275,7 +275,7 @@ class JenkinsHandler(SimpleHTTPRequestHandler):
         pass
 
 
-def test_under_the_policy_of_jenkins_the_page_keeps_its_colours_and_pictures(browser: Any, make_run: MakeRun) -> None:
+def test_page_keeps_style_and_plots_under_the_jenkins_security_policy(browser: Any, make_run: MakeRun) -> None:
     run = make_run("agreement", operations=200)
     render_run(run)
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(JenkinsHandler, directory=str(run))) as server:

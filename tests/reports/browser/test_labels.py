@@ -37,7 +37,7 @@ def _open(browser: Any, run: Path) -> None:
 
 
 @pytest.mark.parametrize("story", ["agreement", "linearizability", "lost_write", "divergence"])
-def test_every_label_can_be_read(browser: Any, make_run: Callable[..., Path], tmp_path: Path, story: str) -> None:
+def test_diagram_labels_are_legible(browser: Any, make_run: Callable[..., Path], tmp_path: Path, story: str) -> None:
     black_box = getattr(failures, story, None)
     _open(browser, black_box(tmp_path / story) if black_box else make_run(story, operations=400))
     assert browser.run("document.querySelectorAll('main svg text').length") >= 3

@@ -1,4 +1,4 @@
-"""Agents that end by themselves: when it is a violation, when it is excused, when it says nothing."""
+"""When a node's unplanned exit is a violation, is excused, or is inconclusive."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def fault(builder: Any, kind: str, target: str) -> None:
         ("LogCorrupted", "crash/log-corrupted"),
     ],
 )
-def test_an_agent_that_ends_by_itself_is_a_violation(good: Any, type_: str, rule: str) -> None:
+def test_unplanned_exit_is_a_violation(good: Any, type_: str, rule: str) -> None:
     stop(good, type_, "slot 3: two values")
     result = crashes.check(good.case())
     assert result.verdict is Verdict.FAIL
@@ -53,7 +53,7 @@ def test_a_planned_disk_fault_excuses_the_agent_it_hit(good: Any, type_: str, ki
 
 
 @pytest.mark.parametrize(("kind", "target"), [("corrupt", "r0"), ("power", "r1"), ("disk_full", "r1")])
-def test_no_other_fault_excuses_a_damaged_log(good: Any, kind: str, target: str) -> None:
+def test_only_a_corruption_fault_excuses_a_damaged_log(good: Any, kind: str, target: str) -> None:
     fault(good, kind, target)
     stop(good, "LogCorrupted")
     assert crashes.check(good.case()).verdict is Verdict.FAIL

@@ -124,7 +124,7 @@ def test_election_long_after_the_heal_is_a_violation(run: Run) -> None:
     assert run.rules == {"liveness/unsettled"}
 
 
-def test_an_operation_invoked_twice_is_the_clients_fault(run: Run) -> None:
+def test_operation_invoked_twice_is_blamed_on_the_client(run: Run) -> None:
     run.history.append(Operation("invoke", HEALED + 6, CLIENT, 2, "write", "k", "y", HEALED + 6))
     assert "client/seq-reused" in run.rules
 
@@ -134,7 +134,7 @@ def test_learner_lagging_until_the_final_power_cut_is_a_violation(run: Run) -> N
     assert run.rules == {"liveness/not-converged"}
 
 
-def test_a_learner_that_was_left_broken_may_lag(run: Run) -> None:
+def test_learner_with_an_unhealed_fault_may_lag(run: Run) -> None:
     run.ledger.before_cut = {0: 2, 1: 2, 2: 1}
     run.faults.append(FaultEvent(HEALED + 4 * SECOND, "end", 0, "pause", ("r2",), {}))
     assert run.rules == set()
@@ -150,7 +150,7 @@ def test_a_learner_that_was_left_broken_may_lag(run: Run) -> None:
     ],
     ids=["the peer", "the target", "who is cut off from many", "one of many"],
 )
-def test_end_of_a_link_left_cut_may_lag(
+def test_node_at_an_unhealed_link_may_lag(
     run: Run, targets: tuple[str, ...], peer: str, lags: int, rules: set[str]
 ) -> None:
     target = f"agent:{','.join(targets)}"

@@ -1,4 +1,4 @@
-"""What becomes of requests, and what clients are answered."""
+"""The oracle for replies to clients."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checksums: damage is noticed and repaired, nobody complains without a reason, and who is damaged serves nobody."""
+"""Memory damage is detected and repaired, without false alarms, and a damaged node serves no clients."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Epochs: what is bound to one is executed in that one or not at all."""
+"""A command that is bound to an epoch is executed in that epoch or not at all."""
 
 from __future__ import annotations
 

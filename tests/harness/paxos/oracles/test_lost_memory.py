@@ -1,4 +1,4 @@
-"""Lost memory: who has forgotten what he promised takes no part, and nobody only pretends."""
+"""A node that has lost its promises must abstain, and no other node may."""
 
 from __future__ import annotations
 

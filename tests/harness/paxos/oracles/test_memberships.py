@@ -1,4 +1,4 @@
-"""Memberships: back only by decree, only for the slots behind it, and with new promises."""
+"""A node that lost its disk rejoins only by decree, for later slots, and with new promises."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What operators are told."""
+"""The oracle for replies to membership requests."""
 
 import pytest
 

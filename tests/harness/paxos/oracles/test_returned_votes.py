@@ -1,4 +1,4 @@
-"""What was gone after a restart does not come back."""
+"""A vote that was missing after one restart must not reappear after another."""
 
 from __future__ import annotations
 

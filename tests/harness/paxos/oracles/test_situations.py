@@ -1,4 +1,4 @@
-"""Situations that come up, and near misses."""
+"""Each coverage point is reached by its scenario, and not by a near miss."""
 
 from __future__ import annotations
 

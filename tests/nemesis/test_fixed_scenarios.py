@@ -1,4 +1,4 @@
-"""The plan for programs that are not ours: every kind of blow in half a minute, each with time to recover from."""
+"""The fixed fault scenarios for a user's system, each followed by time to recover."""
 
 from itertools import pairwise
 
@@ -18,13 +18,13 @@ def faults(seed: int, **frame: int) -> tuple[Fault, ...]:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_half_a_minute_has_most_blows(seed: int) -> None:
+def test_half_minute_plan_has_most_scenarios(seed: int) -> None:
     drawn = faults(seed)
     assert len({(fault.kind, fault.target) for fault in drawn}) >= 5
     assert all((fault.at_ns or 0) + fault.duration_ns <= 30 * SECOND for fault in drawn)
 
 
-def test_two_minutes_have_every_blow() -> None:
+def test_two_minute_plan_has_every_scenario() -> None:
     drawn = faults(1, duration_ns=120 * SECOND)
     assert ("power", "all") in {(fault.kind, fault.target) for fault in drawn}
     assert ("kill", "all") in {(fault.kind, fault.target) for fault in drawn}
@@ -32,7 +32,7 @@ def test_two_minutes_have_every_blow() -> None:
     assert any(fault.trigger for fault in drawn)
 
 
-def test_a_plan_begins_with_one_node_after_the_other_that_lags() -> None:
+def test_plan_begins_by_delaying_nodes_in_turn() -> None:
     for seed in range(10):
         late = faults(seed)[:3]
         assert {(fault.kind, fault.params["way"]) for fault in late} == {("delay", "in")}
@@ -40,25 +40,25 @@ def test_a_plan_begins_with_one_node_after_the_other_that_lags() -> None:
     assert len({fault.target for fault in faults(1, nodes=2)[:2]}) == 2
 
 
-def test_a_long_run_has_its_cuts_at_writes_early_and_others_until_its_end() -> None:
+def test_long_plan_has_triggered_power_cuts_early_and_timed_ones_later() -> None:
     cuts = [fault for fault in faults(1, duration_ns=600 * SECOND, nodes=1) if fault.kind == "power"]
     assert sum(fault.trigger is not None for fault in cuts) <= 3
     assert sum((fault.at_ns or 0) > 300 * SECOND for fault in cuts) >= 20
 
 
 @pytest.mark.parametrize("duration_ns", [SECOND, 2 * SECOND, 5 * SECOND])
-def test_a_short_run_has_a_blow_too(duration_ns: int) -> None:
+def test_short_plan_has_at_least_one_scenario(duration_ns: int) -> None:
     assert faults(3, duration_ns=duration_ns)
 
 
-def test_a_single_node_gets_no_faults_of_links_to_others() -> None:
+def test_single_node_gets_no_link_faults() -> None:
     for seed in range(20):
         drawn = faults(seed, nodes=1)
         assert drawn
         assert all(KINDS[fault.kind].device != "link" for fault in drawn)
 
 
-def test_boundaries_have_each_write_and_sync_once() -> None:
+def test_power_is_cut_once_at_each_write_and_sync() -> None:
     for seed in (0, 1):
         frame = Frame(base=BASE, deployment="system", duration_ns=40 * SECOND)
         cuts = generate("boundaries", seed, frame).faults
@@ -73,7 +73,7 @@ def test_boundaries_have_each_write_and_sync_once() -> None:
         }
 
 
-def test_disks_are_lost_one_at_a_time_and_the_leader_s_too() -> None:
+def test_disks_are_wiped_one_at_a_time_including_the_leader() -> None:
     lost = generate("lost_disks", 1, Frame(base=BASE, deployment="system")).faults
     assert {fault.kind for fault in lost} == {"wipe"}
     assert {fault.target for fault in lost} == {"leader", "one"}
