@@ -43,6 +43,11 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
 
 
 def _site(event: str) -> str:
-    phrases = {CODE: " at `{}`", FILE: " after `{}`", LOG: " at the log line `{}`", SAID: " at the event {}"}
-    phrase = next((phrase for prefix, phrase in phrases.items() if event.startswith(prefix)), "")
-    return phrase.format(event.partition(":")[2])
+    place = event.partition(":")[2]
+    if event.startswith(CODE):
+        return f" at `{place}`"
+    if event.startswith(FILE):
+        return f" after `{place}`"
+    if event.startswith(LOG):
+        return f" at the log line `{place}`"
+    return f" at the event {place}" if event.startswith(SAID) else ""

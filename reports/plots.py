@@ -169,7 +169,8 @@ def png_bytes(figure: Figure) -> bytes:
 
 def _latency_ms(operations: pd.DataFrame) -> Floats:
     """At least 1 µs, so that it fits on a logarithmic axis."""
-    return np.maximum(operations["latency_ns"].to_numpy(np.float64), 1_000) / 1e6
+    latency_ns: Floats = operations["latency_ns"].to_numpy(np.float64)
+    return np.maximum(latency_ns, 1_000) / 1e6
 
 
 def _time_axis(panel: Axes, model: RunModel) -> None:

@@ -13,7 +13,7 @@ from reports.explain import Reader, Remark
 from reports.model import ProtocolEvent, RunModel, load
 from reports.operations import operation_diagram, operation_text
 from reports.page import violations
-from reports.spacetime import STEPS_AT_MOST, Arrow, Durable, _beside, diagram, run_time
+from reports.spacetime import STEPS_AT_MOST, Arrow, Durable, _clear_of_notes, diagram, run_time
 
 MakeRun = Callable[..., Path]
 A = (Command(0, 0, 0, "write", "k", "a"),)
@@ -127,10 +127,10 @@ def test_forgotten_promise_diagram_shows_the_ballots_election(make_run: MakeRun)
 
 def test_arrow_ends_before_the_disk_note() -> None:
     beside = (Durable(500.0, 100.0, "disk 1.1"),)
-    assert _beside(Arrow(100.0, 60.0, 489.0, 101.0, False, ""), beside).x2 == beside[0].left - 2
-    assert _beside(Arrow(489.0, 99.0, 100.0, 140.0, False, ""), beside).x1 == beside[0].left - 2
+    assert _clear_of_notes(Arrow(100.0, 60.0, 489.0, 101.0, False, ""), beside).x2 == beside[0].left - 2
+    assert _clear_of_notes(Arrow(489.0, 99.0, 100.0, 140.0, False, ""), beside).x1 == beside[0].left - 2
     for elsewhere in (Arrow(100.0, 60.0, 489.0, 160.0, False, ""), Arrow(900.0, 60.0, 511.0, 100.0, False, "")):
-        assert _beside(elsewhere, beside) == elsewhere
+        assert _clear_of_notes(elsewhere, beside) == elsewhere
 
 
 def test_fault_step_shows_its_number_and_description() -> None:

@@ -45,9 +45,8 @@ def _missing(case: Case) -> list[Violation]:
             continue
         execution = execution_of.get(call.index)
         if call.type == "ok" and execution is None and call.index not in case.acknowledged:
-            found.append(
-                about_call("witness/answer-without-slot", f"{call.name} was answered, but no slot executed it", call)
-            )
+            sentence = f"{call.name} was answered, but no slot executed it"
+            found.append(about_call("witness/answer-without-slot", sentence, call))
         elif call.type == "fail" and execution is not None:
             sentence = f"{call.name} was reported as failed, but slot {execution.slot} executed it"
             found.append(about_call("witness/failed-but-executed", sentence, call, execution.slot))
