@@ -7,16 +7,19 @@ import math
 
 from nemesis.aliases import LEADER
 from nemesis.draws import weighted
+from nemesis.sites import CODE
 from nemesis.storm import stimuli
 from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS, ISOLATED, LAGGING
-from nemesis.storm.episode import BACKGROUND, FOLLOW_UP, STIMULUS, STRIKE, Episode
+from nemesis.storm.episode import BACKGROUND, CRASHES, FOLLOW_UP, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
 from nemesis.storm.memory import LINES_KNOWN, QUIET, STEADY, SURGE
 from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STIMULI, Stimulus
-from nemesis.storm.strikes import STALL, class_of, stall_at_lines, strike
+from nemesis.storm.strikes import STALL, STALL_AND_CRASH, class_of, stall_at_lines, strike
 
 ENUMERATING = 0.3
 """The largest share of episodes that cut the power at an untried file site."""
+AT_LINES = 0.14
+"""The largest share that stall threads at untried source lines, and then crash their nodes."""
 USUAL_COST = 100
 """Of an episode, in client operations."""
 NEVER_STRUCK = 4.0
@@ -30,15 +33,16 @@ WITH_LINES = 5.0
 
 def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     """Write an episode, and return the name of its follow-up. ``action``: the stimulus must be this action, on this node."""
-    name = episode.stimulus = f"{ACTION} {action[0]}" if action else _choose_stimulus(episode)
+    at_lines = not action and _crashes_at_lines(episode)
+    name = episode.stimulus = f"{ACTION} {action[0]}" if action else STEADY if at_lines else _choose_stimulus(episode)
     stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.5)
     surveyed = name in episode.knowledge.known.observed
     alone = stimulus.alone if surveyed else 0.6
-    if episode.enumerating:
-        episode.strike = "power"
+    if episode.enumerating or at_lines:
+        episode.strike = STALL if at_lines else "power"
     elif episode.choose(f"strike in {name}", {"no": alone, "yes": 1 - alone}) == "yes":
         episode.strike = _choose_strike(episode)
-    follow_up = _choose_follow_up(episode)
+    follow_up = RESTART if at_lines else _choose_follow_up(episode)
     backgrounds = _choose_backgrounds(episode, stimulus, follow_up) if surveyed or episode.strike else []
     episode.lagging = LAGGING in backgrounds
     episode.context = " with ".join([name, *[one for one in backgrounds if one != CALM][:1]])
@@ -80,8 +84,6 @@ def _choose_stimulus(episode: Episode) -> str:
     actions = episode.offer.actions if episode.has(ACTION) else ()
     shares = {name: UNDOING_NOTHING if name in episode.offer.undoes else 1.0 for name in actions}
     weights |= {f"{ACTION} {name}": ACTIONS_WEIGHT * share / sum(shares.values()) for name, share in shares.items()}
-    if _knows_lines(episode):
-        weights[STEADY] *= 1.5
     if QUIET in weights and SURGE not in weights:  # only time makes writes pile up then
         weights[QUIET] *= 6
     weights = {name: weight * _cheapness(episode, name) for name, weight in weights.items()}
@@ -89,7 +91,6 @@ def _choose_stimulus(episode: Episode) -> str:
     gains = {name: sum(episode.knowledge.crash_points(name).values()) for name in weights if episode.has("power")}
     if episode.chance(min(ENUMERATING, max(gains.values(), default=0) / 6)):
         name = weighted(episode.draw, {name: gain * _cheapness(episode, name) ** 4 for name, gain in gains.items()})
-        episode.knowledge.note(f"stimulus: {name}")
         episode.enumerating = True
         return name
     return episode.choose("stimulus", weights)
@@ -98,12 +99,22 @@ def _choose_stimulus(episode: Episode) -> str:
 def _cheapness(episode: Episode, stimulus: str) -> float:
     """What is expensive for this system is done less often."""
     count = episode.knowledge.count
-    return math.sqrt((count(f"stimulus: {stimulus}") + 1) / (count(f"cost: {stimulus}") + USUAL_COST))
+    return math.sqrt((count(f"played: {stimulus}") + 1) / (count(f"cost: {stimulus}") + USUAL_COST))
 
 
 def _knows_lines(episode: Episode) -> bool:
     """With one processor, runtimes such as Go's run nothing else while a thread is stalled."""
     return episode.knowledge.count(LINES_KNOWN) > 0 and episode.offer.processors > 1
+
+
+def _crashes_at_lines(episode: Episode) -> bool:
+    """Source lines are crash points like file operations, but far more numerous. They get a share until most are tried."""
+    if not (_knows_lines(episode) and episode.has(STALL) and episode.has(*CRASHES)):
+        return False
+    memory = episode.knowledge.known
+    lines = [site for site in memory.sites.get(STEADY, ()) if site.startswith(CODE)]
+    untried = sum(STALL_AND_CRASH not in memory.strikes.get(line, ()) for line in lines)
+    return untried > 0 and episode.chance(AT_LINES * untried / len(lines))
 
 
 def _choose_strike(episode: Episode) -> str:
@@ -112,7 +123,7 @@ def _choose_strike(episode: Episode) -> str:
         for kind, weight in episode.kinds.items()
     }
     if STALL in weights and _knows_lines(episode):
-        weights[STALL] *= WITH_LINES * (5 if episode.stimulus == STEADY else 1)
+        weights[STALL] *= WITH_LINES
     kind = episode.choose(f"kind in {episode.stimulus}{', with lines' * _knows_lines(episode)}", weights)
     episode.knowledge.note(f"strike: {kind}")
     return kind

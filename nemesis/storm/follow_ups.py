@@ -24,6 +24,7 @@ def restart_it(episode: Episode) -> None:
     kind, after_ns = episode.crash_kind(), episode.beats(0.25, 0.9)
     if episode.strike == STALL and episode.has("kill") and episode.chance(0.5):
         kind = "kill"  # keeps what the other threads have written meanwhile
+    after_ns += episode.beat_ns // 5 if episode.struck else 0  # the stalls begin one after the other
     for event in [f"agent {node} {STRUCK}" for node in episode.struck] or [STRUCK]:
         episode.add(kind, "it", episode.downtime() // 4, on=event, after_ns=after_ns)
 

@@ -334,7 +334,9 @@ class StormScheduler(LivePlan):
                 yield from self._finish(running)
         cost = self._client_totals().get("invoke", invoked) - invoked
         cost += (self._now_ns - running.from_ns) // IDLE_NS + running.restarts * RESTART_COST
-        self._knowledge.add(Memory(episodes=1, tried={f"cost: {episode.stimulus}": cost}))
+        self._knowledge.add(
+            Memory(episodes=1, tried={f"cost: {episode.stimulus}": cost, f"played: {episode.stimulus}": 1})
+        )
 
     def _wake_at(self, time_ns: int) -> bool:
         self._tick_ns = min(self._tick_ns, time_ns) if self._now_ns < time_ns else self._tick_ns

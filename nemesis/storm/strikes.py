@@ -139,7 +139,7 @@ def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
             # One after the other: a stall early in a pipeline would keep the work from all later lines.
             armed_ns = at_ns + steady * number * episode.beat_ns // 12
             until: dict[str, Any] = {"until": f"agent {node} {FAULT}{FOLLOW_UP}"} if before_crash else {}
-            length_ns = episode.beat_ns if before_crash else episode.beats(0.02, 1)
+            length_ns = 3 * episode.beat_ns // 2 if before_crash else episode.beats(0.02, 1)
             episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=armed_ns, **until)
             episode.struck += [] if node in episode.struck else [node]
     if episode.struck:
