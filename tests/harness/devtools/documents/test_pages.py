@@ -52,8 +52,7 @@ def test_every_page_is_reachable_from_the_readme() -> None:
         found |= new
         links = {page.parent / target for page in new for target, _ in LINK.findall(page.read_text(encoding="utf-8"))}
         new = {link.resolve() for link in links if link.suffix == ".md"} - found
-    printed_by_old_releases = {DOCS / "track-record.md"}
-    assert set(EVERY_PAGE) - found <= printed_by_old_releases
+    assert set(EVERY_PAGE) - found == set()
 
 
 @pytest.mark.parametrize("page", EVERY_PAGE, ids=[path.name for path in EVERY_PAGE])
