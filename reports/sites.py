@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness.record.search_files import Step, read_search, read_sites
 from nemesis.sites import CODE, FILE
-from nemesis.storm.memory import STEADY, Memory
+from nemesis.storm.memory import PLAYED, STEADY, Memory
 
 COLUMNS_AT_MOST = 9
 """Less frequent fault kinds share one column."""
@@ -78,9 +78,7 @@ def reached(directory: Path) -> Reached | None:
     progress = search.progress if search else []
     columns, rows = _table(memory)
     lines = {site for site in memory.all_sites() if site.startswith(CODE)}
-    chosen = {
-        key.removeprefix("stimulus: "): count for key, count in memory.tried.items() if key.startswith("stimulus: ")
-    }
+    chosen = {key.removeprefix(PLAYED): count for key, count in memory.tried.items() if key.startswith(PLAYED)}
     return Reached(
         memory.episodes,
         columns,

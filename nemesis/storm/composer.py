@@ -12,7 +12,7 @@ from nemesis.storm import stimuli
 from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS, ISOLATED, LAGGING
 from nemesis.storm.episode import BACKGROUND, CRASHES, FOLLOW_UP, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
-from nemesis.storm.memory import LINES_KNOWN, QUIET, STEADY, SURGE
+from nemesis.storm.memory import LINES_KNOWN, PLAYED, QUIET, STEADY, SURGE
 from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STIMULI, Stimulus
 from nemesis.storm.strikes import STALL, STALL_AND_CRASH, class_of, stall_at_lines, strike
 
@@ -93,13 +93,13 @@ def _choose_stimulus(episode: Episode) -> str:
         name = weighted(episode.draw, {name: gain * _cheapness(episode, name) ** 4 for name, gain in gains.items()})
         episode.enumerating = True
         return name
-    return episode.choose("stimulus", weights)
+    return episode.choose("free choice of stimulus", weights)
 
 
 def _cheapness(episode: Episode, stimulus: str) -> float:
     """What is expensive for this system is done less often."""
     count = episode.knowledge.count
-    return math.sqrt((count(f"played: {stimulus}") + 1) / (count(f"cost: {stimulus}") + USUAL_COST))
+    return math.sqrt((count(PLAYED + stimulus) + 1) / (count(f"cost: {stimulus}") + USUAL_COST))
 
 
 def _knows_lines(episode: Episode) -> bool:

@@ -15,6 +15,8 @@ SUBJECT, LEADING, SUCCESSOR, OTHER = "subject", "leader", "successor", "other"
 """The role of a node in an episode: the one that the stimulus acts on, the leader before it or after it, or any other."""
 LINES_KNOWN = "lines known"
 """In ``Memory.tried`` once source lines have been observed."""
+PLAYED = "stimulus: "
+"""Followed by a stimulus, the key in ``Memory.tried`` that counts its episodes."""
 TIMES_KEPT = 15
 MOST_SITES = 30_000
 """Limit on the sites of one context."""

@@ -31,7 +31,7 @@ from nemesis.storm import follow_ups
 from nemesis.storm.composer import compose, single
 from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRIKE, Episode, Offer
 from nemesis.storm.live_plan import SOON_NS, LivePlan
-from nemesis.storm.memory import LEADING, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
+from nemesis.storm.memory import LEADING, PLAYED, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
 from nemesis.storm.stimuli import ACTION, CHURN, ELECTION
 from nemesis.storm.strikes import aftermath
 from nemesis.storm.survey import Survey
@@ -334,9 +334,7 @@ class StormScheduler(LivePlan):
                 yield from self._finish(running)
         cost = self._client_totals().get("invoke", invoked) - invoked
         cost += (self._now_ns - running.from_ns) // IDLE_NS + running.restarts * RESTART_COST
-        self._knowledge.add(
-            Memory(episodes=1, tried={f"cost: {episode.stimulus}": cost, f"played: {episode.stimulus}": 1})
-        )
+        self._knowledge.add(Memory(episodes=1, tried={f"cost: {episode.stimulus}": cost, PLAYED + episode.stimulus: 1}))
 
     def _wake_at(self, time_ns: int) -> bool:
         self._tick_ns = min(self._tick_ns, time_ns) if self._now_ns < time_ns else self._tick_ns

@@ -194,7 +194,7 @@ STIMULI = {
     SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
     ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.2),
     CHURN: Stimulus(leader_churn, 3.6, OUTAGES, alone=0.8, takes_minority=True),
-    "congestion": Stimulus(congestion, 2.0, ("delay",), alone=0.6, takes_minority=True),
+    "congestion": Stimulus(congestion, 3.0, ("delay",), alone=0.6, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
     "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),

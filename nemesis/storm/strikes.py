@@ -68,7 +68,8 @@ def _triggers(episode: Episode, kind: str, context: str, node: str = "", most: i
     if not sites:
         return []
     sites |= {moment: {OTHER: (1, 12), LEADING: (1, 12)} for moment in episode.offer.moments}
-    weights, triggers = _weights(episode, kind, context, sites), []
+    weights = _weights(episode, kind, context, sites)
+    triggers: list[str] = []
     rare = {site for site in weights if site in known and episode.knowledge.reach(context, site) < 1}
     while weights and len(triggers) < most:
         site = weighted(episode.draw, weights)
@@ -208,7 +209,7 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
     if kind == "partition" and (brief or episode.chance(0.9)):
         when["params"] = {"shape": episode.pick(("isolate", "isolate", "one_way"))}
     length_ns = _length(episode, kind, brief)
-    for one in triggers or [trigger]:
+    for one in (trigger, *triggers[1:]):
         params = when.get("params")
         if kind == "power" and (site := event_of(one)).startswith(_WRITES):  # only then is there much to tear
             params = {"unsynced": episode.choose(f"unsynced at {site}", {"lost": 1.0, "torn": 1.0})}
