@@ -191,7 +191,7 @@ class Stimulus(msgspec.Struct, frozen=True):
 STIMULI = {
     STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
     QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
-    SURGE: Stimulus(surge, 1.5, ("surge",), nodes=1, alone=0.02),
+    SURGE: Stimulus(surge, 2.2, ("surge",), nodes=1, alone=0.02),
     ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.2),
     CHURN: Stimulus(leader_churn, 3.6, OUTAGES, alone=0.8, takes_minority=True),
     "congestion": Stimulus(congestion, 3.0, ("delay",), alone=0.6, takes_minority=True),
