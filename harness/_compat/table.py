@@ -227,37 +227,28 @@ NAMES = {
     "harness.backends.real_time": _renamed("ProcessWorld=RealTimeBackend")
     | {"WorldError": "harness.backends.contract:BackendError"},
     "harness.checkers.blackbox.consistency": _now_in("harness._compat.retired", "LATE_COUNTER"),
-    "harness.checkers.blackbox.facts": {"LAST_BLOWS": "FINAL_FAULTS", "last_blow": "final_fault"},
-    "harness.checkers.blackbox.protocol": {
-        "COMPLAINS": "ERROR_LINE",
-        "LOOKED_AT": "LOG_LINES_SEARCHED",
-        "TRIES": "MIN_ATTEMPTS",
-        "WRONG": "BAD_ANSWER",
-    },
+    "harness.checkers.blackbox.facts": _renamed("LAST_BLOWS=FINAL_FAULTS last_blow=final_fault"),
+    "harness.checkers.blackbox.protocol": _renamed(
+        "COMPLAINS=ERROR_LINE LOOKED_AT=LOG_LINES_SEARCHED TRIES=MIN_ATTEMPTS WRONG=BAD_ANSWER"
+    ),
     "harness.checkers.blackbox.recovery": {"LOSES_ITS_DISK": "LOSES_DATA"},
-    "harness.checkers.blackbox.set_up": {"REACH_DISKS": "DISK_FAULTS", "SURELY": "MIN_FAILURES"},
+    "harness.checkers.blackbox.set_up": _renamed("REACH_DISKS=DISK_FAULTS SURELY=MIN_FAILURES"),
     "harness.checkers.case": {"MOST_VIOLATIONS": "MAX_VIOLATIONS"},
     "harness.checkers.linearizability.backtracking": {"Waiting": "Postponed"},
-    "harness.checkers.linearizability.choice": {
-        "COUNTS": "COUNTER_FUNCTIONS",
-        "OTHER_STEPS": "OTHER_MODEL_STEPS",
-        "settle": "compare_other_models",
-        "strange_transaction": "malformed_transaction",
-    },
-    "harness.checkers.linearizability.configurations": {"Extras": "Debts", "owed": "debt_count"},
-    "harness.checkers.linearizability.encode": {"Direct": "EncodingViolation", "follow": "split_text"},
-    "harness.checkers.linearizability.explain": {
-        "DATES": "DATES_FROM_NS",
-        "MOST_OPERATIONS": "MAX_OPERATIONS",
-        "at": "format_time",
-        "of_direct": "encoding_violation",
-        "of_finding": "zones_violation",
-        "of_search": "search_violation",
-    },
+    "harness.checkers.linearizability.choice": _renamed(
+        "COUNTS=COUNTER_FUNCTIONS OTHER_STEPS=OTHER_MODEL_STEPS settle=compare_other_models "
+        "strange_transaction=malformed_transaction"
+    ),
+    "harness.checkers.linearizability.configurations": _renamed("Extras=Debts owed=debt_count"),
+    "harness.checkers.linearizability.encode": _renamed("Direct=EncodingViolation follow=split_text"),
+    "harness.checkers.linearizability.explain": _renamed(
+        "DATES=DATES_FROM_NS MOST_OPERATIONS=MAX_OPERATIONS at=format_time of_direct=encoding_violation "
+        "of_finding=zones_violation of_search=search_violation"
+    ),
     "harness.checkers.linearizability.frontier": {"Structure": "Snapshot"},
     "harness.checkers.linearizability.history": {"MOST_SHOWN": "MAX_CHARACTERS_SHOWN"},
-    "harness.checkers.linearizability.models.invariant": {"Broken": "RuleViolation", "OwnCheck": "InvariantModel"},
-    "harness.checkers.linearizability.models.semaphore": {"fewest": "fewest_permits", "stuck_at": "first_impossible"},
+    "harness.checkers.linearizability.models.invariant": _renamed("Broken=RuleViolation OwnCheck=InvariantModel"),
+    "harness.checkers.linearizability.models.semaphore": _renamed("fewest=fewest_permits stuck_at=first_impossible"),
     "harness.checkers.linearizability.models.stale_counter": {"MOST_SUMS": "MAX_SUMS"},
     "harness.checkers.linearizability.queues": {"guess_taken": "guess_dequeued"},
     "harness.checkers.linearizability.recorded": {"ANSWERS_NOTHING": "WITHOUT_RESULT"},
@@ -266,35 +257,24 @@ NAMES = {
         "FORGET_STATES": "MAX_CACHED_STATES",
     }
     | _now_in("harness.checkers.linearizability.configurations", "Path"),
-    "harness.checkers.linearizability.shrink": {
-        "Judge": "IsIllegal",
-        "MOST_LISTED": "MAX_LISTED",
-        "condensed": "shrink_result",
-    },
+    "harness.checkers.linearizability.shrink": _renamed(
+        "Judge=IsIllegal MOST_LISTED=MAX_LISTED condensed=shrink_result"
+    ),
     "harness.checkers.linearizability.zones": {"RULE_ONE_IN": "LINKS_PER_RULER"},
-    "harness.checkers.recorded.evidence": {"KEEPS_AWAY": "DISABLING_KINDS", "LEAST_WINDOW_NS": "MIN_WINDOW_NS"},
-    "harness.checkers.recorded.linearizable": {"around": "context_of", "judge_history": "check_history"},
-    "harness.checkers.registry": {
-        "OF_MAELSTROM": "MAELSTROM_CHECK",
-        "OUTSIDE": "BLACK_BOX_CHECKS",
-        "judge_case": "check_case",
-    }
+    "harness.checkers.recorded.evidence": _renamed("KEEPS_AWAY=DISABLING_KINDS LEAST_WINDOW_NS=MIN_WINDOW_NS"),
+    "harness.checkers.recorded.linearizable": _renamed("around=context_of judge_history=check_history"),
+    "harness.checkers.registry": _renamed("OF_MAELSTROM=MAELSTROM_CHECK OUTSIDE=BLACK_BOX_CHECKS judge_case=check_case")
     | _now_in("harness.paxos.checkers.registry", "CHECKERS MODULES SIMULATED"),
-    "harness.checkers.transactions.cycles": {
-        "MOST_LOOKED_AT": "MAX_EDGES_FOLLOWED",
-        "shortest_apart": "shortest_nonadjacent",
-    },
-    "harness.checkers.transactions.explain": {
-        "MEANS": "MEANINGS",
-        "broken_told": "describe_violated",
-        "levels_told": "describe_levels",
-    },
-    "harness.checkers.transactions.graph": {"FEW": "SMALL_GROUP", "left_over": "nodes_behind_cycles"},
-    "harness.checkers.transactions.levels": {
-        "BREAKS": "WEAKEST_VIOLATED",
-        "Judgement": "LevelResults",
-        "judge": "check_levels",
-    }
+    "harness.checkers.transactions.cycles": _renamed(
+        "MOST_LOOKED_AT=MAX_EDGES_FOLLOWED shortest_apart=shortest_nonadjacent"
+    ),
+    "harness.checkers.transactions.explain": _renamed(
+        "MEANS=MEANINGS broken_told=describe_violated levels_told=describe_levels"
+    ),
+    "harness.checkers.transactions.graph": _renamed("FEW=SMALL_GROUP left_over=nodes_behind_cycles"),
+    "harness.checkers.transactions.levels": _renamed(
+        "BREAKS=WEAKEST_VIOLATED Judgement=LevelResults judge=check_levels"
+    )
     | _now_in("harness._compat.retired", "ONLY_DIRTY breaks_read_uncommitted"),
     "harness.checkers.transactions.observed": {"Oddity": "Anomaly"},
     "harness.checkers.transactions.witness": _now_in("harness._compat.retired", "ROUNDS has_legal_order"),
@@ -343,6 +323,7 @@ NAMES = {
     | _now_in("harness.commands.campaign_output", "SITUATIONS_AT_MOST")
     | _now_in("harness.commands.progress", "PLAIN_EVERY_S"),
     "harness.devtools.calibration": {"Figured": "Slowdown", "SLOWER": "REAL_SLOWDOWNS"},
+    "harness.devtools.compare": {"RUN_ENDS_S": "RUN_TIMEOUT_S", "VIRTUAL_ENDS_S": "VIRTUAL_TIMEOUT_S"},
     "harness.devtools.costs": {"ANSWER_S": "TIMEOUT_S", "PRICES": "COST_FIELDS"},
     "harness.devtools.documents.rules": {"judges": "checkers_with_rules"},
     "harness.devtools.documents.tables": {"markdown": "markdown_table"},
@@ -358,24 +339,20 @@ NAMES = {
         "GATE_TRIES": "harness.devtools.known_bugs.trial:REAL_TIME_RUNS",
         "told": "describe",
     },
-    "harness.histories.answers": {
-        "loose": "nil_reads_as_unknown",
-        "other_steps": "step_mismatch",
-        "take_answer": "apply_completion",
-    },
+    "harness.devtools.revisions": {"ANSWER_S": "PROBE_TIMEOUT_S"},
+    "harness.histories.answers": _renamed(
+        "loose=nil_reads_as_unknown other_steps=step_mismatch take_answer=apply_completion"
+    ),
     "harness.histories.edn": {"events": "harness.histories.jepsen_edn:client_events"}
     | _now_in("harness._compat.retired", "MOST_SHAPES"),
     "harness.histories.etcd_report": {"tells": "matches"},
-    "harness.histories.events": {
-        "MOST_NOTES": "MAX_NOTES",
-        "NO_CLIENTS": "NEMESIS_NAMES",
-        "of_one_client": "harness.histories.pairing:assign_processes",
-    }
-    | _now_in("harness._compat.retired", "checked_type")
+    "harness.histories.events": _renamed("MOST_NOTES=MAX_NOTES NO_CLIENTS=NEMESIS_NAMES")
+    | {"of_one_client": "harness.histories.pairing:assign_processes"}
     | _now_in("harness.checkers.linearizability.registers", "READS STEPS is_transaction")
+    | _now_in("harness._compat.retired", "checked_type")
     | _now_in("harness.histories.pairing", "collect"),
     "harness.histories.faults": {"told": "summarize"},
-    "harness.histories.fields": {"SPELLED": "ROLE_BY_NAME", "plain": "normalize_name", "told_fields": "infer_fields"},
+    "harness.histories.fields": _renamed("SPELLED=ROLE_BY_NAME plain=normalize_name told_fields=infer_fields"),
     "harness.histories.files": {
         "LOOK_AT": "harness.histories.keys:SAMPLE_EVENTS",
         "LOOK_INTO": "harness.histories.source:HEAD",
@@ -385,40 +362,29 @@ NAMES = {
     | _now_in("harness.histories.reader", "FORMATS read_history sniff")
     | _now_in("harness.histories.source", "GZIP"),
     "harness.histories.flatten": {"unfolded": "flatten_records"},
-    "harness.histories.interpretation": {
+    "harness.histories.interpretation": _renamed(
+        "loose_read=nil_read_as_unknown numbers_as_texts=unify_numbers_and_strings other_readings=legal_interpretations"
+    )
+    | {
         "COUNTS": "harness.checkers.linearizability.choice:COUNTER_FUNCTIONS",
-        "loose_read": "nil_read_as_unknown",
-        "numbers_as_texts": "unify_numbers_and_strings",
-        "other_readings": "legal_interpretations",
         "strange_transaction": "harness.checkers.linearizability.choice:malformed_transaction",
     }
     | _now_in("harness.checkers.linearizability.choice", "ANY guess_model init_of make_model"),
-    "harness.histories.jepsen_edn": {"event_of": "to_event", "of_file": "read_blocks", "quick_vector": "parse_vector"},
+    "harness.histories.jepsen_edn": _renamed("event_of=to_event of_file=read_blocks quick_vector=parse_vector"),
     "harness.histories.jepsen_log": {"tells": "matches"},
-    "harness.histories.keys": {
-        "LOOK_AT": "SAMPLE_EVENTS",
-        "begin": "first_events",
-        "values_bear_keys": "values_have_keys",
-    },
-    "harness.histories.long_registers": {"Broken": "IllegalKey", "judge_registers": "check_registers"},
+    "harness.histories.keys": _renamed("LOOK_AT=SAMPLE_EVENTS begin=first_events values_bear_keys=values_have_keys"),
+    "harness.histories.long_registers": _renamed("Broken=IllegalKey judge_registers=check_registers"),
     "harness.histories.native": {"LOOK_AT": "SAMPLE_LINES"},
-    "harness.histories.order": {"Tally": "OrderTracker", "settled": "choose_order"},
+    "harness.histories.order": _renamed("Tally=OrderTracker settled=choose_order"),
     "harness.histories.pairing": {"of_one_client": "assign_processes"},
     "harness.histories.prefixed": {"tells": "matches"},
-    "harness.histories.reader": {
-        "Given": "ReadOptions",
-        "look": "peek",
-        "of_clients": "drop_anonymous_events",
-        "told_format": "detect_format",
-    },
-    "harness.histories.records": {"LOOK_AT": "SAMPLE_RECORDS", "fields_of": "require_fields"}
+    "harness.histories.reader": _renamed(
+        "Given=ReadOptions look=peek of_clients=drop_anonymous_events told_format=detect_format"
+    ),
+    "harness.histories.records": _renamed("LOOK_AT=SAMPLE_RECORDS fields_of=require_fields")
     | _now_in("harness.histories.outcomes", "MISSING NO NOTHING YES"),
-    "harness.histories.source": {
-        "Stored": "HistorySource",
-        "chosen": "choose_files",
-        "told_encoding": "detect_encoding",
-    },
-    "harness.histories.table": {"LOOK_AT": "MAX_HEADER_LINE", "tells": "matches"},
+    "harness.histories.source": _renamed("Stored=HistorySource chosen=choose_files told_encoding=detect_encoding"),
+    "harness.histories.table": _renamed("LOOK_AT=MAX_HEADER_LINE tells=matches"),
     "harness.histories.task": {"Task": "ReadTask"},
     "harness.maelstrom.command_line": {"BYTE_ORDER_MARK": "BOM_UTF8"},
     "harness.maelstrom.messages": {"why_wrong": "explain_malformed"},
@@ -445,9 +411,9 @@ NAMES = {
     "harness.paxos.checkers.memory_damage": {"CURED": "REPAIRS", "RottenTimes": "DamagePeriods"},
     "harness.paxos.hypothesis_machine": _renamed("SteppedWorld=SteppedSimulation"),
     "harness.paxos.mutation.matrix": {
+        "DEEPER": "ROUND_FACTOR",
         "PORTFOLIO_BASES": "PORTFOLIO_TRIALS",
         "SINGLE_BASES": "OTHER_TRIALS",
-        "DEEPER": "ROUND_FACTOR",
     }
     | _now_in("harness.paxos.mutation.state", "bare read_trials")
     | _now_in("harness.paxos.mutation.summary", "MatrixRow versions")
@@ -468,18 +434,16 @@ NAMES = {
     "harness.paxos.strategies.reads": {"way_drawn": "read_mode_of"},
     "harness.record.availability": {"WINDOWS_AT_MOST": "MAX_WINDOWS"},
     "harness.record.merged": {"Say": "Formatter"},
-    "harness.record.own_commit": {"ANSWER_S": "GIT_TIMEOUT_S"},
+    "harness.record.own_commit": _renamed("ANSWER_S=GIT_TIMEOUT_S outside_hooks=git_environment"),
     "harness.record.rows": _now_in("nemesis.evidence", "NOT_LANDED landed"),
-    "harness.devtools.compare": {"RUN_ENDS_S": "RUN_TIMEOUT_S", "VIRTUAL_ENDS_S": "VIRTUAL_TIMEOUT_S"},
-    "harness.regression.decision": {"VirtualMetric": "Metric", "WallMetric": "Metric", "TO_SEE": "MUST_DETECT"},
+    "harness.regression.decision": {"TO_SEE": "MUST_DETECT", "VirtualMetric": "Metric", "WallMetric": "Metric"},
     "harness.regression.gate": {
-        "draw_plans": "generate_plans",
+        "HERE": "FOLDER",
         "KEPT_AT_MOST": "MAX_KEPT_RUNS",
         "SALTS_APART": "SALT_SEED_STEP",
-        "HERE": "FOLDER",
+        "draw_plans": "generate_plans",
     },
-    "harness.regression.plot": {"VERDICT_WORDS_OF_A_GATE": "HEADLINES", "PAIRS_AT_MOST": "MAX_DOTS"},
-    "harness.devtools.revisions": {"ANSWER_S": "PROBE_TIMEOUT_S"},
+    "harness.regression.plot": {"PAIRS_AT_MOST": "MAX_DOTS", "VERDICT_WORDS_OF_A_GATE": "HEADLINES"},
     "harness.regression.text": {"BROKEN_AT_MOST": "MAX_VIOLATIONS"},
     "harness.runs.black_box": _now_in("harness._compat.runs", "SystemRun"),
     "harness.runs.checking": _renamed("judge_run=check_run"),
@@ -505,10 +469,11 @@ NAMES = {
     "harness.systems.postgresql": _now_in("harness._compat.retired", "NOT_ROOT"),
     "harness.workloads.bank": {"MOST": "MAX_AMOUNT"},
     "harness.workloads.counter": {"DownAndUp": "SignedCounting"},
-    "harness.workloads.decisions": {"ASKED_AGAIN": "FINAL_INSTANCES", "OPEN": "OPEN_INSTANCES"},
+    "harness.workloads.decisions": _renamed("ASKED_AGAIN=FINAL_INSTANCES OPEN=OPEN_INSTANCES"),
     "harness.workloads.guarded": {"COMMANDS_A_GROUP": "COMMANDS_PER_GROUP"},
     "harness.workloads.multi_op": {"MAY_OWE": "OVERDRAFT_LIMIT"},
     "harness.workloads.queue": {"TIDE": "PHASE_REQUESTS"},
+    "harness.workloads.workload": {"offers": "missing_methods"},
     "nemesis.adaptive_scheduler": {"PatientConductor": "AdaptiveScheduler"},
     "nemesis.evidence": _now_in("nemesis.faults.messages", "NOBODY_TALKS"),
     "nemesis.faults.disks": {"MET": "AFFECTED_CALLS"},

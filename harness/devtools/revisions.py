@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import HarnessFault, UserError
-from harness.record.own_commit import outside_hooks
+from harness.record.own_commit import git_environment
 
 WORKING_TREE = "."
 PROBE = "import harness, pathlib; print(pathlib.Path(harness.__file__).resolve().parent.parent)"
@@ -90,7 +90,7 @@ def _python(tree: Path, arguments: Sequence[str], timeout_s: float) -> subproces
     return subprocess.run(
         [sys.executable, *arguments],
         cwd=tree,
-        env={**outside_hooks(), "PYTHONPATH": str(tree)},
+        env={**git_environment(), "PYTHONPATH": str(tree)},
         capture_output=True,
         text=True,
         timeout=timeout_s,
@@ -114,4 +114,4 @@ def _git(where: Path, *arguments: str) -> str:
 
 def _run_git(where: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     command = ["git", "-C", str(where), *arguments]
-    return subprocess.run(command, env=outside_hooks(), capture_output=True, text=True, check=False)
+    return subprocess.run(command, env=git_environment(), capture_output=True, text=True, check=False)

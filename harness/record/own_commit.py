@@ -23,7 +23,7 @@ _REPOSITORY_VARIABLES = re.compile(
 """The variables that `git rev-parse --local-env-vars` lists, except those that hold the user's settings."""
 
 
-def outside_hooks() -> dict[str, str]:
+def git_environment() -> dict[str, str]:
     """The environment without the variables that tie git to one repository."""
     return {name: value for name, value in os.environ.items() if not _REPOSITORY_VARIABLES.fullmatch(name)}
 
@@ -44,7 +44,7 @@ def own_commit() -> str:
 
 
 def _git(*arguments: str) -> str:
-    command, env = ["git", *arguments], outside_hooks()
+    command, env = ["git", *arguments], git_environment()
     return subprocess.run(
         command, cwd=PACKAGE_ROOT, env=env, capture_output=True, text=True, timeout=GIT_TIMEOUT_S
     ).stdout.strip()

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from harness.files import write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, ShrinkFacts
 from harness.search.runner import Attempt, runner_for
 from harness.search.shrink import ShrinkResult
@@ -17,9 +18,8 @@ REAL_TIME_TRIES = 5
 
 def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
     """Atomically, since it is rewritten after every improvement."""
-    path, scratch = directory / "shrunk.json", directory / "shrunk.json.tmp"
-    scratch.write_bytes(encode_plan(plan))
-    return scratch.replace(path)
+    write_atomically(path := directory / "shrunk.json", encode_plan(plan))
+    return path
 
 
 def write_shrunk(result: ShrinkResult, directory: Path) -> tuple[Path, Path]:

@@ -10,7 +10,7 @@ A workload is a small class in ``harness/workloads/`` or in a user's file::
         def next(self, client):
             return Request("add", "votes", (self.unique(),)) if self.draw() < 0.5 else Request("members", "votes")
 
-A system's client object has plain methods, which may block, and ``call_client`` calls them. An exception named ``Refused``
+A system's client object has plain methods, which may block, and ``ask`` calls them. An exception named ``Refused``
 means that the operation definitely did not happen; after any other one it may have happened.
 """
 
@@ -172,6 +172,6 @@ def ask(client: object, request: Request) -> Any:
     return method(*([] if request.key is None else [request.key]), *request.arguments)
 
 
-def offers(client: object, workload: type[Workload]) -> list[str]:
+def missing_methods(client: object, workload: type[Workload]) -> list[str]:
     """The methods that the workload needs and the client lacks."""
     return [name for name in workload.needs if not callable(getattr(client, name.replace("-", "_"), None))]

@@ -13,7 +13,7 @@ from harness.record.own_commit import own_commit
 
 def git(where: Path, *words: str) -> str:
     command = ["git", "-C", str(where), "-c", "user.name=t", "-c", "user.email=t@example.org", *words]
-    return subprocess.run(command, check=True, capture_output=True, text=True, env=asked.outside_hooks()).stdout
+    return subprocess.run(command, check=True, capture_output=True, text=True, env=asked.git_environment()).stdout
 
 
 @pytest.fixture

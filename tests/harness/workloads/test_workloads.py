@@ -9,7 +9,7 @@ import pytest
 
 from harness.errors import UserError
 from harness.workloads.catalogue import WORKLOADS, find_workload
-from harness.workloads.workload import METHODS, Request, Workload, ask, offers
+from harness.workloads.workload import METHODS, Request, Workload, ask, missing_methods
 from tests.harness.workloads.memory_system import MemorySystem
 
 
@@ -17,7 +17,7 @@ from tests.harness.workloads.memory_system import MemorySystem
 def test_workload_calls_only_the_methods_it_declares(name: str) -> None:
     workload = WORKLOADS[name](random.Random(1).random, "a", 1)
     system = MemorySystem()
-    assert offers(system, WORKLOADS[name]) == []
+    assert missing_methods(system, WORKLOADS[name]) == []
     asked = set()
     for _ in range(300):
         request = workload.next(0)
@@ -43,7 +43,7 @@ def test_every_written_value_is_unique() -> None:
 
 
 def test_missing_client_method_is_reported() -> None:
-    assert offers(object(), WORKLOADS["bank"]) == ["transfer", "balances"]
+    assert missing_methods(object(), WORKLOADS["bank"]) == ["transfer", "balances"]
 
 
 def test_request_value_matches_the_history_format() -> None:
