@@ -20,7 +20,7 @@ from harness.backends.virtual.messages import Program, Setup
 from harness.backends.virtual.support import why_not
 from harness.errors import UserError
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND, load_plan
 
 SYSTEMS = ("raft_kv", "etcd", "redis", "nats", "pysyncobj", "antietcd", "postgresql", "zookeeper")
@@ -47,7 +47,7 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
 
 
 def _run(system: str, seed: int, seconds: int, store: Path) -> tuple[Path, dict[str, Any]]:
-    plan = plan_for(Asked(system=system, seed=seed, duration_ns=seconds * SECOND, rate=RATE, virtual=True))
+    plan = plan_for(PlanOptions(system=system, seed=seed, duration_ns=seconds * SECOND, rate=RATE, virtual=True))
     done = execute(plan, store, backend="virtual", adaptive=True, report=False)
     return done.directory, dict(done.results.environment)
 

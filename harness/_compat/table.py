@@ -143,6 +143,11 @@ MODULES = {
     "harness.verdict": "harness.checkers.verdict",
     "harness.workloads.mixed": "harness.paxos.workload",
     "harness.worlds": "harness.backends",
+    "harness.worlds.set_up": "harness.backends.startup",
+    "harness.worlds.same_code": "harness.backends.python_command",
+    "harness.worlds.real.orders": "harness.paxos.backends.real.messages",
+    "harness.worlds.real.cluster": "harness.paxos.backends.real.backend",
+    "harness.clients.last_reads": "harness.clients.final_reads",
     "harness.worlds.boxed.orders": "harness.backends.boxes.messages",
     "harness.worlds.lockstep.talk": "harness.paxos.backends.lockstep.messages",
     "harness.worlds.lockstep.world": "harness.paxos.backends.lockstep.simulation",
@@ -195,7 +200,7 @@ NAMES = {
     | _now_in("msgspec.structs", "replace"),
     "harness.backends.boxes.backend": _renamed("BoxedWorld=BoxesBackend ServedWorld=BoxesBackend")
     | _now_in("harness._compat.backends", "GONE_S")
-    | _now_in("harness.backends.endings", "BUG_LINES"),
+    | _now_in("harness.backends.exits", "BUG_LINES"),
     "harness.backends.boxes.disk.control": _renamed("Order=Command decode_order=decode_command"),
     "harness.backends.boxes.disk.plain_folder": _renamed("give_back=export_folder take_in=import_folder"),
     "harness.backends.boxes.namespaces": _renamed(
@@ -284,8 +289,13 @@ NAMES = {
         "REFUSALS": "USER_DISK_ERRORS",
         "ReaderGone": "OutputClosed",
     },
-    "harness.clients.black_box": _renamed("ForeignClients=BlackBoxClients"),
-    "harness.clients.processes": _now_in("harness._compat.retired", "opened"),
+    "harness.clients.black_box": _renamed(
+        "ForeignClients=BlackBoxClients LOOK_S=CHECK_S LOST_MAX=STUCK_MAX NOBODY=NOT_IN_LOAD plain=recordable "
+        "told=describe_exception"
+    ),
+    "harness.clients.final_reads": _renamed("AGAIN_S=RETRY_S LastReads=FinalReads"),
+    "harness.clients.processes": _renamed("ASK_S=POLL_S carry_load=run_load")
+    | _now_in("harness._compat.retired", "opened"),
     "harness.commands.ascii_fallback": {
         "NAME": "HANDLER_NAME",
         "PLAIN": "REPLACEMENTS",
@@ -389,9 +399,12 @@ NAMES = {
     "harness.maelstrom.command_line": {"BYTE_ORDER_MARK": "BOM_UTF8"},
     "harness.maelstrom.messages": {"why_wrong": "explain_malformed"},
     "harness.maelstrom.setting": {"USUAL": "DEFAULTS"},
+    "harness.paxos.backends.lockstep.messages": _renamed("Order=Request decode_order=decode_request"),
     "harness.paxos.backends.lockstep.simulation": _renamed("LockstepWorld=LockstepSimulation"),
-    "harness.paxos.backends.real.cluster": {"WorldError": "harness.backends.contract:BackendError"},
-    "harness.paxos.backends.real.orders": _now_in("harness.backends.launcher", "MESSAGE_BYTES_MAX")
+    "harness.paxos.backends.real.backend": _renamed("RealWorld=ProcessesBackend")
+    | {"WorldError": "harness.backends.contract:BackendError"},
+    "harness.paxos.backends.real.messages": _renamed("Order=Request decode_order=decode_request")
+    | _now_in("harness.backends.launcher", "MESSAGE_BYTES_MAX")
     | _now_in("harness.backends.link_proxy", "SWITCHBOARD_ADDRESS"),
     "harness.paxos.backends.real.power": _now_in(
         "harness.backends.boxes.disk.unsynced", "GARBAGE_BYTES_MAX SECTOR_BYTES"
@@ -403,7 +416,9 @@ NAMES = {
     ),
     "harness.paxos.backends.simulated.faults": _now_in("harness._compat.simulator", "FaultyCluster")
     | _now_in("harness.paxos.backends.simulated.cluster", "RESTART_NS"),
-    "harness.paxos.backends.simulated.seen_messages": _renamed("Hearsay=SeenMessages"),
+    "harness.paxos.backends.simulated.seen_messages": _renamed(
+        "Found=OnViolation Heard=OnReceive Hearsay=SeenMessages Said=OnSend"
+    ),
     "harness.paxos.backends.simulated.simulation": _now_in("harness._compat.simulator", "SimulatedWorld"),
     "harness.paxos.backends.simulated.trial_restarts": _renamed("Rehearsals=TrialRestarts"),
     "harness.paxos.checkers.durability": _now_in("harness.paxos.checkers.positions", "position_after"),
@@ -432,6 +447,7 @@ NAMES = {
     "harness.paxos.strategies.damaged_disk": {"EXPOSED": "WOULD_FORGET"},
     "harness.paxos.strategies.portfolio": {"exposure": "cut_if_unsynced"},
     "harness.paxos.strategies.reads": {"way_drawn": "read_mode_of"},
+    "harness.paxos.workload": _renamed("AT_ONCE=MULTI_KEY HOPES_FOR_NONE=EXPECTS_NONE_SHARE"),
     "harness.record.availability": {"WINDOWS_AT_MOST": "MAX_WINDOWS"},
     "harness.record.merged": {"Say": "Formatter"},
     "harness.record.own_commit": _renamed("ANSWER_S=GIT_TIMEOUT_S outside_hooks=git_environment"),
@@ -445,14 +461,20 @@ NAMES = {
     },
     "harness.regression.plot": {"PAIRS_AT_MOST": "MAX_DOTS", "VERDICT_WORDS_OF_A_GATE": "HEADLINES"},
     "harness.regression.text": {"BROKEN_AT_MOST": "MAX_VIOLATIONS"},
-    "harness.runs.black_box": _now_in("harness._compat.runs", "SystemRun"),
+    "harness.runs.black_box": _renamed("LOOK_AGAIN_NS=REREAD_PAUSE_NS") | _now_in("harness._compat.runs", "SystemRun"),
     "harness.runs.checking": _renamed("judge_run=check_run"),
+    "harness.runs.maelstrom": _renamed("MOST_TOLD=MISTAKES_SHOWN"),
     "harness.runs.run": _now_in("harness._compat.runs", "run_real")
     | _now_in("harness.backends.real_time", "STEP_S STOPPED_NS")
     | _now_in("harness.backends.registry", "BOXED")
-    | _now_in("harness.paxos.backends.real.cluster", "CLIENTS_PER_PROCESS CLIENT_PROCESSES_MAX client_processes")
+    | _now_in("harness.paxos.backends.real.backend", "CLIENTS_PER_PROCESS CLIENT_PROCESSES_MAX client_processes")
     | _now_in("harness.runs.progress", "REPORTED_NS"),
-    "harness.search.campaign": _now_in("harness.paxos.runners", "first_difference must_be_steady notes_of")
+    "harness.runs.system_plan": _renamed("Asked=PlanOptions"),
+    "harness.search.campaign": _now_in("harness.paxos.runners", "first_difference")
+    | {
+        "must_be_steady": "harness.paxos.runners:must_be_deterministic",
+        "notes_of": "harness.paxos.runners:digest_entries",
+    }
     | _now_in("harness.search.pool", "LocalExecutor")
     | _now_in("harness.search.tally", "DIGEST_BYTES")
     | _now_in("harness.search.tasks", "LITTLE_MEMORY run_task seeds"),
@@ -466,7 +488,10 @@ NAMES = {
     )
     | _now_in("harness.search.runner", "Begun HANG_S Move")
     | _now_in("harness.search.tactics", "SHORT_NS"),
+    "harness.systems.find": _renamed("NEARLY=SIMILARITY OURS=DEFAULT_SYSTEM"),
     "harness.systems.postgresql": _now_in("harness._compat.retired", "NOT_ROOT"),
+    "harness.systems.redis": _renamed("Line=Connection"),
+    "harness.systems.system": _renamed("MAY_SAY=OPTIONAL_MEMBERS MUST_SAY=REQUIRED_MEMBERS"),
     "harness.workloads.bank": {"MOST": "MAX_AMOUNT"},
     "harness.workloads.counter": {"DownAndUp": "SignedCounting"},
     "harness.workloads.decisions": _renamed("ASKED_AGAIN=FINAL_INSTANCES OPEN=OPEN_INSTANCES"),
@@ -593,7 +618,7 @@ MEMBERS = {
     "harness.backends.maelstrom.host": _renamed("Host.look_after=watch_load HostDelay.told=quantiles"),
     "harness.backends.maelstrom.program": _renamed("Program.give=send Program.give_more=send_backlog"),
     "harness.backends.maelstrom.silence": _renamed("IdleDetector.look=poll"),
-    "harness.backends.set_up": _renamed("SetUp.hear=record_exit"),
+    "harness.backends.startup": _renamed("SetUp.hear=record_exit"),
     "harness.checkers.case": _renamed(
         "Case.floors_before_cut=compacted_before_cut Case.misled=excused Case.places=clients"
     ),
@@ -611,13 +636,13 @@ MEMBERS = {
     "harness.backends.boxes.backend": _client_members("BoxesBackend"),
     "harness.backends.maelstrom.backend": _client_members("MaelstromBackend"),
     "harness.checkers.roster": {"Roster.learner_majority": "harness._compat.retired:learner_majority"},
+    "harness.clients.black_box": _renamed("BlackBoxClients.look=poll BlackBoxClients.visitor=extra_client"),
     "harness.histories.order": _renamed(
         "OrderTracker.lines_hold=line_order_wins OrderTracker.told_for_lines=line_order_note"
     ),
     "harness.histories.pairing": {"Block.lined": "numbered_events"},
-    "harness.paxos.backends.lockstep.simulation": {
-        "LockstepSimulation.__getattr__": "harness._compat.simulator:in_parts"
-    },
+    "harness.paxos.backends.lockstep.simulation": _renamed("RemoteNode.live_through=apply_effects")
+    | {"LockstepSimulation.__getattr__": "harness._compat.simulator:in_parts"},
     "harness.paxos.backends.simulated.simulation": {"Simulation.__getattr__": "harness._compat.simulator:in_parts"},
     "harness.paxos.hypothesis_machine": _renamed("ClusterMachine.world=simulation"),
     "harness.paxos.oracles.ballots": {"Ballots.show": "mark_seen"},
@@ -625,6 +650,7 @@ MEMBERS = {
     "harness.paxos.oracles.decisions": {"Decisions.standing": "progress"},
     "harness.paxos.oracles.electorate": {"Electorate.obey": "apply_decree"},
     "harness.paxos.oracles.leaderships": {"Snapshots.heard": "are_reported"},
+    "harness.runs.progress": _renamed("ServedDuringFaults.look=update"),
     "harness.workloads.workload": {"Workload.whole": "is_complete"},
     "nemesis.faults.messages": {"Tally.evidence": "harness._compat.retired:evidence"},
     "paxos_impl.agent": {

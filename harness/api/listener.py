@@ -20,11 +20,11 @@ class Listener:
         print(f"note: {text}", file=sys.stderr)
 
     def warning(self, text: str) -> None:
-        """A file could not be written. The verdict stands."""
+        """Report that a file could not be written. The verdict is not affected."""
         print(f"warning: {text}", file=sys.stderr)
 
     def step(self, text: str) -> None:
-        """A line about what is being done."""
+        """Report the current step in one line."""
 
     def frozen(self, processes: str) -> None:
         """The cluster stays frozen until this returns: after Enter, or after Ctrl-C if there is no input."""
@@ -46,7 +46,7 @@ class Listener:
 
 
 class Interrupted(KeyboardInterrupt):
-    """Ctrl-C ended the work. ``result`` is what was done by then; it is saved already."""
+    """Ctrl-C ended the work. ``result`` is the partial result, which is already saved."""
 
     def __init__(self, result: Any) -> None:
         super().__init__()

@@ -17,11 +17,11 @@ from harness.backends.registry import BACKENDS
 from harness.errors import UserError
 from harness.plugins.registry import plugin_for, plugin_named
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note
-from harness.runs.system_plan import Asked, plan_for, system_used
+from harness.runs.system_plan import PlanOptions, plan_for, system_used
 from harness.search.tasks import Task
 from harness.search.time_limit import loading
-from harness.systems.find import OURS
-from harness.systems.in_plan import stored
+from harness.systems.find import DEFAULT_SYSTEM
+from harness.systems.pickling import stored
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
@@ -29,7 +29,7 @@ SET_BY_PLAN = "the plan already sets this; change it in the plan, or leave out -
 PAXOS_ONLY = ("deployment", "reads", "mutant", "value_bytes", "disk")
 
 TaskMaker = Callable[[int | None], Task]
-"""The task for a seed. None: the plan's own seed, or one from the clock."""
+"""Returns the task for a seed. With None, it uses the plan's own seed, or one from the clock."""
 
 
 def task_maker(
@@ -40,7 +40,7 @@ def task_maker(
     backend: str | None = None,
     simulated: bool = False,
 ) -> TaskMaker:
-    """``given``: normalized options. A system file is read once, so editing it does not affect a running campaign."""
+    """``given`` holds the normalized options. A system file is read once, so editing it does not affect a running campaign."""
     named = _named(system)
     if "plan" in given or "faults" in given:
         plan = given_plan(system, given, listener)
@@ -50,7 +50,7 @@ def task_maker(
 
 def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str | None, simulated: bool) -> TaskMaker:
     refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos; remove it, or remove --system")
-    asked = _asked(named, given)
+    asked = _plan_options(named, given)
     virtual = simulated or (backend is not None and backend in BACKENDS and BACKENDS[backend].deterministic)
     asked = replace(asked, system=system_used(asked), settings=(), virtual=virtual)
 
@@ -64,21 +64,21 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
 
 
 def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) -> Plan:
-    """The plan of the option ``plan`` or ``faults``, completed from the system and the other options."""
+    """Return the plan that the option ``plan`` or ``faults`` gives, completed from the system and the other options."""
     named, source = _named(system), given.get("plan")
     decided = ("strategy", "kinds", "settle_ns", *(() if source is None else ("faults",)))
     refuse(given, decided, SET_BY_PLAN)
-    asked = _asked(named, given)
+    asked = _plan_options(named, given)
     with loading("the system file"):
         if source is None:
-            plan = complete_plan(msgspec.json.encode(_faults_alone(given, named)), "the list of faults", asked)
+            plan = complete_plan(msgspec.json.encode(_plan_of_faults(given, named)), "the list of faults", asked)
         elif isinstance(source, Plan):
-            plan = complete_plan(msgspec.json.encode(_what_it_says(source, named)), "the plan", asked)
+            plan = complete_plan(msgspec.json.encode(_explicit_fields(source, named)), "the plan", asked)
         else:
             plan = read_plan(Path(source), asked)
     plugin = plugin_for(plan)
-    if system == OURS and plugin.system(plan).name != OURS:
-        raise UserError(f"this plan runs another system, so --system {OURS} cannot run it")
+    if system == DEFAULT_SYSTEM and plugin.system(plan).name != DEFAULT_SYSTEM:
+        raise UserError(f"this plan runs another system, so --system {DEFAULT_SYSTEM} cannot run it")
     return plugin.with_options(plan, given, listener.note)
 
 
@@ -88,15 +88,15 @@ def check_black_box_options(plan: Plan, given: dict[str, Any], note: Callable[[s
         note(text)
 
 
-def _faults_alone(given: dict[str, Any], named: object) -> dict[str, Any]:
-    """For a user's system the options complete the plan later."""
+def _plan_of_faults(given: dict[str, Any], named: object) -> dict[str, Any]:
+    """Return a partial plan. For a user's system, the other options complete it later."""
     return {
         name: given[name] for name in (("faults",) if named else ("faults", "duration_ns", "seed")) if name in given
     }
 
 
-def _what_it_says(plan: Plan, named: object) -> dict[str, Any]:
-    """In a ``Plan`` that is to be run on a system that it does not name, defaults give way to the system's."""
+def _explicit_fields(plan: Plan, named: object) -> dict[str, Any]:
+    """Return the plan's fields. If it is to run on a system that it does not name, omit its defaults, so the system's apply."""
     fields: dict[str, Any] = msgspec.to_builtins(plan)
     return _without(fields, msgspec.to_builtins(Plan())) if named and not fields.get("system") else fields
 
@@ -110,7 +110,7 @@ def _without(fields: dict[str, Any], defaults: dict[str, Any]) -> dict[str, Any]
 
 
 def _named(system: SystemLike) -> str | SystemUsed:
-    """As ``Asked`` takes it; empty for the built-in Paxos."""
+    """Return the system in the form that ``PlanOptions`` takes; "" for the built-in Paxos."""
     if isinstance(system, System) or (isinstance(system, type) and issubclass(system, System)):
         return stored(system)
     if isinstance(system, os.PathLike):
@@ -119,11 +119,11 @@ def _named(system: SystemLike) -> str | SystemUsed:
         raise UserError(f"{system!r} is not a system; pass a name, a file, or a class or object derived from System")
     if system == "":
         raise UserError("--system is empty; `torture list systems` lists the bundled systems")
-    return "" if system is None or system == OURS else system
+    return "" if system is None or system == DEFAULT_SYSTEM else system
 
 
-def _asked(named: str | SystemUsed, given: dict[str, Any]) -> Asked:
-    return Asked(named, **{name: value for name, value in given.items() if name in Asked.__struct_fields__})
+def _plan_options(named: str | SystemUsed, given: dict[str, Any]) -> PlanOptions:
+    return PlanOptions(named, **{name: value for name, value in given.items() if name in PlanOptions.__struct_fields__})
 
 
 def _task(plan: Plan, *, generated: bool) -> Task:

@@ -122,16 +122,16 @@ def shrink(
         write_shrunk_plan(smaller, directory)
         listener.step(f"{replays:4} runs: {len(smaller.faults)} faults, {smaller.duration_ns / 1e9:.3g} s")
 
-    pace = "" if runner.deterministic else "; each candidate is run several times, so this takes minutes"
-    listener.step(f"shrinking {len(plan.faults)} faults on backend {runner.backend}{pace}")
+    remark = "" if runner.deterministic else "; each candidate is run several times, so this takes minutes"
+    listener.step(f"shrinking {len(plan.faults)} faults on backend {runner.backend}{remark}")
     with interruptible(), tempfile.TemporaryDirectory(prefix=".shrink-", dir=directory) as scratch:
         jobs = jobs or (usable_cores() if virtual else 1)
         shrinker = Shrinker(
             plan, budget or BUDGET, improved, runner=runner, seconds=seconds, jobs=jobs, scratch=Path(scratch)
         )
-        elsewhere = run is not None and recorded_backend(plan, read_environment(run)).name != runner.backend
+        other_backend = run is not None and recorded_backend(plan, read_environment(run)).name != runner.backend
         try:
-            result = shrinker.shrink(_recorded(run, runner, elsewhere), other_seeds=virtual and elsewhere)
+            result = shrinker.shrink(_recorded(run, runner, other_backend), other_seeds=virtual and other_backend)
         except KeyboardInterrupt:
             if not shrinker.rule:
                 raise
@@ -147,7 +147,7 @@ def shrink(
 def _resolve(
     target: PathLike | Plan, system: SystemLike, changes: dict[str, Any], listener: Listener
 ) -> tuple[Plan, Path | None, Path | None]:
-    """The plan; the run to compare with, unless the plan was changed; and the directory that the plan came from."""
+    """Return the plan, the run to compare with (None if the plan was changed), and the directory that the plan came from."""
     given = normalized(changes)
     changed = system is not None or bool(given)
     if isinstance(target, Plan):
@@ -180,9 +180,9 @@ def _output_directory(directory: Path) -> Path:
     return directory
 
 
-def _recorded(run: Path | None, runner: Runner, elsewhere: bool) -> Attempt | None:
+def _recorded(run: Path | None, runner: Runner, other_backend: bool) -> Attempt | None:
     """In real time the recorded failure may be the only one in many runs, so shrinking starts from it."""
-    if run is None or elsewhere or runner.deterministic or not isinstance(runner, RecordedRunner):
+    if run is None or other_backend or runner.deterministic or not isinstance(runner, RecordedRunner):
         return None
     return runner.read(read_results(run), run) if (run / "results.json").is_file() else None
 
@@ -195,12 +195,12 @@ def _save(result: ShrinkResult, last: Attempt, directory: Path) -> ShrinkResult:
 
 
 def _confirm(result: ShrinkResult, runs: int, run: Path, listener: Listener) -> ShrinkResult:
-    """Try the shrunk plan in real time. Whatever happens there, the result stands."""
+    """Try the shrunk plan in real time. The outcome is reported, but does not change the result."""
     real = runner_for(named_backend(result.plan, None))
     missing = find_backend(result.plan, real.backend).unsupported_kinds().keys() & {
         one.kind for one in result.plan.faults
     }
-    shown = done = 0
+    failed = done = 0
     problem = f"it cannot inject {', '.join(sorted(missing))}" if missing else ""
     try:
         while done < runs and not problem:
@@ -209,12 +209,12 @@ def _confirm(result: ShrinkResult, runs: int, run: Path, listener: Listener) -> 
             if attempt.verdict is Verdict.ERROR:
                 raise HarnessFault(attempt.sentence)
             done += 1
-            shown += any(real.same_failure(result.rule or "", rule) for rule in attempt.rules)
+            failed += any(real.same_failure(result.rule or "", rule) for rule in attempt.rules)
     except (UserError, HarnessFault) as error:
         problem = str(error)
     except KeyboardInterrupt:
         raise Interrupted(result) from None
-    text = f"failed in {shown} of {done} runs on backend {real.backend}"
+    text = f"failed in {failed} of {done} runs on backend {real.backend}"
     result = replace(result, confirmation=text if done else f"not tried on backend {real.backend}: {problem}")
     write_shrink_facts(result, run)
     return result

@@ -35,7 +35,7 @@ from nemesis.plan import Plan, scaled
 RUNS, IN_MEMORY_RUNS = 100, 1000
 """The size of a simulated campaign that has no other limit."""
 REPORTS_AT_MOST = 10
-"""Kept runs whose report is written at once. `torture report` writes the others."""
+"""The number of kept runs whose report is written at once. `torture report` writes the others."""
 
 
 @overload
@@ -156,7 +156,7 @@ def simulate(
 def _with_memory(
     resume: PathLike | None, system: SystemLike, options: Mapping[str, Any]
 ) -> tuple[SystemLike, dict[str, Any], CampaignMemory]:
-    """The system and the normalized options, completed from the campaign that is continued, and the memory to start with."""
+    """Return the system, the normalized options and the search memory, completed from the campaign that is continued."""
     memory = CampaignMemory() if resume is None else CampaignMemory.load(Path(resume))
     search, options = memory.search, {name: value for name, value in options.items() if value is not None}
     if resume is not None:
@@ -263,7 +263,7 @@ def usable_cores() -> int:
 
 
 def note_limits(plan: Plan, backend: str, listener: Listener) -> None:
-    """Before anything runs: misspelt hooks, faults that cannot be injected here, and a settle time that is raised."""
+    """Warn of misspelt hooks, of faults that cannot be injected here, and of a settle time that has to be raised."""
     entry = find_backend(plan, backend)
     for remark in plugin_for(plan).warnings(plan):
         listener.note(remark)

@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import IO
 
-from harness.backends.same_code import python
+from harness.backends.python_command import python
 from harness.ipc.children import wait_or_kill
 
 MESSAGE_BYTES_MAX = 1 << 16

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 
-from harness.clients.black_box import told
+from harness.clients.black_box import describe_exception
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults.clients import DONE, RUNNING
@@ -26,4 +26,4 @@ class Operator:
             awaited(getattr(self._system, action)(node, self._cluster))
             self.outcomes[key] = DONE
         except BaseException as error:
-            self.outcomes[key] = told(error)
+            self.outcomes[key] = describe_exception(error)

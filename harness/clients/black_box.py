@@ -1,4 +1,4 @@
-"""The clients of a system under test: the user's own objects, one thread for each.
+"""Runs the user's client objects against a black-box system, one thread for each.
 
 * The load is an open loop: operations are due by the clock. An idle client takes the next due time and sleeps until then. If no
   client is idle, operations queue up; those that would wait too long are shed and counted.
@@ -6,7 +6,7 @@
   other exception is ``info``: the operation may have happened, or may happen later. So is exceeding the operation timeout.
 * A *roaming* client moves to the next node after every operation that did not succeed.
 * With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a node
-  that is cut off is still asked. If one is kept waiting, a fresh one takes its place while it waits on. The load on the
+  that is cut off is still asked. If one blocks for too long, a new one takes its place while it keeps waiting. The load on the
   healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
 """
 
@@ -20,7 +20,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from harness.clients.declining import Declining
+from harness.clients.follower_errors import FollowerErrors
 from harness.clients.service import Service
 from harness.record.availability import kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
@@ -32,21 +32,21 @@ from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
 
 REPORT_NS = 100_000_000
-LOOK_S = 0.05
-"""Interval between checks for clients that are overdue."""
+CHECK_S = 0.05
+"""The interval between checks for clients that are overdue."""
 WAITING_PER_CLIENT = 10
 LONG_WAIT_NS = 100_000_000
 AFTER_FAILURE_S = 0.02
-"""Pause after an operation that did not succeed."""
+"""The pause after an operation that did not succeed."""
 RECONNECT_S = 0.06
-"""The same for a pinned client that has lost its connection."""
+"""The pause of a pinned client that has lost its connection."""
 ROAMING_BACKOFF_S, SLOWEST_RETRY_S = 0.3, 0.1
 REFUSALS_PER_CONNECTION = 8
 """A pinned client reconnects after this many failures, in case its connection is to blame."""
 LONGEST_BACKOFF_S = 1.0
 """A pinned client pauses up to this long at a node that keeps failing."""
 BACKOFF = 0.1
-"""Its pause, as a share of the time for which it has been failing."""
+"""A pinned client's pause, as a share of the time for which it has been failing."""
 PATIENCE_NS = 200_000_000
 """A pinned client is replaced after waiting this long, or after ``PATIENCE_LATENCIES`` usual latencies if that is longer."""
 PATIENCE_LATENCIES = 8
@@ -54,10 +54,10 @@ READS_WITHOUT_RATE = 50.0
 """Reads per second of each pinned reader, if the load has no rate."""
 SKIPPED_READS = 4
 """A client of a surge discards up to this many reads in a row."""
-LOST_MAX = 2000
+STUCK_MAX = 2000
 """Limit on threads that are stuck in a client and cannot be ended. Beyond it, no client is replaced."""
 STACK_BYTES = 1 << 19
-NOBODY = -1
+NOT_IN_LOAD = -1
 NO_CONNECTION = "no connection"
 """Prefix of the error of an operation whose client could not connect."""
 OBSERVING = frozenset({"read", "poll"})
@@ -71,7 +71,7 @@ class Surge:
     """Extra load on one node. It gets another client only when all its clients are busy, because connections are expensive."""
 
     key: str
-    place: int
+    position: int
     most_clients: int
     rate: float
     reads: float
@@ -104,9 +104,9 @@ class Client:
         """The number of consecutive failures."""
         self.declined = False
         """Its last operation was declined by a node that seems healthy."""
-        self.relieved = False
+        self.replaced = False
         """Another client has replaced it. Its operation in flight is its last, and is still recorded."""
-        self.given_up = False
+        self.timed_out = False
         """Its operation was recorded as timed out; a late answer is ignored."""
 
 
@@ -120,7 +120,7 @@ class BlackBoxClients:
         self.system = system
         self.nodes = client_nodes(system, cluster)
         self.numbers = [-1] if serves_cluster(system) else [node.number for node in self.nodes]
-        """The nodes as the history names them."""
+        """The node numbers that the history uses."""
         self.cluster = cluster
         self.workload = workload
         self.record = record
@@ -129,7 +129,7 @@ class BlackBoxClients:
         """Successful operations other than reads."""
         self.shed = 0
         self.lost = 0
-        """Threads that were given up and have not returned."""
+        """The number of threads whose operation timed out and has not returned."""
         self.ok_counts = [0] * plan.workload.clients
         """The progress of the roaming clients. Only they must make progress: a pinned client may be at a node that serves
         nobody.
@@ -152,10 +152,10 @@ class BlackBoxClients:
         self._timeout_ns = plan.timing.operation_timeout_ns
         self._latency_ns = 0.0
         self._clients: list[Client] = []
-        self._asks_every_node = self._pinned and workload.stateless_clients
-        self._declining = Declining()
+        self._covers_every_node = self._pinned and workload.stateless_clients
+        self._follower_errors = FollowerErrors()
         self._pauses: dict[int, threading.Event] = {}
-        """Node -> the end of the pause of its clients."""
+        """Node -> an event that is set when the pause of its clients ends."""
         self._surges: dict[str, int] = {}
         """Key of a surge -> its operations so far."""
         self._surging: dict[tuple[str, int], Surge] = {}
@@ -180,14 +180,14 @@ class BlackBoxClients:
         for index in range(roaming):
             self._add_client(index, index, "roaming")
         for node in range(len(self.nodes)):
-            # Clients of the whole cluster have no node, but one that is relieved in time still keeps the load going.
+            # Clients of the whole cluster have no node, but one that is replaced in time still keeps the load going.
             if self.plan.workload.pinned and self.workload.stateless_clients and (self._pinned or not node):
                 self._add_client(roaming + node, node, "pinned")
             if self._reader_rate:
                 self._add_client(roaming + len(self.nodes) + node, node, "reader", self._reader_rate)
 
     def stop(self) -> None:
-        """Begin no more operations. Those in flight end by themselves."""
+        """Begin no more operations. Those in flight continue."""
         self.running = False
 
     def hold(self) -> None:
@@ -208,17 +208,17 @@ class BlackBoxClients:
 
     def surge(self, key: str, node: int, clients: int, rate: float, reads: float = 0.0) -> None:
         """Add clients that send changes to that node, or to another if it serves no clients."""
-        place = next((place for place, one in enumerate(self.nodes) if one.number == node), node)
+        position = next((position for position, one in enumerate(self.nodes) if one.number == node), node)
         self._surges.setdefault(key, 0)
         if self.workload.stateless_clients:
-            self._surging[key, place] = surge = Surge(key, place, clients, rate, reads, time.monotonic_ns())
+            self._surging[key, position] = surge = Surge(key, position, clients, rate, reads, time.monotonic_ns())
             self._add_surge_client(surge)
 
     def end_surge(self, key: str) -> None:
         for ended in [one for one in self._surging if one[0] == key]:
             self._surging.pop(ended).most_clients = 0
         for client in self._clients:
-            client.relieved |= client.surge is not None and client.surge.key == key
+            client.replaced |= client.surge is not None and client.surge.key == key
 
     def _add_surge_client(self, surge: Surge) -> None:
         with self.lock:
@@ -226,10 +226,10 @@ class BlackBoxClients:
                 return
             surge.clients, surge.idle = surge.clients + 1, 1
         index = len(self.ok_counts) + 2 * len(self.nodes) + surge.clients - 1
-        self._add_client(index, surge.place, "surge", surge=surge)
+        self._add_client(index, surge.position, "surge", surge=surge)
 
-    def look(self) -> None:
-        """Replace the clients that are overdue. Call it every ``LOOK_S``."""
+    def poll(self) -> None:
+        """Replace the clients that are overdue. Call it every ``CHECK_S``."""
         now_ns = time.monotonic_ns()
         patience_ns = max(PATIENCE_NS, PATIENCE_LATENCIES * self._latency_ns)
         for client in list(self._clients):
@@ -237,16 +237,16 @@ class BlackBoxClients:
                 waited_ns = now_ns - client.began_ns if client.began_ns else 0
                 if waited_ns > self._timeout_ns:
                     self._end(client, "info", TIMED_OUT)
-                    client.given_up = True
+                    client.timed_out = True
                     self.lost += 1
-                impatient = client.role in ("pinned", "reader") and waited_ns > patience_ns
+                blocked = client.role in ("pinned", "reader") and waited_ns > patience_ns
                 replace = (
-                    (client.given_up or impatient) and not client.relieved and client.role not in ("surge", "probe")
+                    (client.timed_out or blocked) and not client.replaced and client.role not in ("surge", "probe")
                 )
-                client.relieved |= replace or client.given_up
-                if client.relieved and not client.began_ns:
+                client.replaced |= replace or client.timed_out
+                if client.replaced and not client.began_ns:
                     self._clients.remove(client)
-            if replace and self.running and self.lost <= LOST_MAX:
+            if replace and self.running and self.lost <= STUCK_MAX:
                 self._add_client(client.index, client.turn + (client.role == "roaming"), client.role, client.rate)
 
     def progress(self) -> dict[str, Any]:
@@ -267,7 +267,7 @@ class BlackBoxClients:
         self.marked = list(self.ok_counts)
         self._marked.set()
 
-    def _owes_progress(self, client: Client) -> bool:
+    def _must_make_progress(self, client: Client) -> bool:
         if client.role != "roaming":
             return False
         return not self._marked.is_set() or self.ok_counts[client.index] <= self.marked[client.index]
@@ -286,15 +286,15 @@ class BlackBoxClients:
         return FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | self._serial
 
     def _serve(self, client: Client) -> None:
-        """Until the load ends or the client is replaced."""
+        """Perform operations until the load ends or the client is replaced."""
         draw = stream(f"{self.plan.seed}/client/{client.process}")
         failing_s = 0.0
-        while not client.relieved:
+        while not client.replaced:
             intended_ns = self._wait_until_due(client, draw, retry=failing_s > 0)
             if not self._released.is_set():
                 self._released.wait()
                 continue
-            if not self.running or client.relieved:
+            if not self.running or client.replaced:
                 break
             node = client.turn % len(self.nodes)
             with self.lock:
@@ -304,12 +304,12 @@ class BlackBoxClients:
                 if (pause := self._pauses.get(self.nodes[node].number)) is not None:
                     self.paused += 1
                     pause.wait()
-            elif not client.relieved:
+            elif not client.replaced:
                 pause_s = self._backoff_s(client, failing_s)
                 failing_s += pause_s
                 time.sleep(pause_s)
         close(client.connection)
-        if client.given_up:
+        if client.timed_out:
             with self.lock:
                 self.lost -= 1
 
@@ -328,15 +328,14 @@ class BlackBoxClients:
         return request
 
     def _backoff_s(self, client: Client, failing_s: float) -> float:
-        """The pause of a client that has been failing for this long. If pinned clients will notice a recovery, the others
-        can retry slowly.
-        """
+        """Return the pause of a client that has been failing for this long. If pinned clients will notice a recovery, the
+        others can retry slowly."""
         if client.role in ("pinned", "reader"):
             usual_s = max(AFTER_FAILURE_S if client.connection is not None else RECONNECT_S, self._retry_s)
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
         return (
             min(max(AFTER_FAILURE_S, self._retry_s) + 2 * failing_s, ROAMING_BACKOFF_S)
-            if self._asks_every_node
+            if self._covers_every_node
             else AFTER_FAILURE_S
         )
 
@@ -345,13 +344,13 @@ class BlackBoxClients:
         if (surge := client.surge) is not None:
             return self._wait_for_surge(client, surge, draw)
         if client.rate:
-            # After trouble a reader asks at once: a node's first answers matter most.
+            # After a failure a reader retries at once: a node's first answers matter most.
             if client.seq and not retry:
                 time.sleep(-math.log(1 - draw()) / client.rate)
             return time.monotonic_ns()
-        intended_ns = self._take_time()
+        intended_ns = self._claim_due_time()
         wait_ns = intended_ns - time.monotonic_ns()
-        if wait_ns > LONG_WAIT_NS and self._owes_progress(client):
+        if wait_ns > LONG_WAIT_NS and self._must_make_progress(client):
             self._marked.wait(wait_ns / 1e9)
         elif wait_ns > 0:
             time.sleep(wait_ns / 1e9)
@@ -365,11 +364,11 @@ class BlackBoxClients:
         time.sleep((due_ns - now_ns) / 1e9)
         with self.lock:
             surge.idle -= 1
-        client.relieved |= not surge.most_clients
+        client.replaced |= not surge.most_clients
         self._add_surge_client(surge)
         return time.monotonic_ns()
 
-    def _take_time(self) -> int:
+    def _claim_due_time(self) -> int:
         """Claim the next scheduled operation, and return its due time."""
         now_ns = time.monotonic_ns()
         if not self._interval_ns:
@@ -383,19 +382,19 @@ class BlackBoxClients:
             self._next_ns += int(self._interval_ns * (0.5 + self._draw()))
         return taken_ns
 
-    def visitor(self, node: int) -> Client:
-        """A client of that node outside the load. The caller's thread serves it."""
+    def extra_client(self, node: int) -> Client:
+        """Return a client for this node that is not part of the load. It runs in the caller's thread."""
         with self.lock:
-            client = Client(NOBODY, self._new_process(), "pinned")
+            client = Client(NOT_IN_LOAD, self._new_process(), "pinned")
         client.turn = node
         return client
 
-    def probe_client(self, place: int) -> Client:
-        """A client of that node whose operations time out like those of the load. The caller's thread serves it, and sets
-        ``relieved`` when it is done."""
+    def probe_client(self, position: int) -> Client:
+        """Return a client for this node whose operations time out like those of the load. It runs in the caller's thread,
+        which sets ``replaced`` when it is done."""
         with self.lock:
-            client = Client(len(self.ok_counts) + place, self._new_process(), "probe")
-        client.turn = place
+            client = Client(len(self.ok_counts) + position, self._new_process(), "probe")
+        client.turn = position
         self._clients.append(client)
         return client
 
@@ -407,10 +406,10 @@ class BlackBoxClients:
             client.began_ns = time.monotonic_ns()
             kind = kind_of(request.function, request.value)
             self.methods[kind], self.last_invoked[kind] = request.f, self.counts["invoke"]
-            self._tell(client, "invoke", client.began_ns, request.value, min(intended_ns, client.began_ns))
+            self._record(client, "invoke", client.began_ns, request.value, min(intended_ns, client.began_ns))
         type_, error, answer = self._outcome(client, request)
         with self.lock:
-            if client.given_up:
+            if client.timed_out:
                 self.lost -= client.role == "probe"
                 return "info", TIMED_OUT, None
             self._end(client, type_, error, answer)
@@ -427,15 +426,15 @@ class BlackBoxClients:
         try:
             if client.connection is None:
                 client.connection = awaited(self.system.connect(node, self.cluster))
-            return "ok", "", plain(awaited(ask(client.connection, request)))
+            return "ok", "", recordable(awaited(ask(client.connection, request)))
         except BaseException as error:
-            raised, client.declined = error, self._declining.recognizes(error)
+            raised, client.declined = error, self._follower_errors.recognizes(error)
             if client.connection is None:
-                return "fail", f"{NO_CONNECTION}: {told(error)}", None
-            return "fail" if isinstance(error, Refused) else "info", told(error), None
+                return "fail", f"{NO_CONNECTION}: {describe_exception(error)}", None
+            return "fail" if isinstance(error, Refused) else "info", describe_exception(error), None
         finally:
-            if client.index != NOBODY and client.connection is not None:
-                self._declining.learn(node.number, request.f, raised)
+            if client.index != NOT_IN_LOAD and client.connection is not None:
+                self._follower_errors.learn(node.number, request.f, raised)
             raised = None  # a cycle through its traceback would keep the sockets of a failed connect() open
 
     def _end(self, client: Client, type_: OperationType, error: str, answer: Any = None) -> None:
@@ -444,26 +443,26 @@ class BlackBoxClients:
         assert request is not None
         now_ns = time.monotonic_ns()
         latency_ns, client.began_ns = now_ns - client.began_ns, 0
-        if client.index != NOBODY and type_ == "ok":
+        if client.index != NOT_IN_LOAD and type_ == "ok":
             if client.role == "roaming":
                 self.ok_counts[client.index] += 1
             self.changes += request.function not in OBSERVING
-            # The cap keeps the few operations that sat out a fault from raising the estimate much.
+            # The cap keeps the few operations that waited through a fault from raising the estimate much.
             self._latency_ns += (min(latency_ns, 2 * self._latency_ns + 1e6) - self._latency_ns) / 16
             self.workload.answered(client.index, request, answer)
-        elif client.index != NOBODY and type_ == "fail":
+        elif client.index != NOT_IN_LOAD and type_ == "fail":
             self.workload.refused(client.index, request)
         declined = client.declined and error != TIMED_OUT
         kind = kind_of(request.function, request.value)
         self.service.observe(kind, self._number(client), type_ == "ok", declined, now_ns - latency_ns, now_ns)
-        self._tell(client, type_, now_ns, answer, error=error)
+        self._record(client, type_, now_ns, answer, error=error)
         if type_ == "info":
             client.process = self._new_process()
 
     def _number(self, client: Client) -> int:
         return self.numbers[client.turn % len(self.numbers)]
 
-    def _tell(
+    def _record(
         self, client: Client, type_: OperationType, now_ns: int, value: Any, intended_ns: int = 0, error: str = ""
     ) -> None:
         """Record a row as ``linearizability.recorded`` reads it. The completion of a change repeats its argument."""
@@ -500,21 +499,20 @@ class BlackBoxClients:
         )
 
 
-def told(error: BaseException) -> str:
-    """An exception in one line."""
+def describe_exception(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}".partition("\n")[0].rstrip(": ")[:200]
 
 
-def plain(answer: Any) -> Any:
-    """An answer in a form that the record can hold. Bytes become text."""
+def recordable(answer: Any) -> Any:
+    """Convert an answer to a form that the record can hold. Bytes become text."""
     if isinstance(answer, bytes):
         return answer.decode("utf-8", "replace")
     if answer is None or isinstance(answer, (str, bool, int, float)):
         return answer
     if isinstance(answer, dict):
-        return {plain(key): plain(value) for key, value in answer.items()}
+        return {recordable(key): recordable(value) for key, value in answer.items()}
     if isinstance(answer, (list, tuple, set, frozenset)):
-        return [plain(one) for one in answer]
+        return [recordable(one) for one in answer]
     return repr(answer)
 
 

@@ -1,4 +1,4 @@
-"""What every process on the clients' machine needs besides the plan, and how it loads the system."""
+"""What every process on the clients' machine needs besides the plan, and the function that loads the system there."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import importlib
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from harness.clients.external import ClientProcesses
+from harness.clients.external import ClientPrograms
 from harness.ipc.seq_queue import SeqQueue
 from harness.systems.hooks import has_hook
 from harness.systems.resolve import system_of, system_used
@@ -27,24 +27,24 @@ class Context(NamedTuple):
 _context = Context()
 
 
-def call_in_context(line: SeqQueue, context: Context, function: Callable[..., object], *arguments: Any) -> None:
+def call_in_context(channel: SeqQueue, context: Context, function: Callable[..., object], *arguments: Any) -> None:
     """The entry point of a process."""
     global _context
     _context = context
-    function(line, *arguments)
+    function(channel, *arguments)
 
 
-def open_system(plan_text: bytes) -> tuple[Plan, System, ClientProcesses | None]:
-    """If the system has ``client_command``, its ``connect`` now starts that program."""
+def open_system(plan_text: bytes) -> tuple[Plan, System, ClientPrograms | None]:
+    """Load the system. If it has ``client_command``, its ``connect`` is replaced by one that starts that program."""
     plan = decode_plan(plan_text)
     system = system_of(plan)
-    for package in system.packages:  # here, or the first operations would wait for it, each in its thread
+    for package in system.packages:  # now, or each client's first operation would wait for the import
         importlib.import_module(package)
     restore(system, _context.state, classes=True)
     if not has_hook(system, "client_command"):
         return plan, system, None
     workload, timeout_s = find_workload(system_used(plan).workload), plan.timing.operation_timeout_ns / 1e9
-    programs = ClientProcesses(system, workload, timeout_s, _context.folder, _context.environment)
+    programs = ClientPrograms(system, workload, timeout_s, _context.folder, _context.environment)
     vars(system)["connect"] = programs.connect
     if type(system).ready is System.ready:
         vars(system)["ready"] = programs.ready

@@ -9,7 +9,7 @@ import time
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from harness.clients.black_box import plain, told
+from harness.clients.black_box import describe_exception, recordable
 from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 
@@ -25,7 +25,7 @@ class Comparison:
     def __init__(self, system: System, cluster: Cluster) -> None:
         self._system, self._cluster = system, cluster
         self._silent: set[str] = set()
-        """Nodes that gave no digest last time, and are not waited for again."""
+        """The nodes that gave no digest last time, and are not waited for again."""
         self._lags = False
         """The digests have differed at first, so later comparisons start with a pause."""
 
@@ -62,7 +62,7 @@ def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[
                 digests[node.name] = _as_text(digest)
             del errors[node.name]
         except Exception as error:
-            errors[node.name] = told(error)
+            errors[node.name] = describe_exception(error)
 
     threads = [threading.Thread(target=ask, args=(node,), daemon=True) for node in nodes]
     for thread in threads:
@@ -86,4 +86,4 @@ def _canonical(value: object) -> str:
         return f"{{{', '.join(sorted(map(_canonical, value)))}}}"
     if isinstance(value, list | tuple):
         return f"[{', '.join(map(_canonical, value))}]"
-    return repr(value) if isinstance(value, bytes) else json.dumps(plain(value))
+    return repr(value) if isinstance(value, bytes) else json.dumps(recordable(value))

@@ -39,8 +39,9 @@ REFUSALS_MAX, CONNECTION_FAILURES_MAX = 32, 4
 START_TIMEOUTS = 3
 """A process gets this many operation timeouts to read its first request."""
 EXIT_S = 0.2
-REPEATED, HOPELESS, HOPELESS_S = 3, 10, 3.0
-"""Misbehaviour is reported from this count on. It ends the start of a run at this count and after this time."""
+REPEATED, FATAL_COUNT, FATAL_AFTER_S = 3, 10, 3.0
+"""A protocol error is reported once it has happened ``REPEATED`` times. It ends the start of a run after ``FATAL_COUNT``
+times and ``FATAL_AFTER_S`` seconds."""
 NOT_CONNECTED = re.compile(r"connect|\bECONN|\bdial\b|unreach|no route|timed? ?out", re.IGNORECASE)
 PROBES: dict[str, tuple[Any, ...]] = {
     **dict.fromkeys(("read", "members", "count", "echo", "dequeue"), ("ready",)),
@@ -49,7 +50,7 @@ PROBES: dict[str, tuple[Any, ...]] = {
     "txn": ([["r", 0, None]],),
 }
 """Operations that show whether a node is ready, and change nothing before the load begins."""
-EXITED, HUNG, BABBLED = "exited", "did not answer in time", "printed something other than an answer"
+EXITED, HUNG, BAD_OUTPUT = "exited", "did not answer in time", "printed something other than an answer"
 NOTHING = ", and printed nothing"
 
 
@@ -67,7 +68,7 @@ class NotConnected(Refused, ConnectionError):
     """A ``fail`` that does not come from the node, and so does not show that the node is up."""
 
 
-class ClientProcesses:
+class ClientPrograms:
     """All client processes of one harness process. ``folder``: their working directory."""
 
     def __init__(
@@ -126,7 +127,7 @@ class ClientProcesses:
         try:
             answer = process.exchange(function, arguments, self.timeout_s)
             self._answered = True
-        except _Misbehaved as error:
+        except _ProtocolError as error:
             self._count(error, process)
             advice = "; does it flush each answer?" if error.kind == HUNG and not self._answered else ""
             raise ClientError(f"the client program {error}{advice}") from None
@@ -146,13 +147,13 @@ class ClientProcesses:
             raise NotConnected(text) if NOT_CONNECTED.search(text) else Refused(text)
         return answer.value
 
-    def _count(self, error: _Misbehaved, process: _Process) -> None:
+    def _count(self, error: _ProtocolError, process: _Process) -> None:
         self._counts[error.kind] += 1
         if NOTHING in self._examples.get(error.kind, NOTHING):
             self._examples[error.kind] = f"{process.command[0]} {error}"
         self._first_s = self._first_s or time.monotonic()
-        lasting = self._counts[error.kind] >= HOPELESS and time.monotonic() > self._first_s + HOPELESS_S
-        if lasting and not self._answered and error.kind != HUNG and not NOT_CONNECTED.search(error.output):
+        persistent = self._counts[error.kind] >= FATAL_COUNT and time.monotonic() > self._first_s + FATAL_AFTER_S
+        if persistent and not self._answered and error.kind != HUNG and not NOT_CONNECTED.search(error.output):
             self.broken = f"it has not answered once; {process.command[0]} {error}"
 
     def release(self, process: _Process) -> None:
@@ -175,7 +176,7 @@ class ClientProcesses:
 class _Client:
     """What ``connect`` returns. Any method is sent to the process, so that hooks can use operations of their own."""
 
-    def __init__(self, processes: ClientProcesses, process: _Process) -> None:
+    def __init__(self, processes: ClientPrograms, process: _Process) -> None:
         self._processes, self._process = processes, process
         self._closed = False
 
@@ -194,7 +195,7 @@ class _Client:
             self._processes.release(self._process)
 
 
-class _Misbehaved(Exception):
+class _ProtocolError(Exception):
     def __init__(self, kind: str, detail: str, output: bytes) -> None:
         self.kind, self.output = kind, output.decode(errors="replace").strip()
         super().__init__(f"{kind}{detail}" + (f": {self.output!r}" if self.output else NOTHING))
@@ -234,11 +235,11 @@ class _Process:
         try:
             self._transfer(0)
             if self._output.strip():  # a surplus line must never count as the answer to this request
-                raise self._babbled(" before a request")
+                raise self._bad_output(" before a request")
             self._send(msgspec.json.encode({"f": function, "args": arguments}) + b"\n")
             self._await_line(function, timeout_s)
             return self._answer(function)
-        except _Misbehaved:
+        except _ProtocolError:
             self.end(0)
             raise
 
@@ -246,31 +247,31 @@ class _Process:
         until_s, extensions = time.monotonic() + timeout_s, 0 if self._has_answered else START_TIMEOUTS - 1
         while b"\n" not in self._output:
             if len(self._output) > LINE_BYTES_MAX:
-                raise self._babbled(f" (a line of more than {LINE_BYTES_MAX >> 20} MB)")
+                raise self._bad_output(f" (a line of more than {LINE_BYTES_MAX >> 20} MB)")
             if self._stdout not in self._open:
                 code = self.end()
-                raise _Misbehaved(EXITED, f" with code {code} at {function}", self._quote())
+                raise _ProtocolError(EXITED, f" with code {code} at {function}", self._quote())
             if time.monotonic() < until_s:
                 self._transfer(until_s - time.monotonic())
             elif extensions and any(fcntl.ioctl(self._stdin, termios.FIONREAD, bytes(4))):
                 until_s, extensions = until_s + timeout_s, extensions - 1
             else:
-                raise _Misbehaved(HUNG, f" at {function}", self._quote())
+                raise _ProtocolError(HUNG, f" at {function}", self._quote())
 
     def _answer(self, function: str) -> Answer:
         try:
             answer = msgspec.json.decode(self._output, type=Answer)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            raise self._babbled(f" to {function} ({error!s:.100})") from None
+            raise self._bad_output(f" to {function} ({error!s:.100})") from None
         applied = answer.value[0] if isinstance(answer.value, list) and answer.value else answer.value
         if function == "cas" and answer.type == "ok" and not isinstance(applied, bool):
-            raise self._babbled(" to cas (its value must be true, false or [false, found])")
+            raise self._bad_output(" to cas (its value must be true, false or [false, found])")
         self._output.clear()
         self._errors, self._has_answered = b"", True
         return answer
 
-    def _babbled(self, detail: str) -> _Misbehaved:
-        return _Misbehaved(BABBLED, detail, bytes(self._output[:QUOTED_BYTES]))
+    def _bad_output(self, detail: str) -> _ProtocolError:
+        return _ProtocolError(BAD_OUTPUT, detail, bytes(self._output[:QUOTED_BYTES]))
 
     def _quote(self) -> bytes:
         return bytes(self._output[:QUOTED_BYTES]) + self._errors
@@ -298,10 +299,10 @@ class _Process:
                 both, half = self._errors + data, QUOTED_BYTES // 2
                 self._errors = both if len(both) <= QUOTED_BYTES else both[:half] + b" ... " + both[-half:]
 
-    def end(self, patience_s: float = EXIT_S) -> int:
-        """Close its input, and kill it and its children after ``patience_s``. Returns its exit code."""
+    def end(self, grace_s: float = EXIT_S) -> int:
+        """Close its input, and kill it and its children after ``grace_s``. Returns its exit code."""
         if self._popen.returncode is None:
-            self._unsent, until_s = b"", time.monotonic() + patience_s
+            self._unsent, until_s = b"", time.monotonic() + grace_s
             self._pipes[0].close()
             while self._open and time.monotonic() < until_s and len(self._output) < LINE_BYTES_MAX:
                 self._transfer(until_s - time.monotonic())

@@ -4,8 +4,8 @@ Commands to the load process are ``[word, number]``. The words are start, mark, 
 ``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE READS``, ``end_surge ID``, ``act ID ACTION NODE``,
 ``restarted NODE``, ``verify JSON`` and ``end_verify``.
 
-Both processes report with a map when something has changed. Each node is asked by
-its own thread, so that a node that hangs holds up no other.
+Both processes send a report (a map) when something has changed. Each node is polled by its own thread, so that a node that
+hangs delays no other. ``line`` is the queue to the harness.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from typing import Any
 import msgspec
 
 from harness.clients.actions import Operator
-from harness.clients.black_box import LOOK_S, BlackBoxClients, close, told
+from harness.clients.black_box import CHECK_S, BlackBoxClients, close, describe_exception
 from harness.clients.context import open_system
-from harness.clients.declining import declines
-from harness.clients.last_reads import LastReads
+from harness.clients.final_reads import FinalReads
+from harness.clients.follower_errors import declines
 from harness.clients.restarts import Restarts
 from harness.clients.verifier import Verifier
 from harness.ipc.seq_queue import SeqQueue
@@ -39,25 +39,25 @@ from harness.workloads.catalogue import find_workload
 from nemesis.draws import stream
 
 REPORT_NS = 100_000_000
-ASK_S = 0.1
+POLL_S = 0.1
 LEADER_S = 0.25
 """The interval at which the leader is polled."""
 NO_LEADER_S = 0.05
-"""The same while nobody leads, and for ``UNSETTLED_S`` after a change."""
+"""The interval while there is no leader, and for ``UNSETTLED_S`` after a change."""
 PRECISION = 0.1
 """While nobody leads, the interval grows to this share of the time since the last change."""
 UNSETTLED_S = 0.5
 LAZY_S = 2.0
-"""The interval if the run says when it needs the leader. In virtual time, frequent polls are a third of the cost."""
+"""The interval if the run asks for the leader when it needs it. In virtual time, frequent polls are a third of the cost."""
 IDLE_S = 5.0
-"""Interval between reports when nothing changes. They fail if the harness is gone."""
+"""The interval between reports when nothing changes. A failed report shows that the harness is gone."""
 HANGS_S = 5.0
 """A client that has not returned after this is reported as hanging."""
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, directory: str) -> None:
-    """The load's process. It runs until it is told to finish, or its orders end."""
+def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, directory: str) -> None:
+    """The main function of the load process. It runs until the command ``finish``, or until the harness is gone."""
     plan, system, programs = open_system(plan_text)
     writer = RowWriter(Path(directory) / "history" / "clients.rows")
     rows: list[Operation] = []
@@ -66,7 +66,7 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
     operator = Operator(system, cluster)
     verifier = Verifier(clients)
     restarts = Restarts(system, cluster)
-    orders: dict[str, Callable[..., None]] = {
+    commands: dict[str, Callable[..., None]] = {
         "start": clients.start,
         "mark": clients.mark,
         "stop": clients.stop,
@@ -79,26 +79,26 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
         "verify": verifier.begin,
         "end_verify": verifier.end,
     }
-    last_reads: LastReads | None = None
-    obeyed = 0
+    final_reads: FinalReads | None = None
+    last_command = 0
     reported: dict[str, Any] = {}
     while True:
         with suppress(queue.Empty):
-            order, obeyed = msgspec.msgpack.decode(line.get(timeout=LOOK_S))
-            word, *arguments = order.split()
+            command, last_command = msgspec.msgpack.decode(line.get(timeout=CHECK_S))
+            word, *arguments = command.split()
             if word == "finish":
                 break
             if word == "read_back":
-                last_reads = LastReads(clients, verifier.keys if arguments else None)
+                final_reads = FinalReads(clients, verifier.keys if arguments else None)
             else:
-                orders[word](*arguments)
-        clients.look()
-        verifier.look()
+                commands[word](*arguments)
+        clients.poll()
+        verifier.poll()
         if count := len(rows):  # a client may append meanwhile, so only what was written is removed
             writer.write(rows[:count])
             del rows[:count]
-        reads = {} if last_reads is None else {"read_back": last_reads.states(), "whole": last_reads.whole()}
-        report = {"order": obeyed, **clients.progress(), **reads, "actions": dict(operator.outcomes)}
+        reads = {} if final_reads is None else {"read_back": final_reads.states(), "whole": final_reads.whole()}
+        report = {"order": last_command, **clients.progress(), **reads, "actions": dict(operator.outcomes)}
         report["verification"] = verifier.report
         report["remarks"] = [*restarts.remarks(), *(programs.remarks() if programs else ())]
         if report != reported:
@@ -106,38 +106,38 @@ def carry_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str
     writer.write(rows)
 
 
-class _Asked:
+class _ReadinessPoller:
     def __init__(self, system: System, node: Node, cluster: Cluster) -> None:
         self._state = "no client has tried it yet"
         self._file = file_of(system)
         self.error = ""
-        self.enough = False
-        """Set when the cluster serves, so that a node that refuses is not asked for ever."""
+        self.stopped = False
+        """Set when the cluster serves clients, so that a node that refuses is not polled for ever."""
         self._since_s = time.monotonic()
-        """When it was asked last."""
-        self._thread = threading.Thread(target=self._ask, args=(system, node, cluster), daemon=True)
+        """When the latest poll began."""
+        self._thread = threading.Thread(target=self._poll, args=(system, node, cluster), daemon=True)
         self._thread.start()
 
     def state(self) -> str:
-        """ready, refuses, or why it is not ready."""
+        """Return "ready", "refuses", or why the node is not ready."""
         waited_s = time.monotonic() - self._since_s
-        if self._state == "ready" or self.enough or waited_s < HANGS_S:
+        if self._state == "ready" or self.stopped or waited_s < HANGS_S:
             return self._state
-        return f"its client has been blocked for {waited_s:.0f} s{_place(self._thread, self._file)}"
+        return f"its client has been blocked for {waited_s:.0f} s{_location(self._thread, self._file)}"
 
-    def _ask(self, system: System, node: Node, cluster: Cluster) -> None:
-        while self._state != "ready" and not self.enough:
+    def _poll(self, system: System, node: Node, cluster: Cluster) -> None:
+        while self._state != "ready" and not self.stopped:
             self._since_s = time.monotonic()
             try:
                 self._state = "ready" if awaited(system.ready(node, cluster)) else "ready() says no"
             except BaseException as error:
-                self.error = told(error)
+                self.error = describe_exception(error)
                 self._state = "refuses" if declines(error) else self.error
-            time.sleep(ASK_S)
+            time.sleep(POLL_S)
 
 
-def _place(thread: threading.Thread, file: str) -> str:
-    """Where in that file the thread is executing; empty if it is not there."""
+def _location(thread: threading.Thread, file: str) -> str:
+    """Describe where in this file the thread is executing; "" if it is not in the file."""
     frame = sys._current_frames().get(thread.ident or 0)
     while frame is not None:
         if frame.f_code.co_filename == file:
@@ -146,15 +146,15 @@ def _place(thread: threading.Thread, file: str) -> str:
     return ""
 
 
-class _Leader:
-    """Keeps asking who leads, and sets ``changed`` when the answer changes. Each message in ``orders`` makes it ask at once,
-    and says whether it may ask rarely from then on."""
+class _LeaderPoller:
+    """Polls for the leader, and sets ``changed`` when it changes. Each message in ``commands`` causes a poll at once, and
+    says whether to poll lazily from then on."""
 
-    def __init__(self, system: System, cluster: Cluster, changed: threading.Event, orders: SeqQueue) -> None:
+    def __init__(self, system: System, cluster: Cluster, changed: threading.Event, commands: SeqQueue) -> None:
         self.names: list[str] = []
-        threading.Thread(target=self._ask, args=(system, cluster, changed, orders), daemon=True).start()
+        threading.Thread(target=self._poll, args=(system, cluster, changed, commands), daemon=True).start()
 
-    def _ask(self, system: System, cluster: Cluster, changed: threading.Event, orders: SeqQueue) -> None:
+    def _poll(self, system: System, cluster: Cluster, changed: threading.Event, commands: SeqQueue) -> None:
         changed_s, lazy = time.monotonic(), False
         while True:
             asked_s, before = time.monotonic(), self.names
@@ -165,13 +165,13 @@ class _Leader:
                 changed_s = now_s
                 changed.set()
             unsettled = not self.names or now_s < changed_s + UNSETTLED_S
-            # An expensive question must not become a load of its own.
+            # An expensive poll must not add much load.
             soon_s = max(NO_LEADER_S, now_s - asked_s, PRECISION * (now_s - changed_s))
             try:
                 wait_s = LAZY_S if lazy else min(soon_s, LEADER_S) if unsettled else LEADER_S
-                lazy = msgspec.msgpack.decode(orders.get(timeout=wait_s))
-                while not orders.empty():
-                    lazy = msgspec.msgpack.decode(orders.get())
+                lazy = msgspec.msgpack.decode(commands.get(timeout=wait_s))
+                while not commands.empty():
+                    lazy = msgspec.msgpack.decode(commands.get())
             except queue.Empty:
                 pass
             except EOFError:
@@ -179,13 +179,13 @@ class _Leader:
 
 
 def _names(answer: Any) -> list[str]:
-    """What ``leader`` may return: nothing, a node or its name, several of them, or a map from shards to them."""
+    """Normalize the result of ``leader``: None, a node or its name, several of them, or a map from shards to them."""
     many = [answer] if answer is None or isinstance(answer, str | Node) else answer
     many = many.values() if isinstance(many, dict) else many
     return sorted({one.name if isinstance(one, Node) else str(one) for one in many if one is not None})
 
 
-class _SetUp:
+class _SetupCall:
     def __init__(self, system: System, cluster: Cluster) -> None:
         self.done = threading.Event()
         self._failure = f"{SETUP} has not returned"
@@ -198,7 +198,7 @@ class _SetUp:
         waited_s = time.monotonic() - self._since_s
         if waited_s < HANGS_S or not self._thread.is_alive():
             return self._failure
-        return f"{SETUP} has not returned for {waited_s:.0f} s{_place(self._thread, self._file)}"
+        return f"{SETUP} has not returned for {waited_s:.0f} s{_location(self._thread, self._file)}"
 
     def _call(self, system: System, cluster: Cluster) -> None:
         while not self.done.is_set():
@@ -211,7 +211,7 @@ class _SetUp:
                 return
             except BaseException as error:
                 self._failure = f"{SETUP} raised at {describe_error(system, error)[:600]}"
-                time.sleep(ASK_S)
+                time.sleep(POLL_S)
 
 
 def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
@@ -220,14 +220,14 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
     asked, stored = client_nodes(system, cluster), b""
     if has_hook(system, "setup"):
         watcher = StateWatcher(system)
-        set_up = _SetUp(system, cluster)
-        while not set_up.done.wait(ASK_S):
+        set_up = _SetupCall(system, cluster)
+        while not set_up.done.wait(POLL_S):
             states = dict.fromkeys((node.name for node in asked), set_up.state())
             line.put(_encode({"nodes": states, "offered": (), "leader": None, "leaders": []}))
         stored = watcher.changes()
-    nodes = {node.name: _Asked(system, node, cluster) for node in asked}
+    nodes = {node.name: _ReadinessPoller(system, node, cluster) for node in asked}
     changed = threading.Event()
-    leader = _Leader(system, cluster, changed, line) if asks_leader(system) else None
+    leader = _LeaderPoller(system, cluster, changed, line) if asks_leader(system) else None
     offered: tuple[str, ...] = ()
     while True:
         changed.clear()
@@ -246,12 +246,12 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
             return
         serves = bool(offered) and set(states.values()) <= {"ready", "refuses"}
         for node in nodes.values():
-            node.enough |= serves
-        changed.wait(IDLE_S if serves else ASK_S)
+            node.stopped |= serves
+        changed.wait(IDLE_S if serves else POLL_S)
 
 
 def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node, within_s: float) -> None:
-    """Call the system's ``replace`` for the node. Reports nothing on success, and otherwise the last exception."""
+    """Call the system's ``replace`` hook until it succeeds or the time is up. Sends "" or the last error."""
     system = open_system(plan_text)[1]
     until_s = time.monotonic() + within_s
     while True:
@@ -261,9 +261,9 @@ def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node,
             return
         except Exception as error:
             if time.monotonic() > until_s:
-                line.put(_encode(told(error)))
+                line.put(_encode(describe_exception(error)))
                 return
-            time.sleep(ASK_S)
+            time.sleep(POLL_S)
 
 
 def _offered(system: System, cluster: Cluster, ready: list[str]) -> tuple[str, ...]:

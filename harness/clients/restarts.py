@@ -29,7 +29,7 @@ class Restarts:
         threading.Thread(target=self._call, args=(node, self._counts[node.name]), daemon=True).start()
 
     def _call(self, node: Node, restart: int) -> None:
-        """Until it returns, or the node restarts again."""
+        """Retry the hook until it succeeds, or the node restarts again."""
         pause_s, logged = FIRST_RETRY_S, ""
         while self._counts[node.name] == restart:
             try:

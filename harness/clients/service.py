@@ -1,4 +1,4 @@
-"""Learns from the load which node serves which kind of operation, and so what a recovered system owes its clients.
+"""Learns from the load which node serves which kind of operation, and so what a recovered system must serve again.
 
 * If all nodes have served a kind at the same time, each must serve it again.
 * Otherwise serving it may depend on a node's role, which faults change. Some node must serve it, and the others must serve
@@ -46,7 +46,7 @@ class Service:
             self._together[kind] = max(1, self._together.get(kind, 0), *overlaps)
 
     def kinds(self) -> list[str]:
-        """Those that have succeeded; reads first."""
+        """Return the kinds of operation that have succeeded, reads first."""
         return sorted(self._together, key=lambda kind: (kind not in READS, kind))
 
     def served_since(self, kind: str, since_ns: int) -> bool:
@@ -55,8 +55,8 @@ class Service:
     def missing(
         self, served_ns: dict[str, int | None], nodes: Collection[int], since_ns: int, healthy_until_ns: int
     ) -> Iterator[Pair]:
-        """What has not succeeded since ``since_ns``. ``served_ns``: kind -> when some node was seen to serve it again.
-        Only later refusals count as answers, since earlier ones may mean that there is no leader."""
+        """Yield what has not succeeded since ``since_ns``. ``served_ns`` maps each kind to when some node first served it
+        again. Only later refusals count as answers, because earlier ones may mean that there is no leader."""
         waiting = {node for _, node in (*self._served_ns, *self._declined_ns) if node in nodes}
         for kind, again_ns in served_ns.items():
             if again_ns is None:

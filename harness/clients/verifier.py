@@ -1,7 +1,7 @@
 """The clients' side of a verification (``nemesis/verification.py``).
 
-First, probes send each node the kinds of operation that it still owes (``service.py``). They are ordinary operations of the
-history. Then the load is held, so that the nodes can catch up, until their state digests agree.
+First, probes send each node the kinds of operation that it has not served again yet (``service.py``). They are ordinary
+operations of the history. Then the load is held, so that the nodes can catch up, until their state digests agree.
 """
 
 from __future__ import annotations
@@ -61,12 +61,12 @@ class Verifier:
             self._clients.release()
 
     def _read_only(self) -> set[int]:
-        """The nodes that a fault has entitled to stay read-only."""
+        """Return the nodes that may stay read-only because of a fault."""
         hit, declared = self._order.hit, self._clients.system.read_only_after
         return {node for kind in declared if kind in hit for node in hit[kind] or self._order.nodes}
 
-    def look(self) -> None:
-        """Advance the verification. Call it every ``LOOK_S``."""
+    def poll(self) -> None:
+        """Advance the verification. Call it every ``CHECK_S``."""
         clients, number = self._clients, self._order.number
         if self.report.stage != "operations":
             return
@@ -79,9 +79,9 @@ class Verifier:
             self.report = Report(number, "digests")
             clients.hold()
             threading.Thread(target=self._compare, args=(self._digests, number), name="digests", daemon=True).start()
-        for place, node in enumerate(clients.numbers) if clients.workload.can_probe() else ():
+        for index, node in enumerate(clients.numbers) if clients.workload.can_probe() else ():
             if any(where in (node, ANYWHERE) for _, where in missing) and not self._is_probing(node):
-                self._probes[node] = probe = clients.probe_client(place)
+                self._probes[node] = probe = clients.probe_client(index)
                 threading.Thread(target=self._probe, args=(probe, node), name="probe", daemon=True).start()
 
     def _missing(self) -> list[Pair]:
@@ -101,19 +101,19 @@ class Verifier:
         """A probe that was sent before the node had recovered may hang, so it is replaced, ever more slowly."""
         probe = self._probes.get(node)
         if probe is not None and (sent_ns := probe.began_ns):
-            probe.relieved |= time.monotonic_ns() - sent_ns > max(PATIENCE_NS, sent_ns - self._began_ns)
-        return probe is not None and not probe.relieved
+            probe.replaced |= time.monotonic_ns() - sent_ns > max(PATIENCE_NS, sent_ns - self._began_ns)
+        return probe is not None and not probe.replaced
 
     def _probe(self, probe: Client, node: int) -> None:
-        while not probe.relieved and self.report.stage == "operations":
+        while not probe.replaced and self.report.stage == "operations":
             if not (kinds := self._missing_at(node)):
                 break
             kind = min(kinds, key=lambda one: self._attempts[one, node])
             self._attempts[kind, node] += 1
-            steered = self._attempts[kind, node] % 4  # an operation may need one of another kind before it
-            if not self._ask(probe, kind if steered else "") and kind in self._missing_at(node):
+            chosen = self._attempts[kind, node] % 4  # an operation may need one of another kind before it
+            if not self._ask(probe, kind if chosen else "") and kind in self._missing_at(node):
                 time.sleep(min(max(RETRY_S, BACKOFF * (time.monotonic_ns() - self._began_ns) / SECOND), 1.0))
-        probe.relieved = True
+        probe.replaced = True
         close(probe.connection)
 
     def _missing_at(self, node: int) -> list[str]:
@@ -130,7 +130,7 @@ class Verifier:
         return clients.ask(probe, request, time.monotonic_ns())[0] == "ok"
 
     def _compare(self, digests: Comparison, number: int) -> None:
-        nudged = False
+        reads_sent = False
         for agreed, evidence in digests.rounds(set(self._order.nodes) - self._read_only()):
             with self._lock:
                 if self.report.number != number:
@@ -139,16 +139,16 @@ class Verifier:
                 if agreed:
                     self._clients.release()
                     return
-            if not nudged and evidence["waited_s"] > 1:
-                nudged = True
-                threading.Thread(target=self._nudge, daemon=True).start()
+            if not reads_sent and evidence["waited_s"] > 1:
+                reads_sent = True
+                threading.Thread(target=self._send_reads, daemon=True).start()
 
-    def _nudge(self) -> None:
+    def _send_reads(self) -> None:
         """Some followers learn that an entry is committed only from the next one, so send a read through each node."""
         clients = self._clients
         reads = [kind for kind in self._served_ns if kind in READS and clients.workload.weights]
-        for place in range(len(clients.numbers)) if reads and clients.workload.can_probe() else ():
-            probe = clients.probe_client(place)
+        for index in range(len(clients.numbers)) if reads and clients.workload.can_probe() else ():
+            probe = clients.probe_client(index)
             self._ask(probe, reads[0])
-            probe.relieved = True
+            probe.replaced = True
             close(probe.connection)

@@ -26,7 +26,7 @@ from harness.errors import UserError
 
 if TYPE_CHECKING:
     from harness.regression.gate import Measurement
-    from harness.runs.system_plan import Asked
+    from harness.runs.system_plan import PlanOptions
     from nemesis.plan import Plan
 
 PATH = click.Path(path_type=Path, dir_okay=False)
@@ -98,14 +98,14 @@ def command(
     return finish(result, store / "gate", as_json)
 
 
-def _system_and_files(options: dict[str, Any]) -> tuple[Asked | None, Path, Path]:
+def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path, Path]:
     """Returns the system to measure (None for the built-in Paxos), the plans file and the baseline file."""
     from harness.regression.gate import BASELINE, PLANS
     from harness.regression.system_plans import default_files
-    from harness.runs.system_plan import Asked, system_used
-    from harness.systems.find import OURS
+    from harness.runs.system_plan import PlanOptions, system_used
+    from harness.systems.find import DEFAULT_SYSTEM
 
-    own = options["system"] not in (None, OURS)
+    own = options["system"] not in (None, DEFAULT_SYSTEM)
     only_with("--system", own, "settings", "workload", "nodes", "duration")
     if not own:
         return None, options["plans"] or PLANS, options["baseline"] or BASELINE
@@ -113,13 +113,15 @@ def _system_and_files(options: dict[str, Any]) -> tuple[Asked | None, Path, Path
         raise click.UsageError(
             f"{', '.join(refused)}: only for the built-in Paxos; it cannot be combined with --system"
         )
-    used = system_used(Asked(options["system"], options["settings"]))
+    used = system_used(PlanOptions(options["system"], options["settings"]))
     plans, baseline = default_files(used.name)
-    asked = Asked(used, workload=options["workload"], nodes=options["nodes"])
+    asked = PlanOptions(used, workload=options["workload"], nodes=options["nodes"])
     return asked, options["plans"] or plans, options["baseline"] or baseline
 
 
-def _prepare_plans(asked: Asked, path: Path, duration_ns: int | None, *, draw: bool, write_baseline: bool) -> None:
+def _prepare_plans(
+    asked: PlanOptions, path: Path, duration_ns: int | None, *, draw: bool, write_baseline: bool
+) -> None:
     """Generate a system's plans if that was requested, or if its first baseline is being written."""
     from harness.regression.system_plans import DURATION_NS, write_system_plans
     from harness.runs.system_plan import base_plan
@@ -134,7 +136,7 @@ def _prepare_plans(asked: Asked, path: Path, duration_ns: int | None, *, draw: b
         )
 
 
-def _generate_plans(path: Path, asked: Asked | None, as_json: bool) -> int:
+def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int:
     from harness.regression import gate
 
     if asked is None:

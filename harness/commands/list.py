@@ -96,13 +96,13 @@ def _runs(store: Path) -> list[dict[str, Any]]:
 
 
 def _plan_of(system: str) -> Plan:
-    from harness.runs.system_plan import Asked, base_plan
+    from harness.runs.system_plan import PlanOptions, base_plan
     from harness.search.time_limit import loading
-    from harness.systems.find import OURS
+    from harness.systems.find import DEFAULT_SYSTEM
     from nemesis.plan import Plan
 
     with loading(system):
-        return Plan() if system == OURS else base_plan(Asked(system))
+        return Plan() if system == DEFAULT_SYSTEM else base_plan(PlanOptions(system))
 
 
 def _strategies(system: str | None) -> list[dict[str, Any]]:
@@ -227,12 +227,12 @@ def _models() -> list[dict[str, Any]]:
 
 
 def _systems() -> list[dict[str, Any]]:
-    from harness.systems.find import OURS, SHIPPED, load
+    from harness.systems.find import DEFAULT_SYSTEM, SHIPPED, load
     from nemesis.plan import DEFAULT_MIX, SystemUsed
 
     more = {"txn", "transfer", "balances", "add", "members", "increment", "count", "generate", "enqueue", "dequeue"}
     paxos = {
-        "system": OURS,
+        "system": DEFAULT_SYSTEM,
         "offers": ", ".join(sorted({*DEFAULT_MIX, *more})),
         "settings": "",
         "about": "the built-in Paxos, which is tested if you give no --system",

@@ -75,9 +75,9 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
     from harness.api.listener import Interrupted
     from harness.api.running import simulate
     from harness.commands.campaign_output import campaign_summary, print_campaign
-    from harness.systems.find import OURS
+    from harness.systems.find import DEFAULT_SYSTEM
 
-    if lockstep and (options["system"] not in (None, OURS) or options["plan"] is not None):
+    if lockstep and (options["system"] not in (None, DEFAULT_SYSTEM) or options["plan"] is not None):
         raise UserError("--lockstep works only with generated plans of the built-in Paxos, not with --system or --plan")
     given = api_options(options)
     seconds = options["time_limit"] and options["time_limit"] / 1e9

@@ -1,4 +1,4 @@
-"""Confirmation: the same plans in lockstep on real processes must give the digests they gave in the simulator."""
+"""Checks that plans give the same digests on real processes in lockstep as in the simulator."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from harness.errors import HarnessFault
-from harness.paxos.runners import first_difference, lockstep, must_be_steady, notes_of, simulated
+from harness.paxos.runners import digest_entries, first_difference, lockstep, must_be_deterministic, simulated
 from harness.search.tasks import Task
 
 
@@ -25,15 +25,15 @@ def confirm_in_lockstep(
     confirmed = []
     for task in tasks:
         plan = task.make_plan()
-        here, there = simulated(plan), lockstep(plan)
-        if here != there:
-            if simulated(plan) != here:
-                must_be_steady(plan)
+        in_simulator, in_lockstep = simulated(plan), lockstep(plan)
+        if in_simulator != in_lockstep:
+            if simulated(plan) != in_simulator:
+                must_be_deterministic(plan)
             raise HarnessFault(
-                f"strategy {task.strategy} seed {task.seed}: digest {here.digest} in the simulator, {there.digest} in "
-                f"lockstep; {first_difference(notes_of(plan), _lockstep_notes(task))}"
+                f"strategy {task.strategy} seed {task.seed}: digest {in_simulator.digest} in the simulator, "
+                f"{in_lockstep.digest} in lockstep; {first_difference(digest_entries(plan), _lockstep_notes(task))}"
             )
-        confirmed.append(Confirmation(plan.strategy, task.seed, here.rule, here.digest))
+        confirmed.append(Confirmation(plan.strategy, task.seed, in_simulator.rule, in_simulator.digest))
         if progress is not None:
             progress(confirmed[-1])
     return confirmed

@@ -38,7 +38,7 @@ def measure_simulated(plan: Plan) -> Measured:
 
 
 def _count_messages(simulation: Simulation) -> list[int]:
-    """A counter that grows during the simulation."""
+    """Return a one-element list that counts the messages during the simulation."""
     counted = [0]
     until_ns = simulation.plan.duration_ns
 

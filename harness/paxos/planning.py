@@ -34,7 +34,7 @@ def tasks(given: Given, simulated: bool) -> TaskMaker:
 
 
 def simulated_tasks(given: Given) -> TaskMaker:
-    """Short plans. The workers generate them, and choose at random whatever is not given."""
+    """Return tasks for short plans. The workers generate the plans, and choose at random whatever is not given."""
     if "kinds" in given:
         raise UserError("--faults needs --system; for the built-in Paxos, choose the faults with --strategy")
     load = _load(given)
@@ -118,7 +118,7 @@ def _one_of(given: Given, name: str, choices: tuple[str, ...]) -> Any:
 
 
 def _load(given: Given) -> Workload | None:
-    """None if no option concerns the load."""
+    """Return None if no option concerns the load."""
     fields = {name: given[name] for name in LOAD if name in given}
     if "workload" in given and "mix" in given:
         raise UserError("--workload and --mix both choose the clients' operations; leave one out")
@@ -153,7 +153,7 @@ def _mix(text: str) -> dict[str, float]:
 
 
 def plant_of(mutant: str | None) -> Plant | None:
-    """The planted bug as a plan stores it: its id, the hash of its source, and the text of its files."""
+    """Return the planted bug as a plan stores it: its id, the hash of its source, and the text of its files."""
     if mutant is None:
         return None
     from paxos_impl.mutants.registry import files_of, find, hash_of, held

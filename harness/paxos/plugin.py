@@ -123,9 +123,9 @@ class PaxosPlugin(Plugin):
 
 
 def _process_backend() -> type[Backend]:
-    from harness.paxos.backends.real.cluster import RealWorld
+    from harness.paxos.backends.real.backend import ProcessesBackend
 
-    return RealWorld
+    return ProcessesBackend
 
 
 def _record_simulated(plan: Plan, directory: Path) -> Results:

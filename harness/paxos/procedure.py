@@ -1,10 +1,10 @@
-"""The steps of a run that are special to the built-in Paxos, whose nodes show how far they have applied the log."""
+"""The steps of a run that are specific to the built-in Paxos, whose nodes report how far they have applied the log."""
 
 from __future__ import annotations
 
 from typing import cast
 
-from harness.paxos.backends.real.cluster import RealWorld
+from harness.paxos.backends.real.backend import ProcessesBackend
 from harness.paxos.system import make_parts
 from harness.record.availability import READS
 from harness.runs.run import Run
@@ -17,7 +17,7 @@ class PaxosProcedure:
 
     def __init__(self, run: Run) -> None:
         self._run = run
-        self._backend = cast(RealWorld, run.backend)
+        self._backend = cast(ProcessesBackend, run.backend)
 
     @staticmethod
     def validate(plan: Plan) -> None:
@@ -48,7 +48,7 @@ class PaxosProcedure:
         return True
 
     def under_load(self) -> None:
-        """Nothing: the power is cut after the replicas have converged."""
+        """Do nothing: the power is cut only after the replicas have converged."""
 
     def converged(self) -> bool:
         return len(set(self._backend.applied().values())) == 1
@@ -70,5 +70,5 @@ class PaxosProcedure:
         )
 
     def stop(self) -> None:
-        """Always a clean shutdown, so that the nodes finish their record."""
+        """Always shut down cleanly, so that the nodes finish their record."""
         self._backend.stop_agents()

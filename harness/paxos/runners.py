@@ -48,7 +48,7 @@ class SimulatorRunner:
             return Attempt("harness/hang", sentence, verdict=Verdict.FAIL)
 
     def guarded_attempt(self, plan: Plan, recorded_rule: str | None) -> Attempt | None:
-        """For a plan that hung or killed a worker before, or that has a user's planted bug and no record."""
+        """Use a worker for a plan that hung or killed one before, or that has a user's planted bug and no record."""
         own_bug = plan.mutant is not None and ":" in plan.mutant.id
         if not (own_bug if recorded_rule is None else recorded_rule.startswith("harness/")):
             return None
@@ -67,8 +67,8 @@ class SimulatorRunner:
             write_simulated_run(plan, directory)
 
     def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
-        must_be_steady(plan)
-        return f"the simulator is not deterministic; {first_difference(notes_of(plan), notes_of(plan))}"
+        must_be_deterministic(plan)
+        return f"the simulator is not deterministic; {first_difference(digest_entries(plan), digest_entries(plan))}"
 
     def same_failure(self, rule: str, other: str) -> bool:
         return rule == other
@@ -80,7 +80,7 @@ class SimulatorRunner:
 
 
 class LockstepRunner(SimulatorRunner):
-    """The simulator, stepping real processes. They give the same digests, so kept runs are the simulator's."""
+    """Runs real processes that the simulator steps. They give the same digests, so a kept run is recorded by the simulator."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
         from harness.paxos.backends.lockstep.simulation import run_in_lockstep
@@ -92,7 +92,7 @@ class LockstepRunner(SimulatorRunner):
 
 
 class ProcessRunner(RecordedRunner):
-    """Processes in real time. A plan that was made for the simulator is stretched."""
+    """Runs processes in real time. A plan that was made for the simulator is slowed down."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
         return super().attempt(in_real_time(plan), scratch, generated=generated)
@@ -148,8 +148,8 @@ def in_worker(plan: Plan) -> Try:
     return Try(row.rule, row.sentence, row.digest, (row.rule,) if row.rule else ())
 
 
-def notes_of(plan: Plan) -> list[Any]:
-    """Everything that goes into a run's digest, in order."""
+def digest_entries(plan: Plan) -> list[Any]:
+    """Return everything that goes into a run's digest, in order."""
     from harness.paxos.backends.simulated.simulation import Simulation
 
     simulation = Simulation(plan, keep_notes=True)
@@ -158,7 +158,7 @@ def notes_of(plan: Plan) -> list[Any]:
     return simulation.observer.notes
 
 
-def must_be_steady(plan: Plan) -> None:
+def must_be_deterministic(plan: Plan) -> None:
     """Two runs of this plan differed. Raises UserError if the user's own planted bug is the likely cause."""
     if plan.mutant is not None and ":" in plan.mutant.id:
         raise UserError(
@@ -169,8 +169,8 @@ def must_be_steady(plan: Plan) -> None:
 
 
 def first_difference(one: list[Any], other: list[Any]) -> str:
-    """Where two runs diverge, in words."""
-    for place, (left, right) in enumerate(zip(one, other, strict=False)):
+    """Describe where two runs diverge."""
+    for index, (left, right) in enumerate(zip(one, other, strict=False)):
         if left != right:
-            return f"event {place}: {left!r} in one run, {right!r} in the other"
+            return f"event {index}: {left!r} in one run, {right!r} in the other"
     return f"one run has {len(one)} events, the other {len(other)}; the first {min(len(one), len(other))} are equal"

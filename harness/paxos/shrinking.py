@@ -37,7 +37,7 @@ SEEDS = 3
 LEAVE_OUT_REPLAYS = 30
 SEARCH_REPLAYS = 20
 PATIENT_REPLAYS = 150
-"""For rare bugs, where leaving out faults did not help."""
+"""The budget for rare bugs, where leaving out faults did not help."""
 SEARCHED_FAULTS = 8
 """The random search picks from this many of the latest faults."""
 CANDIDATE_S = 5.0
@@ -108,21 +108,21 @@ class SimulatorTactics:
         return (replace(plan, faults=faults, seed=plan.seed + step) for step in range(SEEDS if persist else 1))
 
     def random_candidate(self, best: Best, draw: Draw) -> Plan | None:
-        """A few of the latest faults, soon after the start; or all but a few."""
+        """Return a plan with a few of the latest faults soon after the start, or with all but a few faults."""
         latest = in_order(best)[-SEARCHED_FAULTS:]
         if len(latest) < 2:
             return None
         count = between(draw, 1, min(FEW_FAULTS, len(latest) - 1))
         if draw() < 0.4:
-            return _thinned(best, draw)
+            return _without_some_faults(best, draw)
         # Half of the time only the latest: the cause is usually close to the violation.
-        return _early(best, latest[-count:] if draw() < 0.5 else sorted(sample(draw, latest, count)), draw)
+        return _moved_to_start(best, latest[-count:] if draw() < 0.5 else sorted(sample(draw, latest, count)), draw)
 
     def simplifications(self) -> Sequence[Moves]:
         return (without_one_fault, _smaller_runs, simpler_faults, _triggers_to_times, self._triggers)
 
     def _triggers(self, best: Best) -> Iterator[Move]:
-        """Times become triggers: what happened just before the fault began."""
+        """Replace each fault's time by a trigger on the event just before it."""
         if not any(fault.at_ns is not None for fault in best.plan.faults):
             return
         happened = self._events(best)
@@ -134,7 +134,7 @@ class SimulatorTactics:
                 yield f"{index} {trigger}", with_fault(best.plan, index, replace(fault, at_ns=None, trigger=trigger))
 
     def _events(self, best: Best) -> list[tuple[int, str, str]]:
-        """(time, kind, agent) of everything a trigger could name, in order."""
+        """Return the (time, kind, agent) of every event that a trigger could name, in order."""
         best.count_replay()
         try:
             with time_limit(self._limit_s or HANG_S):
@@ -179,7 +179,7 @@ def _cut_after_violation(best: Best) -> Iterator[Move]:
 
 
 def _faults_end_ns(best: Best) -> int:
-    """When the last fault is over by itself."""
+    """Return when the last fault ends by itself."""
     begun = best.last.begun
     return max(
         (
@@ -191,16 +191,16 @@ def _faults_end_ns(best: Best) -> int:
     )
 
 
-def _thinned(best: Best, draw: Draw) -> Plan:
-    """Without one to three of the faults."""
+def _without_some_faults(best: Best, draw: Draw) -> Plan:
+    """Remove one to three of the faults."""
     faults = best.plan.faults
     out = sample(draw, range(len(faults)), between(draw, 1, 3))
     kept = tuple(fault for index, fault in enumerate(faults) if index not in out)
     return replace(best.plan, faults=kept, seed=best.plan.seed + 1 + below(draw, 1_000_000))
 
 
-def _early(best: Best, chosen: list[int], draw: Draw) -> Plan:
-    """Only the chosen faults, moved to just after the first election, and aimed at whoever has the same role then."""
+def _moved_to_start(best: Best, chosen: list[int], draw: Draw) -> Plan:
+    """Keep only the chosen faults, move them to just after the first election, and target the nodes by their role."""
     plan, begun = best.plan, best.last.begun
     unit_ns = plan.timing.election_timeout_ns
     first_ns = min(begun[index].time_ns for index in chosen)
@@ -209,14 +209,14 @@ def _early(best: Best, chosen: list[int], draw: Draw) -> Plan:
     for index in chosen:
         fault = plan.faults[index]
         at_ns = begun[index].time_ns - shift_ns
-        aimed = _aimed(best, fault, begun[index], draw)
-        faults.append(replace(aimed, at_ns=at_ns // MILLISECOND * MILLISECOND, trigger=None))
+        targeted = _targeted_by_role(best, fault, begun[index], draw)
+        faults.append(replace(targeted, at_ns=at_ns // MILLISECOND * MILLISECOND, trigger=None))
     end_ns = plan.duration_ns - shift_ns + 2 * unit_ns
     seed = plan.seed + 1 + below(draw, 1_000_000)
     return replace(plan, faults=tuple(faults), duration_ns=end_ns, seed=seed)
 
 
-def _aimed(best: Best, fault: Fault, begun: Begun, draw: Draw) -> Fault:
+def _targeted_by_role(best: Best, fault: Fault, begun: Begun, draw: Draw) -> Fault:
     if not begun.targets or fault.target in ("leader", "one", "minority", "majority", "all", "others"):
         return fault
     if begun.targets == (begun.leader,):
@@ -288,7 +288,7 @@ def _triggers_to_times(best: Best) -> Iterator[Move]:
 
 
 def _trigger_candidates(before: list[tuple[int, str, str]]) -> list[str]:
-    """Triggers that name the latest event before a fault, the rarest first."""
+    """Return the triggers that name the latest events before a fault, the rarest first."""
     found = []
     latest = before[-12:]
     for kind in TRIGGER_KINDS:

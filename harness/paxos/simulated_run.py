@@ -1,4 +1,4 @@
-"""A fully recorded simulated run, checked from its run directory like any other."""
+"""Records a simulated run, and checks it from its run directory like any other."""
 
 from __future__ import annotations
 
@@ -42,8 +42,10 @@ def _write(plan: Plan, run: SimulatedRun, directory: Path, backend: dict[str, st
             "sentence": first.sentence if first else "",
         },
     )
-    told = FaultEvent(run.duration_ns, "note", -1, "simulated", (), {"clients": sorted(run.recording.clients.items())})
-    write_rows(directory, run.recording.history, [*run.recording.faults, told], run.recording.events)
+    summary = FaultEvent(
+        run.duration_ns, "note", -1, "simulated", (), {"clients": sorted(run.recording.clients.items())}
+    )
+    write_rows(directory, run.recording.history, [*run.recording.faults, summary], run.recording.events)
     results = check_run(directory)
     shown = {violation.rule for check in results.checks for violation in check.violations}
     hidden = [violation for violation in run.violations if violation.rule not in shown]

@@ -22,7 +22,7 @@ class AgentSpec(msgspec.Struct, frozen=True):
 
 
 def agent_specs(plan: Plan) -> list[AgentSpec]:
-    """Replicas r0…; or proposers p0…, acceptors a0…, learners l0…"""
+    """Return the agents: replicas r0…, or proposers p0…, acceptors a0… and learners l0…"""
     return [AgentSpec(agent, name, role) for agent, (name, role) in enumerate(members(plan.cluster))]
 
 
@@ -81,7 +81,8 @@ def make_client_config(plan: Plan) -> ClientConfig:
 
 
 def make_parts(plan: Plan) -> Parts:
-    """The classes to run, with the plan's planted bug. A user's bug is loaded from the plan's copy. Raises MutantError."""
+    """Return the classes to run, with the plan's planted bug. A user's bug is loaded from the plan's copy. Raises
+    MutantError."""
     if plan.mutant is None:
         return CORRECT
     from paxos_impl.mutants.registry import MutantError, find, plant
@@ -90,18 +91,18 @@ def make_parts(plan: Plan) -> Parts:
     for one in plan.mutant.id.split("+"):
         path, _, bug = one.rpartition(":")
         text = plan.mutant.texts.get(path)
-        name.append(one if text is None else f"{_carried(path, text)}:{bug}")
+        name.append(one if text is None else f"{_registered(path, text)}:{bug}")
         shown[name[-1]] = one
     try:
         return plant(find("+".join(name), plan.mutant.source_hash))
     except MutantError as error:
-        told = str(error)
-        for carried, one in shown.items():
-            told = told.replace(carried, one)
-        raise MutantError(told) from error
+        text = str(error)
+        for registered, one in shown.items():
+            text = text.replace(registered, one)
+        raise MutantError(text) from error
 
 
-def _carried(path: str, text: str) -> str:
+def _registered(path: str, text: str) -> str:
     """Register the text under a name that depends on it, so that runs with different versions do not mix."""
     from paxos_impl.mutants.registry import carry
 

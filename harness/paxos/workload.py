@@ -2,7 +2,7 @@
 
 Every written value is unique and every delete has an identity, so each read identifies the write that it saw. Appends use
 their own keys, and move to a new list before one grows long, because a read returns the whole list. Without
-``lists_apart``, all functions share all keys and lists keep growing. Multi-key functions (``AT_ONCE``) always use their own
+``lists_apart``, all functions share all keys and lists keep growing. Multi-key functions (``MULTI_KEY``) always use their own
 keys. A local read may be stale, but never older than what its client saw before.
 """
 
@@ -28,10 +28,10 @@ from nemesis.plan import Workload as Load
 from paxos_impl.epochs import IN_EPOCH
 
 READS = ("read", "local-read")
-HOPES_FOR_NONE = 0.1
+EXPECTS_NONE_SHARE = 0.1
 """The share of compare-and-sets that expect a never-written key, which a deleted key must not match."""
 LONGEST_LIST = 256
-"""Values that one generator appends to a list."""
+"""The number of values that one generator appends to a list."""
 MOST_READ_BACK = 100_000
 """More reads would not fit into the end of a run. Every write is still checked against the log."""
 
@@ -48,7 +48,7 @@ MIXES: dict[str, dict[str, float]] = {
     "fifo-queue": {"fifo-queue": 1.0},
 }
 """Generic workload -> the mix that implements it on the built-in Paxos. A set is stored as a list."""
-AT_ONCE: dict[str, type[Workload]] = {
+MULTI_KEY: dict[str, type[Workload]] = {
     "txn": Appends,
     "txn-register": RegisterTransactions,
     "bank": Bank,
@@ -86,8 +86,8 @@ class MixedWorkload:
         self._writer = writer
         self._count = 0
         self._seen: dict[str, Any] = {}
-        self._whole: dict[str, Workload] = {
-            f: AT_ONCE[f](draw, f"{writer}{f[0]}") for f in workload.mix if f in AT_ONCE and workload.mix[f] > 0
+        self._multi_key: dict[str, Workload] = {
+            f: MULTI_KEY[f](draw, f"{writer}{f[0]}") for f in workload.mix if f in MULTI_KEY and workload.mix[f] > 0
         }
         """The generators of the multi-key functions."""
         self._guarded = GuardedCommands(draw)
@@ -97,11 +97,11 @@ class MixedWorkload:
     def next(self) -> Intent:
         at = self._draw()
         f = self._functions[min(bisect_right(self._limits, at), len(self._functions) - 1)]
-        if f in self._whole:
-            return self._perhaps_bound(_at_once(self._whole[f].next(0)))
+        if f in self._multi_key:
+            return self._maybe_bind_to_epoch(_multi_key_intent(self._multi_key[f].next(0)))
         if f == GUARDED:
             guard, lists = self._guarded.next()
-            return self._perhaps_bound(Intent("multi", "", lists, guard))
+            return self._maybe_bind_to_epoch(Intent("multi", "", lists, guard))
         number = int(self._draw() * self._keys)
         if (f == "append" and self._appends) or (f in READS and self._reads_a_list()):
             key = _list_key(number, self._appended[number] // LONGEST_LIST)
@@ -113,11 +113,11 @@ class MixedWorkload:
         if f in READS:
             return Intent(f, key)
         if f == "cas":
-            hopes_for_none = self._draw() < HOPES_FOR_NONE
-            return Intent(f, key, self._unique(), None if hopes_for_none else self._seen.get(key))
+            expects_none = self._draw() < EXPECTS_NONE_SHARE
+            return Intent(f, key, self._unique(), None if expects_none else self._seen.get(key))
         return Intent(f, key, self._unique())
 
-    def _perhaps_bound(self, intent: Intent) -> Intent:
+    def _maybe_bind_to_epoch(self, intent: Intent) -> Intent:
         """Possibly bind the operation to its client's latest epoch."""
         if not self._bound or self._draw() >= self._bound:
             return intent
@@ -127,7 +127,7 @@ class MixedWorkload:
         return (self._draw() < 0.2 and self._appends) or self._only_lists
 
     def reads(self) -> list[Intent]:
-        """One read of every key, up to ``MOST_READ_BACK`` of each kind."""
+        """Return one read of every key, up to ``MOST_READ_BACK`` of each kind."""
         numbers = range(min(self._keys, MOST_READ_BACK))
         lists = [
             _list_key(number, generation)
@@ -135,8 +135,10 @@ class MixedWorkload:
             for generation in range(self._appended[number] // LONGEST_LIST + 1)
         ]
         keys = (*(f"key{number}" for number in numbers), *lists)
-        whole = [_at_once(request) for workload in self._whole.values() for request in workload.last(0)]
-        return [*(Intent("read", key) for key in keys), *whole]
+        multi_key_reads = [
+            _multi_key_intent(request) for workload in self._multi_key.values() for request in workload.last(0)
+        ]
+        return [*(Intent("read", key) for key in keys), *multi_key_reads]
 
     def saw(self, key: str, value: Any) -> None:
         """Remember the key's value, for the next compare-and-set to expect."""
@@ -147,12 +149,12 @@ class MixedWorkload:
         return f"{self._writer}{self._count}".ljust(self._pad, ".")
 
 
-def _at_once(request: Request | None) -> Intent:
+def _multi_key_intent(request: Request | None) -> Intent:
     assert request is not None
     guard, lists = as_command(request)
     return Intent("multi", "", lists, guard)
 
 
 def _list_key(number: int, generation: int) -> str:
-    """Distinct from the keys of transactions, such as ``list0.1``."""
+    """These keys differ from those of transactions, such as ``list0.1``."""
     return f"list{number}-{generation}" if generation else f"list{number}"

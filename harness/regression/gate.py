@@ -26,7 +26,7 @@ from harness.regression.decision import Broken, Comparison, GateResult, compare_
 from harness.regression.measure import Measured, measure
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
-from harness.runs.system_plan import Asked
+from harness.runs.system_plan import PlanOptions
 from harness.search.backend_choice import deterministic_backend
 from harness.search.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
 from harness.search.tasks import LITTLE_MEMORY
@@ -97,7 +97,7 @@ def _non_default(default: dict[str, Any], given: dict[str, Any]) -> dict[str, An
     return kept
 
 
-def read_plans(path: Path, asked: Asked | None = None) -> list[Plan]:
+def read_plans(path: Path, asked: PlanOptions | None = None) -> list[Plan]:
     """Read the plans of the system ``asked`` (default: the built-in Paxos). Raises UserError or PlanError."""
     try:
         lines = path.read_bytes().splitlines()
@@ -220,7 +220,7 @@ def gate(
     store: Path | None = None,
     mutant: Plant | None = None,
     progress: Progress | None = None,
-    asked: Asked | None = None,
+    asked: PlanOptions | None = None,
 ) -> GateResult:
     """Run the stored plans with this code and compare with the baseline. A violation outranks any other result."""
     plans = planted(read_plans(plans_path, asked), mutant)

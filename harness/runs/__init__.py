@@ -1,1 +1,1 @@
-"""One run of a plan, from its start to its verdict."""
+"""Runs one plan, from its start to its verdict."""

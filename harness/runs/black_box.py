@@ -1,4 +1,4 @@
-"""The steps of a run whose system is a black box: the harness knows only what its ``System`` class says.
+"""The steps of a run for a black-box system, about which the harness knows only what its ``System`` class says.
 
 The system is ready when clients are served, has recovered when it passes a verification, and is durable if every
 acknowledged write is still there after the last power cut.
@@ -13,7 +13,7 @@ import msgspec
 
 from harness.backends.contract import BackendError, BlackBoxBackend, HasDisks
 from harness.backends.output import FIRST_BYTES
-from harness.backends.set_up import SetUp
+from harness.backends.startup import SetUp
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
@@ -40,19 +40,19 @@ FIRST_SUCCESS_NS = 4 * SECOND
 """Without faults, an operation must succeed within this time plus one operation timeout."""
 LONGEST_READ_BACK = 10
 """The final reads may take this many times the recovery time, as long as answers keep coming."""
-LOOK_AGAIN_NS = SECOND // 2
+REREAD_PAUSE_NS = SECOND // 2
 """The first pause between rounds of final reads, for a system that is still converging."""
 
 
 class Silence:
-    """How long no operation has succeeded, once one has."""
+    """Measures the time since the last successful operation, starting with the first one."""
 
     def __init__(self) -> None:
         self._ok = 0
         self._since_ns = 0
 
     def lasts_ns(self, ok: int, now_ns: int) -> int:
-        """``ok``: operations that have succeeded so far; 0 if that is not known."""
+        """``ok`` is the number of successful operations so far, or 0 if it is not known."""
         if ok > self._ok or not self._ok:
             self._ok, self._since_ns = ok, now_ns
         return now_ns - self._since_ns
@@ -115,16 +115,22 @@ class BlackBoxProcedure:
             self._backend.sync_disks()
 
     def _workload(self) -> str:
-        """The workload that the plan names, or else the first one that the system's clients support."""
+        """Return the workload that the plan names, or else the first one that the system's clients support."""
         offered = set(self._backend.clients.offered)
-        system, load, asked = self._system, self._run.plan.workload, system_used(self._run.plan).workload
+        system, load, requested = self._system, self._run.plan.workload, system_used(self._run.plan).workload
         mix = ",".join(f"{function}={share}" for function, share in load.mix.items() if load.mix != DEFAULT_MIX)
-        asked = with_options(asked, None if load.keys == Workload().keys else load.keys, mix)
-        own = declared.declared_by(system)
+        requested = with_options(requested, None if load.keys == Workload().keys else load.keys, mix)
+        declarations = declared.declared_by(system)
         checks_itself = any(
-            (own.agreement, own.never_decreases, own.never_decreases_until_restart, own.digest, system.checkers)
+            (
+                declarations.agreement,
+                declarations.never_decreases,
+                declarations.never_decreases_until_restart,
+                declarations.digest,
+                system.checkers,
+            )
         )
-        name = choose_workload(asked, offered, system.name or type(system).__name__, checks_itself)
+        name = choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
         workload = find_workload(name)
         level = level_of(workload.model, workload.level, system.consistency)
         self._quiet_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
@@ -157,7 +163,7 @@ class BlackBoxProcedure:
         return True
 
     def _nothing_works(self) -> bool:
-        """Whether a run without faults has had its time, and no operation has succeeded. Its set-up is then wrong."""
+        """Whether no operation has succeeded in time in a run without faults, which means that its set-up is wrong."""
         plan, now_ns = self._run.plan, self._backend.now_ns()
         limit_ns = FIRST_SUCCESS_NS + plan.timing.operation_timeout_ns
         if plan.faults or plan.storm is not None or now_ns < min(limit_ns, plan.duration_ns):
@@ -178,7 +184,7 @@ class BlackBoxProcedure:
         return True
 
     def verify(self) -> bool:
-        """This comes before the final power cut, which would cure a node that is stuck, and again after it."""
+        """This comes before the final power cut, which would hide a node that is stuck, and again after it."""
         run, verification = self._run, self._run.scheduler.verification
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
             verification.start(range(len(run.names)))
@@ -221,7 +227,7 @@ class BlackBoxProcedure:
     def _final_reads(self, order: str = "read_back") -> Evidence:
         """Send the workload's final reads to every node, and repeat them while the system may still be converging."""
         run, backend = self._run, self._backend
-        quiet_ends_ns, pause_ns = backend.now_ns() + int(self._quiet_s * SECOND), LOOK_AGAIN_NS
+        quiet_ends_ns, pause_ns = backend.now_ns() + int(self._quiet_s * SECOND), REREAD_PAUSE_NS
         if self._system.final_reads_once:
             run.until(lambda: False, int(self._system.quiet_s * SECOND))
         while True:

@@ -96,7 +96,7 @@ def with_harness_errors(results: Results, errors: list[str]) -> Results:
 
 
 def render(directory: Path, baseline: Path | None = None, *, pictures: bool = True) -> list[str]:
-    """Write a checked run's reports, compared with ``baseline`` if given. Drawing errors are returned as warnings."""
+    """Write a checked run's reports, compared with ``baseline`` if given. Rendering errors are returned as warnings."""
     try:
         from reports.render import render_run
 

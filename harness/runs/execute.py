@@ -1,4 +1,4 @@
-"""Run a plan on a named backend, check the record and write the report. Every command that runs a plan does it here."""
+"""Run a plan on a named backend, check the record and write the report. All commands run their plans through this module."""
 
 from __future__ import annotations
 

@@ -57,21 +57,21 @@ def as_maelstrom(directory: Path, results: Results, available: bool) -> Maelstro
     setting = read_setting(system_used(case.plan).arguments)
     if ended := notes(case, "exit"):
         return MaelstromVerdict(CRASHED, f"{ended[0].targets[0]} exited with code {ended[0].evidence.get('code')}")
-    deaf = next((row for row in notes(case, "mistake") if row.evidence["kind"] in BAD_LINES), None)
-    if deaf is not None and not setting.one_mistake:
+    bad_line = next((row for row in notes(case, "mistake") if row.evidence["kind"] in BAD_LINES), None)
+    if bad_line is not None and not setting.one_mistake:
         return MaelstromVerdict(
-            INVALID, f"Maelstrom would stop reading from {deaf.targets[0]}: {deaf.evidence['text']}"
+            INVALID, f"Maelstrom would stop reading from {bad_line.targets[0]}: {bad_line.evidence['text']}"
         )
     if never := _never_succeeded(results):
         return MaelstromVerdict(INVALID, f"no {never[0]} ever succeeded")
-    judged = _workload(case, setting.workload, results, setting.one_mistake)
-    if judged.exit_code != INVALID and not available:
+    outcome = _workload(case, setting.workload, results, setting.one_mistake)
+    if outcome.exit_code != INVALID and not available:
         return MaelstromVerdict(INVALID, "too few operations succeeded")
-    return judged
+    return outcome
 
 
 def _never_succeeded(results: Results) -> list[str]:
-    """The functions that were requested but never succeeded."""
+    """Return the functions that were requested but never succeeded."""
     found: CheckResult | None = next((one for one in results.checks if one.name == "protocol"), None)
     return list(found.stats.get("never_succeeded", [])) if found is not None else []
 
@@ -85,19 +85,19 @@ def _workload(case: Case, workload: str, results: Results, read_once: bool) -> M
         return _key_value(history_of(case.operations))
     if workload.endswith("-counter"):
         return _counter(case, read_once)
-    judged = next((one for one in results.checks if one.name == "linearizability"), None)
-    if judged is None:
+    outcome = next((one for one in results.checks if one.name == "linearizability"), None)
+    if outcome is None:
         return MaelstromVerdict(UNKNOWN, "the run was not checked")
-    code = {Verdict.PASS: VALID, Verdict.FAIL: INVALID}.get(judged.verdict, UNKNOWN)
+    code = {Verdict.PASS: VALID, Verdict.FAIL: INVALID}.get(outcome.verdict, UNKNOWN)
     if code != INVALID and (unseen := _never_polled(case.calls)):
         return MaelstromVerdict(
             INVALID, f"{len(unseen)} values were acknowledged and never polled, for example {unseen[0]}"
         )
-    return MaelstromVerdict(code, judged.summary)
+    return MaelstromVerdict(code, outcome.summary)
 
 
 def _never_polled(calls: list[Call]) -> list[str]:
-    """Values that were sent to a log and that no poll has ever shown."""
+    """Return the values that were sent to a log but never returned by a poll."""
     polled = {value for call in calls if call.f == "poll" and call.type == "ok" for _, value in call.result or ()}
     return [str(call.value) for call in calls if call.f == "send" and call.type == "ok" and call.value not in polled]
 

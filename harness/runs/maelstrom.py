@@ -11,7 +11,7 @@ from harness.record.results import Results
 from harness.record.rows import FaultEvent, RecordedRun
 
 NOTE = -1
-MOST_TOLD = 10
+MISTAKES_SHOWN = 10
 """How many of the nodes' protocol mistakes are printed."""
 _WORKLOAD_CHECKS = ("linearizability",)
 
@@ -19,33 +19,33 @@ _WORKLOAD_CHECKS = ("linearizability",)
 class Figures(msgspec.Struct, frozen=True):
     operations: int
     succeeded: float
-    """Share of the operations: what Maelstrom calls availability."""
+    """The share of the operations that succeeded, which Maelstrom calls availability."""
     messages_per_operation: float
-    """Between nodes and services. (``:net :servers :msgs-per-op``)"""
+    """Counts messages between nodes and services, like Maelstrom's ``:net :servers :msgs-per-op``."""
     messages: int
     client_messages: int
     stable_latency_ms: dict[str, float]
-    """Of sets and broadcasts, by quantile: how long after its acknowledgement an element was missing in some read."""
+    """For sets and broadcasts, by quantile: how long after its acknowledgement an element was missing in some read."""
     own_delay_ms: dict[str, float]
     """What the host itself added to the latency of messages, by quantile."""
     load: float
     """The machine's one-minute load average at the end of the run."""
 
     def lines(self) -> list[str]:
-        told = [
+        lines = [
             f"messages   {self.messages_per_operation:g} per operation between nodes and services ({self.messages:,} in all)",
             f"succeeded  {self.succeeded:.2%} of {self.operations:,} operations",
         ]
         if self.stable_latency_ms:
             named = {"0.5": "median", "0.95": "95 %", "0.99": "99 %", "1": "maximum"}
             latencies = ", ".join(f"{name} {self.stable_latency_ms[key]:g} ms" for key, name in named.items())
-            told.append(f"stable     {latencies} after the acknowledgement")
+            lines.append(f"stable     {latencies} after the acknowledgement")
         delay = self.own_delay_ms
         if delay:
-            told.append(
+            lines.append(
                 f"host       delayed 99 % of messages by less than {delay['p99']:g} ms (load average {self.load:g})"
             )
-        return told
+        return lines
 
 
 def notes(run: RecordedRun, kind: str) -> list[FaultEvent]:
@@ -76,4 +76,4 @@ def mistakes_of(directory: Path) -> list[str]:
     nodes: dict[str, list[str]] = {}
     for row in notes(RecordedRun(directory), "mistake"):
         nodes.setdefault(row.evidence["text"], []).extend(row.targets)
-    return [f"{', '.join(sorted(set(names)))}: {text}" for text, names in nodes.items()][:MOST_TOLD]
+    return [f"{', '.join(sorted(set(names)))}: {text}" for text, names in nodes.items()][:MISTAKES_SHOWN]

@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.runs.system_plan import Asked, base_plan, system_used
+from harness.runs.system_plan import PlanOptions, base_plan, system_used
 from harness.systems.find import named
 from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan, read_plan_bytes
 
@@ -35,22 +35,22 @@ FIELDS = {
     "rate": ("--rate", "workload", "rate"),
     "workload": ("--workload", "system", "workload"),
 }
-"""Field of ``Asked`` -> its option, and the section and field of the plan that it sets."""
+"""Field of ``PlanOptions`` -> its option, and the section and field of the plan that it sets."""
 
 
-def read_plan(path: Path, asked: Asked | None = None) -> Plan:
-    """The plan in a file. Raises UserError or PlanError."""
+def read_plan(path: Path, asked: PlanOptions | None = None) -> Plan:
+    """Read and complete the plan in a file. Raises UserError or PlanError."""
     if not path.is_file():
         raise UserError(f"no such plan file: {path}")
     return complete_plan(read_plan_bytes(path), str(path), asked, path.parent)
 
 
-def complete_plan(data: bytes, where: str, asked: Asked | None = None, folder: Path = Path()) -> Plan:
-    """The plan in a JSON text. A system file that it names is looked for in ``folder``, then in the working directory."""
-    return decode_plan(data, where, partial(_completed, asked=asked or Asked(""), folder=folder, where=where))
+def complete_plan(data: bytes, where: str, asked: PlanOptions | None = None, folder: Path = Path()) -> Plan:
+    """Decode and complete a plan. A system file that it names is looked for in ``folder``, then in the working directory."""
+    return decode_plan(data, where, partial(_completed, asked=asked or PlanOptions(""), folder=folder, where=where))
 
 
-def _completed(written: Written, *, asked: Asked, folder: Path, where: str) -> Written:
+def _completed(written: Written, *, asked: PlanOptions, folder: Path, where: str) -> Written:
     stored = written.get("system")
     if stored is None and not asked.system:
         return written
@@ -86,7 +86,7 @@ def _has(written: Written, section: str, field: str) -> bool:
     return isinstance(part, dict) and field in part
 
 
-def _system(stored: Any, asked: Asked, folder: Path) -> SystemUsed:
+def _system(stored: Any, asked: PlanOptions, folder: Path) -> SystemUsed:
     """The requested system, or else the plan's. The plan's workload is kept, and its settings if the system is the same."""
     if stored is None:
         return system_used(asked)
@@ -102,7 +102,7 @@ def _system(stored: Any, asked: Asked, folder: Path) -> SystemUsed:
 
 
 def _found(system: str, folder: Path) -> str:
-    """``system`` as ``--system`` takes it, with its file in ``folder`` if it is there."""
+    """Prefix the system's file name with ``folder``, if the file is there."""
     try:
         name, *arguments = shlex.split(system)
     except ValueError:

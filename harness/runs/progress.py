@@ -15,7 +15,7 @@ class Status(msgspec.Struct, frozen=True):
     phase: str
     """start, torture, heal, settle, power cut, stop"""
     elapsed_ns: int
-    """Since the load began."""
+    """The time since the load began."""
     duration_ns: int
     """The planned duration of the load and the faults."""
     operations: dict[str, int]
@@ -33,24 +33,24 @@ Progress = Callable[[Status], None]
 
 
 class ServedDuringFaults:
-    """Whether an operation has succeeded while a fault was on, according to the clients' reports. Those arrive late, so
-    they count only once the same fault has been active for some time."""
+    """Detects whether an operation has succeeded while a fault was active. The clients' reports arrive late, so they count
+    only once the same fault has been active for some time."""
 
     def __init__(self) -> None:
         self.seen = False
-        self._on: frozenset[int] = frozenset()
-        """Faults that have been on since ``_since_ns``."""
+        self._active: frozenset[int] = frozenset()
+        """The faults that have been active since ``_since_ns``."""
         self._since_ns = 0
         self._ok_before: int | None = None
 
-    def look(self, active: Iterable[int], totals: Mapping[str, int] | None, now_ns: int) -> None:
+    def update(self, active: Iterable[int], totals: Mapping[str, int] | None, now_ns: int) -> None:
         if self.seen:
             return
-        self._on &= frozenset(active)
-        if not self._on:
-            self._on, self._since_ns, self._ok_before = frozenset(active), now_ns, None
+        self._active &= frozenset(active)
+        if not self._active:
+            self._active, self._since_ns, self._ok_before = frozenset(active), now_ns, None
         if totals is None or now_ns - self._since_ns < REPORTED_NS:
             return
         if self._ok_before is None:
             self._ok_before = totals.get("ok", 0)
-        self.seen = bool(self._on) and totals.get("ok", 0) > self._ok_before
+        self.seen = bool(self._active) and totals.get("ok", 0) > self._ok_before

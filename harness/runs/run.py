@@ -4,10 +4,10 @@ later.
 Rules
 * All time comes from the backend. What depends on the kind of system is in a ``Procedure``.
 * Whatever happens (Ctrl-C, an exception, a failed heal, a stall), every process is stopped and the record is kept.
-* plan.json is what really ran. The adaptive scheduler may change a generated plan until each fault has taken effect; a
-  user's plan stays as it is.
-* Interrupts and failures of the harness are rows of the record (fault -1; kinds ``interrupted``, ``error`` and ``aborted``),
-  so that a later ``torture check`` reaches the same verdict.
+* plan.json is the plan that actually ran. The adaptive scheduler may change a generated plan until each fault has taken
+  effect; a user's plan stays as it is.
+* Interrupts and failures of the harness are rows of the record (fault -1; kinds ``interrupted``, ``error`` and
+  ``aborted``), so that a later ``torture check`` reaches the same verdict.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class Procedure(Protocol):
         """Start the nodes and the clients. Raises UserError if the system does not come up as described."""
 
     def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
-        """Sees every note, and says whether it belongs in the record."""
+        """Called for every note. Returns whether to record it."""
 
     def gives_up(self) -> bool:
         """Called after each step while faults are active: whether further faults would reveal nothing more."""
@@ -154,14 +154,14 @@ def record_run(
 
 
 def with_time_to_settle(plan: Plan) -> Plan:
-    """The plan at its time scale, with enough time after the heal. A shrunk plan of the simulator leaves none."""
+    """Return the plan at its time scale, with enough time after the heal. A shrunk plan of the simulator leaves none."""
     plan = scaled(plan, plan.timing.scale)
     least_ns = SETTLE_TIMEOUTS * plan.timing.election_timeout_ns
     return msgspec.structs.replace(plan, settle_ns=max(plan.settle_ns, least_ns))
 
 
 def _data_directory(plan: Plan, directory: Path) -> AbstractContextManager[Path]:
-    """Where the nodes' disks are: in the run directory, or in memory for as long as the run lasts."""
+    """Return the directory of the nodes' disks: in the run directory, or in memory until the run ends."""
     return nullcontext(directory / "data") if plan.disk.kind == "disk" else memory_directory()
 
 
@@ -222,7 +222,7 @@ class Run:
             try:
                 self._attempt(self._procedure.start)
                 if self.complete:
-                    self._attempt(self._torture)
+                    self._attempt(self._inject_faults)
                     self._attempt(self._heal)
                     if not self.errors and not self.abandoned:
                         self._attempt(self._settle)
@@ -297,7 +297,7 @@ class Run:
 
     # -- phases -------------------------------------------------------------------------------------------------------
 
-    def _torture(self) -> None:
+    def _inject_faults(self) -> None:
         backend, scheduler = self.backend, self.scheduler
         self.phase = "torture"
         self.watchdog.load_begins()
@@ -320,7 +320,7 @@ class Run:
                 if scheduler.verification.failed:
                     break
                 backend.watch(scheduler.watched_kinds)
-                self._served.look(self._active_faults(), backend.client_totals(), backend.now_ns())
+                self._served.update(self._active_faults(), backend.client_totals(), backend.now_ns())
         finally:
             self._keep_plan()
 
@@ -405,7 +405,7 @@ class Run:
     # -- waiting ------------------------------------------------------------------------------------------------------
 
     def until(self, done: Callable[[], bool], bound_ns: int) -> bool:
-        """Let time pass until ``done()``, at most ``bound_ns``. Returns whether it came true."""
+        """Let time pass until ``done()``, for at most ``bound_ns``. Returns whether ``done()`` became true."""
         until_ns = self.backend.now_ns() + (min(bound_ns, INTERRUPTED_WAIT_NS) if self._interrupt_seen else bound_ns)
         while not done():
             left_ns = until_ns - self.backend.now_ns()
@@ -462,7 +462,7 @@ class Run:
             self.backend.fault_begins()
 
     def note(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> None:
-        """Record something that no fault of the plan did. A full disk must not keep a run from stopping."""
+        """Record an event that is not a fault of the plan. A full disk must not prevent the run from stopping."""
         if not self._procedure.keeps(kind, names, evidence):
             return
         try:

@@ -36,7 +36,7 @@ _KNOWN: ContextVar[Memory | None] = ContextVar("known_sites", default=None)
 
 @contextmanager
 def known_sites(memory: Memory | None) -> Iterator[None]:
-    """The default strategy of a run in this block starts with that memory, and adds to it."""
+    """Within this block, a run's default strategy starts with this memory of sites, and adds to it."""
     token = _KNOWN.set(memory)
     try:
         yield
@@ -47,7 +47,7 @@ def known_sites(memory: Memory | None) -> Iterator[None]:
 def scheduler_for(
     plan: Plan, backend: Backend, record: Record, adaptive: bool, served: Callable[[], bool], directory: Path
 ) -> ChainedScheduler:
-    """``served``: whether an operation has succeeded during a fault."""
+    """``served`` returns whether an operation has succeeded during a fault."""
     if plan.storm is not None:
         keep = partial(write_json, directory / SITES)
         return StormScheduler(plan, backend, record, _offer(plan, backend), served, _KNOWN.get(), keep)
@@ -89,7 +89,7 @@ def _unknown(what: str, name: str, known: list[str]) -> str:
 
 
 def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]) -> dict[str, str]:
-    """The kinds of fault that this run would use if the backend had them here, each with the reason why it does not."""
+    """Return the fault kinds that this run would use but the backend lacks, each with the reason."""
     wanted = {fault.kind for fault in plan.faults} | ({"power"} if plan.final_power_cut else set())
     if plan.storm is not None:
         usual = {name for name, kind in KINDS.items() if kind.device not in ("members", "memory")} - ONLY_ON_REQUEST

@@ -32,19 +32,19 @@ VIRTUAL_NS = 10 * SECOND
 LEAST_SCENARIOS, VIRTUAL_EPISODES = 6, 12
 """Unless the user gives a duration, a slow system gets the time for this many episodes."""
 SET_UP_NS = 5 * SECOND
-"""The load of a run without faults, which checks the system file."""
+"""The duration of a run without faults, which checks the system file."""
 FIRST_BOOT_SHARE = 1 / 3
 SPLIT_SHARES = (0.0, 0.01, 0.05, 0.2)
 SOCKET_BUFFERS = (0, 0, 0, 0, 32_768, 4096)
 
 
-class Asked(msgspec.Struct, frozen=True):
+class PlanOptions(msgspec.Struct, frozen=True):
     """The options of ``torture run --system …``; None: not given."""
 
     system: str | SystemUsed
     """As ``--system`` takes it, or already resolved."""
     settings: tuple[str, ...] = ()
-    """NAME=VALUE each."""
+    """Each has the form NAME=VALUE."""
     workload: str | None = None
     strategy: str = DEFAULT_STRATEGY
     seed: int | None = None
@@ -57,20 +57,20 @@ class Asked(msgspec.Struct, frozen=True):
     name: str | None = None
     keys: int | None = None
     mix: str | None = None
-    """F=SHARE,…"""
+    """The operations' shares, as F=SHARE,…"""
     virtual: bool = False
     """The plan is for a backend with virtual time."""
 
 
-def system_used(asked: Asked) -> SystemUsed:
-    """The system with its settings, as a plan stores it. Raises UserError."""
+def system_used(asked: PlanOptions) -> SystemUsed:
+    """Return the system with its settings, as a plan stores it. Raises UserError."""
     if isinstance(asked.system, str):
         return named(asked.system, asked.settings)
     return replace(asked.system, settings=asked.system.settings | parse_settings(asked.settings))
 
 
-def base_plan(asked: Asked) -> Plan:
-    """The plan before a strategy adds faults. Raises UserError if the system cannot be used."""
+def base_plan(asked: PlanOptions) -> Plan:
+    """Return the plan to which a strategy adds faults. Raises UserError if the system cannot be used."""
     used = system_used(asked)
     system = load(used)
     must_have_packages(system)
@@ -133,7 +133,7 @@ def _virtual(plan: Plan, system: System) -> Virtual:
     return virtual
 
 
-def plan_for(asked: Asked) -> Plan:
+def plan_for(asked: PlanOptions) -> Plan:
     """Raises UserError if the system cannot be used, or no such plan can be made."""
     base = base_plan(asked)
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
@@ -154,7 +154,7 @@ def plan_for(asked: Asked) -> Plan:
     return plan
 
 
-def _storm(plan: Plan, asked: Asked) -> Plan:
+def _storm(plan: Plan, asked: PlanOptions) -> Plan:
     """Options that the user did not set vary with the seed."""
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
@@ -177,8 +177,8 @@ def _storm(plan: Plan, asked: Asked) -> Plan:
     )
 
 
-def _has_surges(plan: Plan, asked: Asked) -> bool:
-    """If neither the options nor the client's type tell the workload, it is most likely registers."""
+def _has_surges(plan: Plan, asked: PlanOptions) -> bool:
+    """Whether the plan can use surges. If neither the options nor the client's type name the workload, assume registers."""
     used = resolve.system_used(plan)
     system, name = load(used), used.workload.partition("@")[0]
     name = name or next((name for name, one in WORKLOADS.items() if set(one.needs) <= set(offers(system))), "register")
@@ -186,7 +186,7 @@ def _has_surges(plan: Plan, asked: Asked) -> bool:
     return allowed and find_workload(name).stateless_clients
 
 
-def _with_only(plan: Plan, wanted: set[str], asked: Asked) -> Plan:
+def _with_only(plan: Plan, wanted: set[str], asked: PlanOptions) -> Plan:
     """Keep only the wanted kinds of fault. Without any, the plan is a short run that checks the setup."""
     faults = tuple(fault for fault in plan.faults if fault.kind in wanted)
     if wanted and not faults:

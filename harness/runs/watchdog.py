@@ -27,7 +27,7 @@ from harness.backends.contract import Backend
 STALL_S = 10.0
 """A run that makes no progress for this long has stalled."""
 START_STALL_S = 60.0
-"""The same before the load begins: on a busy machine, starting a backend's processes can take that long."""
+"""The limit before the load begins. On a busy machine, starting a backend's processes can take that long."""
 GRACE_S = 1.5
 """After Ctrl-C a run has this long to stop in an orderly way."""
 DEADLINE_S = 2.3
@@ -79,7 +79,7 @@ class Watchdog:
         self.stall_s = STALL_S
 
     def beat(self) -> None:
-        """The run has made progress. Raises Aborted if it is too late."""
+        """Record progress. Raises Aborted if the run has already been aborted."""
         self._beats += 1
         if self.aborted:
             raise Aborted

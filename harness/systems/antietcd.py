@@ -32,7 +32,8 @@ class Antietcd(System):
         "data": ("memory", "disk", "synced"),
         "reads": ("replica", "leader"),
     }
-    """``data``: with ``synced`` some lines that Node.js loads first sync the folder too, or a new file may lose its name."""
+    """With ``data=synced``, a script that Node.js preloads syncs the directory after each rename. Otherwise a power cut can
+    undo the rename."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         members = ",".join(f"{one.name}=http://{one.address}:{PORT}" for one in cluster.nodes)
@@ -54,7 +55,7 @@ class Antietcd(System):
 
 
 class Client:
-    """Reads and writes as etcd has them; of its transactions antietcd knows only some."""
+    """Only etcd's reads and writes, because antietcd supports only some of its transactions."""
 
     def __init__(self, address: str) -> None:
         self._etcd = etcd.Client(address)

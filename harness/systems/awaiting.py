@@ -16,7 +16,7 @@ _local = threading.local()
 
 
 def awaited(result: Any) -> Any:
-    """The result of a call: waits for it if it is awaitable."""
+    """Return the result of a call, after waiting for it if it is awaitable."""
     if not inspect.isawaitable(result):
         return result
     if not hasattr(_local, "loop"):

@@ -1,4 +1,4 @@
-"""beanstalkd: a work queue in C, one server. A job is taken out by reserving and then deleting it."""
+"""beanstalkd: a work queue in C, one server. A job is dequeued by reserving and then deleting it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from harness.systems.system import Cluster, Node, System
 
 PORT = 11300
 FILE_BYTES = {"half-full": 1_000_000, "full": 100_000, "tiny": 4096}
-"""Of one file of its log. The emptier it stays, the more jobs are moved at each request: of 10 MB, as is usual, a hundred."""
+"""The size of one log file. The emptier a file stays, the more jobs each request moves: about a hundred at the default of
+10 MB."""
 
 
 class Beanstalkd(System):
@@ -23,8 +24,8 @@ class Beanstalkd(System):
         "log": ("no", "usual", "always"),
         "files": tuple(FILE_BYTES),
     }
-    """``usual``: as with ``-b``, which syncs at most every 50 ms; ``always`` syncs before each answer. ``files``: whether those
-    of the log fill up in a run; ``tiny`` ones do many times a second."""
+    """``log=usual`` is ``-b``, which syncs at most every 50 ms; ``log=always`` syncs before each answer. ``files`` decides
+    whether the log files fill up during a run; ``tiny`` ones do so many times a second."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         log = ["-b", str(node.folder), "-s", str(FILE_BYTES[self.setting("files")])]
@@ -37,27 +38,27 @@ class Beanstalkd(System):
 
 class Client:
     def __init__(self, address: str) -> None:
-        self._lines = socket.create_connection((address, PORT), timeout=5).makefile("rwb")
+        self._stream = socket.create_connection((address, PORT), timeout=5).makefile("rwb")
 
     def close(self) -> None:
-        self._lines.close()
+        self._stream.close()
 
     def enqueue(self, queue: str, value: str) -> None:
         body = value.encode()
-        self._ask(f"put 0 0 120 {len(body)}", body, wanted="INSERTED")
+        self._request(f"put 0 0 120 {len(body)}", body, wanted="INSERTED")
 
     def dequeue(self, queue: str) -> str | None:
-        answer = self._ask("reserve-with-timeout 0", wanted="RESERVED TIMED_OUT")
+        answer = self._request("reserve-with-timeout 0", wanted="RESERVED TIMED_OUT")
         if answer[0] == "TIMED_OUT":
             return None
-        body = self._lines.read(int(answer[2]) + 2)[:-2].decode()
-        self._ask(f"delete {answer[1]}", wanted="DELETED")
+        body = self._stream.read(int(answer[2]) + 2)[:-2].decode()
+        self._request(f"delete {answer[1]}", wanted="DELETED")
         return body
 
-    def _ask(self, line: str, body: bytes | None = None, wanted: str = "") -> list[str]:
-        self._lines.write(line.encode() + b"\r\n" + (b"" if body is None else body + b"\r\n"))
-        self._lines.flush()
-        answer = self._lines.readline()
+    def _request(self, line: str, body: bytes | None = None, wanted: str = "") -> list[str]:
+        self._stream.write(line.encode() + b"\r\n" + (b"" if body is None else body + b"\r\n"))
+        self._stream.flush()
+        answer = self._stream.readline()
         words = answer.decode().split() if answer.endswith(b"\r\n") else []
         if not words or words[0] not in wanted.split():
             raise OSError(" ".join(words) or "the server closed the connection")

@@ -54,7 +54,7 @@ def groups(pattern: re.Pattern[str], prefix: str) -> list[str]:
 
 
 def mistakes(system: System) -> Iterator[str]:
-    """What is wrong with these attributes, so that a run can be refused before it starts."""
+    """Yield the mistakes in these attributes, so that a run can be refused before it starts."""
     for attribute in ("agreement", "never_decreases", "never_decreases_until_restart", "log_events"):
         patterns = getattr(system, attribute)
         if not isinstance(patterns, dict):

@@ -1,4 +1,4 @@
-"""etcd: a replicated key-value store in Go, asked over its HTTP gateway."""
+"""etcd: a replicated key-value store in Go, accessed through its HTTP gateway."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ LEARNER_ACTIONS = ("add_learner", "remove_learner")
 LEARNER = "http://127.0.0.1:2390"
 """The peer address of a learner that never starts."""
 SEGMENT_BYTES, LARGE_VALUE_BYTES = 64_000_000, 1_000_000
-"""The first is a constant of etcd: the size at which it cuts its log."""
+"""etcd starts a new log segment at ``SEGMENT_BYTES``."""
 
 
 class Etcd(System):
@@ -43,7 +43,8 @@ class Etcd(System):
         "snapshot_count": Between(10, 500, default=100_000),
         "padding": Between(300, 3000, default=0),
     }
-    """``padding``: blanks after each value, so that a log record spans several sectors and a power cut can tear it."""
+    """``padding`` is the number of spaces after each value, so that a log record spans several sectors and a power cut can
+    tear it."""
     undoes: ClassVar[dict[str, str]] = {"remove_learner": "add_learner"}
     exclude_code = r"/(proxy|client|clientv3|v2\w+)/(?!pkg/)"
 
@@ -79,69 +80,69 @@ class Etcd(System):
 
     def replace(self, node: Node, cluster: Cluster) -> None:
         others = [one.address for one in cluster.nodes if one.name != node.name]
-        line = _connected(random.choice(others), timeout_s=3.0)
+        connection = _connected(random.choice(others), timeout_s=3.0)
         url = f"http://{node.address}:{PEERS}"
-        for member in _ask(line, "cluster/member/list", {})["members"]:
+        for member in _request(connection, "cluster/member/list", {})["members"]:
             if url in member["peerURLs"]:
                 if not member.get("name"):
                     return  # added, and never started
-                _ask(line, "cluster/member/remove", {"ID": member["ID"]})
-        _ask(line, "cluster/member/add", {"peerURLs": [url]})
+                _request(connection, "cluster/member/remove", {"ID": member["ID"]})
+        _request(connection, "cluster/member/add", {"peerURLs": [url]})
 
     def defragment(self, node: Node, cluster: Cluster) -> None:
-        with closing(_connected(node.address)) as line:
-            _ask(line, "maintenance/defragment", {})
+        with closing(_connected(node.address)) as connection:
+            _request(connection, "maintenance/defragment", {})
 
     def compact(self, node: Node, cluster: Cluster) -> None:
         """No workload deletes keys, so this first deletes one of its own: compaction treats tombstones differently."""
-        with closing(_connected(node.address)) as line:
-            _ask(line, "kv/put", {"key": _coded("scratch")})
-            revision = _ask(line, "kv/deleterange", {"key": _coded("scratch")})["header"]["revision"]
-            _ask(line, "kv/compaction", {"revision": revision})
+        with closing(_connected(node.address)) as connection:
+            _request(connection, "kv/put", {"key": _base64("scratch")})
+            revision = _request(connection, "kv/deleterange", {"key": _base64("scratch")})["header"]["revision"]
+            _request(connection, "kv/compaction", {"revision": revision})
 
     def backup(self, node: Node, cluster: Cluster) -> None:
         """Download the member's database, as ``etcdctl snapshot save`` does."""
-        with closing(_connected(node.address)) as line:
-            _post(line, "maintenance/snapshot", {})
+        with closing(_connected(node.address)) as connection:
+            _post(connection, "maintenance/snapshot", {})
 
     def transfer_leadership(self, node: Node, cluster: Cluster) -> None:
-        """To the node; if it leads already, to the next one."""
+        """Transfer the leadership to this node, or to the next one if it already leads."""
         leader = next(one for one in cluster.nodes if one.name == self.leader(cluster))
         successor = node if node != leader else cluster.nodes[(node.number + 1) % len(cluster.nodes)]
-        with closing(_connected(successor.address)) as line:
-            member = _ask(line, "maintenance/status", {})["header"]["member_id"]
-        with closing(_connected(leader.address)) as line:
-            _ask(line, "maintenance/transfer-leadership", {"targetID": member})
+        with closing(_connected(successor.address)) as connection:
+            member = _request(connection, "maintenance/status", {})["header"]["member_id"]
+        with closing(_connected(leader.address)) as connection:
+            _request(connection, "maintenance/transfer-leadership", {"targetID": member})
 
     def add_learner(self, node: Node, cluster: Cluster) -> None:
-        with closing(_connected(node.address)) as line:
-            _ask(line, "cluster/member/add", {"peerURLs": [LEARNER], "isLearner": True})
+        with closing(_connected(node.address)) as connection:
+            _request(connection, "cluster/member/add", {"peerURLs": [LEARNER], "isLearner": True})
 
     def remove_learner(self, node: Node, cluster: Cluster) -> None:
-        with closing(_connected(node.address)) as line:
-            for member in _ask(line, "cluster/member/list", {})["members"]:
+        with closing(_connected(node.address)) as connection:
+            for member in _request(connection, "cluster/member/list", {})["members"]:
                 if LEARNER in member["peerURLs"]:
-                    _ask(line, "cluster/member/remove", {"ID": member["ID"]})
+                    _request(connection, "cluster/member/remove", {"ID": member["ID"]})
 
     def large_writes(self, node: Node, cluster: Cluster) -> None:
-        """So much that each member begins a new log file. The condition always fails, so the database does not grow."""
-        put = {"request_put": {"key": _coded("scratch"), "value": _coded("x" * LARGE_VALUE_BYTES)}}
-        never = {"key": _coded("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
-        with closing(_connected(node.address)) as line:
+        """Write enough that each member starts a new log file. The condition always fails, so the database does not grow."""
+        put = {"request_put": {"key": _base64("scratch"), "value": _base64("x" * LARGE_VALUE_BYTES)}}
+        never = {"key": _base64("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
+        with closing(_connected(node.address)) as connection:
             for _ in range(SEGMENT_BYTES // LARGE_VALUE_BYTES):
-                _ask(line, "kv/txn", {"compare": [never], "success": [put]})
+                _request(connection, "kv/txn", {"compare": [never], "success": [put]})
 
     def digest(self, node: Node, cluster: Cluster) -> object:
-        """The member's own revision and all of its keys, each with its revisions."""
-        everything = {"key": _coded("\0"), "range_end": _coded("\0"), "serializable": True}
-        found = _ask(_connected(node.address), "kv/range", everything)
+        """Summarise the member's own revision and all of its keys, each with its revisions."""
+        everything = {"key": _base64("\0"), "range_end": _base64("\0"), "serializable": True}
+        found = _request(_connected(node.address), "kv/range", everything)
         keys = json.dumps(found.get("kvs", []), sort_keys=True).encode()
         return f"revision {found['header']['revision']}, keys {zlib.crc32(keys):08x}"
 
     def leader(self, cluster: Cluster) -> str | None:
         for node in cluster.nodes:
             try:
-                status = _ask(_connected(node.address, timeout_s=0.5), "maintenance/status", {})
+                status = _request(_connected(node.address, timeout_s=0.5), "maintenance/status", {})
             except (OSError, http.client.HTTPException):
                 continue
             if status.get("leader") == status["header"]["member_id"]:
@@ -150,90 +151,90 @@ class Etcd(System):
 
 
 class Client:
-    """Reads are linearizable unless they are to be ``serializable``. A list is a JSON text, changed by compare-and-set."""
+    """Reads are linearizable unless ``serializable`` is set. A list is stored as JSON, and changed by compare-and-set."""
 
     def __init__(self, address: str, *, serializable: bool = False, padding: int = 0) -> None:
-        self._line = _connected(address)
+        self._connection = _connected(address)
         self._serializable = serializable
         self._padding = " " * padding
 
     def close(self) -> None:
-        self._line.close()
+        self._connection.close()
 
     def read(self, key: str) -> Any:
-        return self._held(key, serializable=self._serializable)[0]
+        return self._get(key, serializable=self._serializable)[0]
 
     def write(self, key: str, value: str) -> None:
-        _ask(self._line, "kv/put", {"key": _coded(key), "value": self._stored(value)})
+        _request(self._connection, "kv/put", {"key": _base64(key), "value": self._stored(value)})
 
     def delete(self, key: str) -> None:
-        _ask(self._line, "kv/deleterange", {"key": _coded(key)})
+        _request(self._connection, "kv/deleterange", {"key": _base64(key)})
 
     def cas(self, key: str, expected: Any, new: str) -> tuple[bool, Any]:
-        """Whether it took place, and the value found otherwise. A key that was never written, or is deleted, holds None."""
+        """Return whether the swap happened, and otherwise the value found. A missing key holds None."""
         if expected is None:
             return self._put_if(key, new, {"target": "VERSION", "version": "0"})
         return self._put_if(key, new, {"target": "VALUE", "value": self._stored(expected)})
 
     def append(self, key: str, value: str) -> int:
-        """The length of the list with it."""
+        """Return the new length of the list."""
         while True:
-            found, revision = self._held(key)
+            found, revision = self._get(key)
             new = [*(found or []), value]
             if self._put_if(key, new, {"target": "MOD", "mod_revision": revision})[0]:
                 return len(new)
 
     def _stored(self, value: Any) -> str:
-        return _coded(json.dumps(value) + self._padding)
+        return _base64(json.dumps(value) + self._padding)
 
-    def _held(self, key: str, *, serializable: bool = False) -> tuple[Any, str]:
-        return _value(_ask(self._line, "kv/range", {"key": _coded(key), "serializable": serializable}))
+    def _get(self, key: str, *, serializable: bool = False) -> tuple[Any, str]:
+        return _value(_request(self._connection, "kv/range", {"key": _base64(key), "serializable": serializable}))
 
     def _put_if(self, key: str, value: Any, condition: dict[str, str]) -> tuple[bool, Any]:
         transaction = {
-            "compare": [{"key": _coded(key), "result": "EQUAL", **condition}],
-            "success": [{"request_put": {"key": _coded(key), "value": self._stored(value)}}],
-            "failure": [{"request_range": {"key": _coded(key)}}],
+            "compare": [{"key": _base64(key), "result": "EQUAL", **condition}],
+            "success": [{"request_put": {"key": _base64(key), "value": self._stored(value)}}],
+            "failure": [{"request_range": {"key": _base64(key)}}],
         }
-        answer = _ask(self._line, "kv/txn", transaction)
+        answer = _request(self._connection, "kv/txn", transaction)
         if answer.get("succeeded"):
             return True, None
         return False, _value(answer["responses"][0]["response_range"])[0]
 
 
 def text_at(address: str, key: str) -> str | None:
-    """The text that another program keeps under a key."""
-    with closing(_connected(address, timeout_s=0.5)) as line:
-        pairs = _ask(line, "kv/range", {"key": _coded(key)}).get("kvs", ())
+    """Return the text that another program has stored under a key."""
+    with closing(_connected(address, timeout_s=0.5)) as connection:
+        pairs = _request(connection, "kv/range", {"key": _base64(key)}).get("kvs", ())
     return next((base64.b64decode(pair["value"]).decode() for pair in pairs), None)
 
 
 def _value(found: dict[str, Any]) -> tuple[Any, str]:
-    """The value and the revision that last changed it; (None, "0") for no value."""
+    """Return the value and the revision that last changed it, or (None, "0")."""
     for pair in found.get("kvs", ()):
         return json.loads(base64.b64decode(pair["value"])), pair["mod_revision"]
     return None, "0"
 
 
 def _connected(address: str, timeout_s: float = 10.0) -> http.client.HTTPConnection:
-    line = http.client.HTTPConnection(address, CLIENTS, timeout=timeout_s)
-    line.connect()
-    return line
+    connection = http.client.HTTPConnection(address, CLIENTS, timeout=timeout_s)
+    connection.connect()
+    return connection
 
 
-def _ask(line: http.client.HTTPConnection, what: str, question: dict[str, Any]) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(_post(line, what, question))
+def _request(connection: http.client.HTTPConnection, path: str, body: dict[str, Any]) -> dict[str, Any]:
+    found: dict[str, Any] = json.loads(_post(connection, path, body))
     return found
 
 
-def _post(line: http.client.HTTPConnection, what: str, question: dict[str, Any]) -> bytes:
-    line.request("POST", f"/v3/{what}", json.dumps(question), {"Content-Type": "application/json"})
-    answer = line.getresponse()
+def _post(connection: http.client.HTTPConnection, path: str, body: dict[str, Any]) -> bytes:
+    connection.request("POST", f"/v3/{path}", json.dumps(body), {"Content-Type": "application/json"})
+    answer = connection.getresponse()
     text = answer.read()
     if answer.status != 200:
         raise OSError(text.decode(errors="replace")[:200])
     return text
 
 
-def _coded(text: str) -> str:
+def _base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()

@@ -28,9 +28,9 @@ import msgspec
 from harness.errors import UserError
 from harness.systems.declared import mistakes
 from harness.systems.hooks import has_hook, malformed
-from harness.systems.in_plan import unpickled
+from harness.systems.pickling import unpickled
 from harness.systems.settings import Between, allows
-from harness.systems.system import MAY_SAY, MUST_SAY, System
+from harness.systems.system import OPTIONAL_MEMBERS, REQUIRED_MEMBERS, System
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
 
@@ -41,14 +41,14 @@ SHIPPED = (
     *("mongodb", "patroni", "ovsdb"),
 )
 """The bundled systems. Each is a module in this package, with one class."""
-OURS = "multi-paxos"
+DEFAULT_SYSTEM = "multi-paxos"
 """The name of the built-in Paxos, which is tested if no system is named."""
 
 
 INSTALLED_AS = {"paho": "paho-mqtt", "psycopg": "'psycopg[binary]'"}
 """Import name -> PyPI name, for packages where they differ."""
 _NAMED_AS = "__named_as__"
-NEARLY = 0.85
+SIMILARITY = 0.85
 """How similar a name must be to a known one to count as misspelt."""
 
 
@@ -85,10 +85,10 @@ def _named(text: str) -> SystemUsed:
         )
     if name not in SHIPPED:
         here = f"; for your own file, write ./{name}.py" if Path(f"{name}.py").is_file() else ""
-        there_are = (OURS, *SHIPPED)
+        known = (DEFAULT_SYSTEM, *SHIPPED)
         raise SystemMistake(
-            f"unknown system {name!r}{did_you_mean(name, there_are)}{here}; the bundled systems are "
-            f"{', '.join(there_are)}. To test your own, start with `torture init my_store.py`"
+            f"unknown system {name!r}{did_you_mean(name, known)}{here}; the bundled systems are "
+            f"{', '.join(known)}. To test your own, start with `torture init my_store.py`"
         )
     return SystemUsed(name, tuple(arguments))
 
@@ -108,7 +108,7 @@ def load(used: SystemUsed) -> System:
     try:
         system = class_(used.arguments)
     except Exception as error:
-        raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_said(error)}") from error
+        raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_summary(error)}") from error
     return _with_settings(system, used)
 
 
@@ -134,7 +134,7 @@ def _with_settings(system: System, used: SystemUsed) -> System:
 
 @contextmanager
 def blamed(system: System) -> Iterator[None]:
-    """Around calls of a system's hooks: an exception becomes a SystemMistake that names the line of its file."""
+    """Turn an exception from a system's hooks into a SystemMistake that names the line of its file."""
     try:
         yield
     except UserError:
@@ -144,12 +144,12 @@ def blamed(system: System) -> Iterator[None]:
 
 
 def describe_error(system: System, error: BaseException) -> str:
-    """An exception from one of its hooks, with the line of its file."""
-    return f"{_where(error, Path(file_of(system)))}: {_said(error)}"
+    """Describe an exception from one of the system's hooks, with the line of its file."""
+    return f"{_where(error, Path(file_of(system)))}: {_summary(error)}"
 
 
 def file_of(system: System) -> str:
-    """Its file, as tracebacks name it."""
+    """Return the system's file, as tracebacks name it."""
     names = vars(sys.modules[type(system).__module__])
     return str(names.get(_NAMED_AS) or names.get("__file__"))
 
@@ -162,8 +162,8 @@ def folder_of(system: System) -> Path:
 
 def _must_be_setting(system: str, settings: dict[str, tuple[str, ...]], name: str, value: str) -> None:
     if name not in settings:
-        there_are = f"it has {', '.join(settings)}" if settings else "it has none"
-        raise SystemMistake(f"{system} has no setting {name!r}{did_you_mean(name, settings)}; {there_are}")
+        known = f"it has {', '.join(settings)}" if settings else "it has none"
+        raise SystemMistake(f"{system} has no setting {name!r}{did_you_mean(name, settings)}; {known}")
     if not allows(settings[name], value):
         if isinstance(settings[name], Between):
             raise SystemMistake(f"--set {name}={value}: {system} takes a whole number, such as {settings[name][0]}")
@@ -199,27 +199,27 @@ def _text_of(path: Path) -> str:
         raise SystemMistake(f"{path} cannot be read: {error.strerror}") from None
 
 
-def _module(file: Path, text: str | None, place: Path) -> ModuleType:
-    """The file as a module; one of the user's is run from the text in the plan."""
+def _module(file: Path, text: str | None, path_here: Path) -> ModuleType:
+    """Run the file as a module. A user's file is run from the text in the plan."""
     text = file.read_text() if text is None else text
     name = f"torture_system_{file.stem}_{hashlib.sha256(text.encode()).hexdigest()[:16]}"
-    if name in sys.modules and sys.modules[name].__file__ == str(place):
+    if name in sys.modules and sys.modules[name].__file__ == str(path_here):
         return sys.modules[name]
     module = ModuleType(name)
-    module.__file__ = str(place)  # a node, which runs in its own folder, may be told to run this file
+    module.__file__ = str(path_here)  # a node, which runs in its own folder, may be told to run this file
     vars(module)[_NAMED_AS] = str(file)
     sys.modules[name] = module  # where pickle and inspect look for its classes
     linecache.cache[str(file)] = (len(text), None, text.splitlines(keepends=True), str(file))
-    beside = str(place.resolve().parent)
-    sys.path.insert(0, beside)
+    directory = str(path_here.resolve().parent)
+    sys.path.insert(0, directory)
     try:
         exec(compile(text, str(file), "exec"), vars(module))
     except (Exception, SystemExit) as error:
         del sys.modules[name]
-        raise SystemMistake(f"{_where(error, file)}: {_said(error)}{_advice(error)}") from error
+        raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{_advice(error)}") from error
     finally:
-        if beside in sys.path:
-            sys.path.remove(beside)
+        if directory in sys.path:
+            sys.path.remove(directory)
     return module
 
 
@@ -231,7 +231,7 @@ def _where(error: BaseException, file: Path) -> str:
     return f"{file}, line {lines[-1]}" if lines else str(file)
 
 
-def _said(error: BaseException) -> str:
+def _summary(error: BaseException) -> str:
     if isinstance(error, SyntaxError):
         return f"{error.msg}: {(error.text or '').strip()}".rstrip(": ")
     return f"{type(error).__name__}: {error}".rstrip(": ")
@@ -273,22 +273,22 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
 
 def _must_be_complete(class_: type[System], file: Path) -> None:
     """Check that the required methods exist, and that no name is a misspelt hook, which would be silently ignored."""
-    known = (*MUST_SAY, *MAY_SAY)
+    known = (*REQUIRED_MEMBERS, *OPTIONAL_MEMBERS)
     own = {name: value for one in class_.__mro__ if one not in System.__mro__ for name, value in vars(one).items()}
     for name, value in own.items():
         if name in vars(System) or name.startswith("_"):
             continue
-        near = difflib.get_close_matches(name, known, n=1, cutoff=NEARLY)
+        near = difflib.get_close_matches(name, known, n=1, cutoff=SIMILARITY)
         if near and near[0] not in own:
-            place = f"{file}, line {value.__code__.co_firstlineno}" if inspect.isfunction(value) else str(file)
+            path_here = f"{file}, line {value.__code__.co_firstlineno}" if inspect.isfunction(value) else str(file)
             raise SystemMistake(
-                f"{place}: {class_.__name__}.{name} is not a known attribute or method; did you mean {near[0]}?"
+                f"{path_here}: {class_.__name__}.{name} is not a known attribute or method; did you mean {near[0]}?"
             )
     replaced = {
         "command": has_hook(class_, "processes") or "image" in own,
         "connect": "connect_cluster" in own or has_hook(class_, "client_command"),
     }
-    for name in MUST_SAY:
+    for name in REQUIRED_MEMBERS:
         if getattr(class_, name) is getattr(System, name) and not replaced[name]:
             what = {"command": "how a node starts", "connect": "how a client connects"}[name]
             raise SystemMistake(

@@ -1,4 +1,4 @@
-"""gearmand: a job server in C. A client hands in background jobs; a worker takes one and says that it is done."""
+"""gearmand: a job server in C. A client submits background jobs, and a worker takes one and reports it as done."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from harness.systems.system import Cluster, Node, System
 PORT = 4730
 CAN_DO, GRAB_JOB, NO_JOB, JOB_ASSIGN, WORK_COMPLETE, SUBMIT_JOB_BG, JOB_CREATED = 1, 9, 10, 11, 13, 18, 8
 ECHO_REQ, ECHO_RES = 16, 17
-"""Packets of its protocol."""
+"""The packet types of its protocol."""
 
 
 class Gearmand(System):

@@ -41,11 +41,11 @@ SYNONYMS = {
 }
 OPPOSITES = {("add", "remove"), ("join", "leave"), ("promote", "demote"), ("enable", "disable"), ("resume", "suspend")}
 """First words of the names of two actions, of which the first undoes the second."""
-NEARLY = 0.75
+SIMILARITY = 0.75
 SETUP = "setup()"
 """The prefix of a node's state while ``setup`` has not returned."""
 SETUP_IS_WRONG = f"{SETUP} cannot work"
-"""The same, if calling it again would not help."""
+"""The prefix of that state if calling ``setup`` again would not help."""
 CLIENT_IS_WRONG = "the client program cannot work"
 INSTEAD_OF = {"processes": "command", "client_command": "connect"}
 
@@ -61,7 +61,7 @@ def has_hook(system: System | type[System], name: str) -> bool:
 
 
 def roles_of(system: System) -> dict[str, int]:
-    """Empty if it has none."""
+    """Return the number of nodes in each role; empty if the system has no roles."""
     roles: Any = system.roles
     return roles if isinstance(roles, dict) and all(type(n) is int and n > 0 for n in roles.values()) else {}
 
@@ -90,7 +90,7 @@ def default_nodes(system: System) -> int:
 
 
 def node_roles(system: System, nodes: int) -> list[str]:
-    """The role of each of so many nodes; the first role takes up the difference. Raises UserError."""
+    """Return the role of each node. The first role gets the nodes that the others leave. Raises UserError."""
     roles = roles_of(system)
     if not roles:
         return [""] * nodes
@@ -106,7 +106,7 @@ def client_nodes(system: System, cluster: Cluster) -> tuple[Node, ...]:
 
 
 def malformed(system: System) -> Iterator[str]:
-    """What is wrong with the hooks that the class clearly means to define."""
+    """Yield the mistakes in the hooks that the class clearly means to define."""
     class_ = type(system)
     unused = _own(class_).keys() - _used(class_)
     for name, parameters in PARAMETERS.items():
@@ -136,13 +136,13 @@ def malformed(system: System) -> Iterator[str]:
 
 
 def near_misses(system: System) -> Iterator[str]:
-    """A remark for each name that nothing uses and that resembles a hook."""
+    """Yield a warning for each unused name that resembles a hook."""
     class_ = type(system)
     own = _own(class_)
     known = [name for name in vars(System) if not name.startswith("_")]
     for name in sorted(own.keys() - _used(class_) - set(known)):
         near = [hook for hook, synonyms in SYNONYMS.items() if name in synonyms]
-        near += difflib.get_close_matches(name.lower(), known, n=1, cutoff=NEARLY)
+        near += difflib.get_close_matches(name.lower(), known, n=1, cutoff=SIMILARITY)
         if near and near[0] not in own and not name.startswith("_"):
             yield f"{class_.__name__}.{name} is never used; did you mean {near[0]}?"
 

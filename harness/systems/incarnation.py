@@ -32,26 +32,26 @@ class Process(msgspec.Struct, frozen=True):
     """Empty for the only process of a system that has ``command``."""
     command: tuple[str, ...]
     environment: dict[str, str]
-    """Complete."""
+    """The complete environment."""
     terminal: bool = True
     """Its standard output is a terminal."""
 
 
 class Incarnation(msgspec.Struct, frozen=True):
     processes: tuple[Process, ...]
-    """Started together."""
+    """The processes, which are started together."""
     files: dict[str, str]
-    """To be written and synced below the node's folder before: name -> text."""
+    """The files to write and sync in the node's folder before the start: name -> text."""
     user: int
     group: int
-    """Who the processes appear to be. The node's files appear to be theirs."""
+    """The user and group that the processes, and the node's files, appear to have."""
     isolated: bool
     """The node may change nothing on the host."""
     root: Root | None = None
 
 
 def make_cluster(system: System, names: Sequence[str], address: Callable[[int], str], data: Path) -> Cluster:
-    """The nodes of a run, with their folders below ``data``. ``address``: of the node with that number."""
+    """Return the nodes of a run, with their folders below ``data``. ``address`` maps a node's number to its address."""
     roles = node_roles(system, len(names))
     return Cluster(
         tuple(Node(name, number, address(number), data / name, role=roles[number]) for number, name in enumerate(names))

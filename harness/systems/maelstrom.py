@@ -34,15 +34,15 @@ class Maelstrom(System):
     def __init__(self, arguments: tuple[str, ...] = ()) -> None:
         super().__init__(arguments)
         if arguments:
-            self.told = read_setting(arguments)
-            self.quiet_s = QUIET_S if self.told.workload in GOSSIPS else 0.0
-            self.final_reads_once = self.told.one_mistake
+            self.options = read_setting(arguments)
+            self.quiet_s = QUIET_S if self.options.workload in GOSSIPS else 0.0
+            self.final_reads_once = self.options.one_mistake
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        return list(self.told.command)
+        return list(self.options.command)
 
     def connect(self, node: Node, cluster: Cluster) -> object:
-        return CLIENTS[self.told.workload](node)
+        return CLIENTS[self.options.workload](node)
 
 
 class BadAnswer(Exception):
@@ -50,7 +50,7 @@ class BadAnswer(Exception):
 
 
 class Client:
-    """One client of Maelstrom. Values are numbers there, ``v12`` here."""
+    """A Maelstrom client. The workloads' value ``v12`` is the number 12 in Maelstrom's protocol."""
 
     def __init__(self, node: Node) -> None:
         self._socket = socket.socket(socket.AF_UNIX)
@@ -63,7 +63,7 @@ class Client:
         self._lines.close()
         self._socket.close()
 
-    def _ask(self, kind: str, *wanted: str, **fields: Any) -> Any:
+    def _request(self, kind: str, *wanted: str, **fields: Any) -> Any:
         """The reply's field ``wanted``. Raises Refused for a definite error, and BadAnswer for a malformed reply."""
         number = next(self._numbers)
         self._write(json.dumps({"type": kind, "msg_id": number, **fields}).encode())
@@ -81,8 +81,8 @@ class Client:
             raise BadAnswer(f"{kind} was answered with type {reply.get('type')!r}, not {kind}_ok")
         has = set(reply) - ENVELOPE
         if has != set(wanted):
-            told = f"must have the field {wanted[0]}" if wanted else "must have no extra fields"
-            raise BadAnswer(f"{kind}_ok {told}, but it has {', '.join(sorted(has)) or 'none'}")
+            expected = f"must have the field {wanted[0]}" if wanted else "must have no extra fields"
+            raise BadAnswer(f"{kind}_ok {expected}, but it has {', '.join(sorted(has)) or 'none'}")
         return reply[wanted[0]] if wanted else None
 
     def _remark(self, text: str) -> None:
@@ -114,55 +114,55 @@ def value_of(answer: Any) -> Any:
 
 class Echo(Client):
     def echo(self, value: str) -> Any:
-        return self._ask("echo", "echo", echo=value)
+        return self._request("echo", "echo", echo=value)
 
 
 class UniqueIds(Client):
     def generate(self) -> Any:
-        return self._ask("generate", "id")
+        return self._request("generate", "id")
 
 
 class Broadcast(Client):
     def add(self, key: str, value: str) -> None:
-        self._ask("broadcast", message=number(value))
+        self._request("broadcast", message=number(value))
 
     def members(self, key: str) -> list[Any]:
-        return [value_of(one) for one in self._ask("read", "messages") or ()]
+        return [value_of(one) for one in self._request("read", "messages") or ()]
 
 
 class GrowingSet(Client):
     def add(self, key: str, value: str) -> None:
-        self._ask("add", element=number(value))
+        self._request("add", element=number(value))
 
     def members(self, key: str) -> list[Any]:
-        return [value_of(one) for one in self._ask("read", "value") or ()]
+        return [value_of(one) for one in self._request("read", "value") or ()]
 
 
 class Counter(Client):
     def increment(self, key: str, by: int) -> None:
-        self._ask("add", delta=by)
+        self._request("add", delta=by)
 
     def count(self, key: str) -> Any:
-        return self._ask("read", "value")
+        return self._request("read", "value")
 
 
 class KeyValue(Client):
     def read(self, key: str) -> Any:
         try:
-            return value_of(self._ask("read", "value", key=number(key)))
+            return value_of(self._request("read", "value", key=number(key)))
         except Refused as refusal:
             if f"error {MISSING}:" in str(refusal):
                 return None
             raise
 
     def write(self, key: str, value: str) -> None:
-        self._ask("write", key=number(key), value=number(value))
+        self._request("write", key=number(key), value=number(value))
 
     def cas(self, key: str, expected: str | None, new: str) -> bool:
         if expected is None:
             raise Refused("this client has not seen a value of the key yet")
         try:
-            self._ask("cas", key=number(key), **{"from": number(expected), "to": number(new)})
+            self._request("cas", key=number(key), **{"from": number(expected), "to": number(new)})
         except Refused as refusal:
             if str(refusal).startswith((f"error {MISSING}:", f"error {PRECONDITION}:")):
                 return False
@@ -172,7 +172,7 @@ class KeyValue(Client):
 
 class Kafka(Client):
     def send(self, topic: str, value: str) -> Any:
-        return self._ask("send", "offset", key=topic_number(topic), msg=number(value))
+        return self._request("send", "offset", key=topic_number(topic), msg=number(value))
 
     def __init__(self, node: Node) -> None:
         super().__init__(node)
@@ -183,7 +183,7 @@ class Kafka(Client):
         key = topic_number(topic)
         if key not in self._assigned:
             self._assigned.add(key)
-            committed = self._ask("list_committed_offsets", "offsets", keys=[key])
+            committed = self._request("list_committed_offsets", "offsets", keys=[key])
             if not isinstance(committed, dict):
                 raise BadAnswer(
                     f"offsets is {committed!r}, and must be a map of keys to offsets, such as {{{key!r}: 3}}"
@@ -196,15 +196,15 @@ class Kafka(Client):
             messages += more
         if messages:
             with suppress(Refused):
-                self._ask("commit_offsets", offsets={key: messages[-1][0]})
+                self._request("commit_offsets", offsets={key: messages[-1][0]})
         return [[offset, value_of(value)] for offset, value in messages]
 
     def _poll(self, key: str, offset: int) -> list[Any]:
-        return list(self._ask("poll", "msgs", offsets={key: offset}).get(key) or ())
+        return list(self._request("poll", "msgs", offsets={key: offset}).get(key) or ())
 
 
 def topic_number(topic: str) -> str:
-    """``log2`` -> "2": a text, as Maelstrom's keys of logs are."""
+    """Convert ``log2`` to "2". Maelstrom's log keys are strings."""
     return topic.lstrip("abcdefghijklmnopqrstuvwxyz-")
 
 
@@ -213,7 +213,7 @@ class Transactions(Client):
 
     def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
         asked = [[f, key_number(key), None if f == "r" else number(value)] for f, key, value in steps]
-        done = self._ask("txn", "txn", txn=asked)
+        done = self._request("txn", "txn", txn=asked)
         if len(done) != len(asked) or any(
             [*one[:2]] != [*other[:2]] or (one[0] != "r" and one != other)
             for one, other in zip(done, asked, strict=True)
@@ -235,8 +235,8 @@ class Transactions(Client):
 
 def key_number(key: str) -> int:
     """``list3.12`` -> 3000012, ``x3`` -> 3."""
-    place, _, before = key.lstrip("listx").partition(".")
-    return int(place) * MOST_KEYS + int(before) if before else int(place)
+    slot, _, before = key.lstrip("listx").partition(".")
+    return int(slot) * MOST_KEYS + int(before) if before else int(slot)
 
 
 CLIENTS: dict[str, type[Client]] = {
@@ -251,7 +251,7 @@ CLIENTS: dict[str, type[Client]] = {
     "txn-list-append": Transactions,
     "txn-rw-register": Transactions,
 }
-"""By Maelstrom's name of the workload."""
+"""The client class for each of Maelstrom's workloads."""
 WORKLOADS: dict[str, str] = {
     "echo": "echo",
     "unique-ids": "unique-ids",
@@ -264,4 +264,4 @@ WORKLOADS: dict[str, str] = {
     "txn-list-append": "append",
     "txn-rw-register": "txn-register",
 }
-"""Maelstrom's name -> ours (`torture list workloads`)."""
+"""Maelstrom's name of a workload -> its name in `torture list workloads`."""

@@ -1,4 +1,4 @@
-"""MariaDB: one server, asked through PyMySQL. A counter is read and then written back in one transaction."""
+"""MariaDB: one server, accessed through PyMySQL. A counter is read and then written back in one transaction."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CREATE DATABASE IF NOT EXISTS torture;
 CREATE TABLE IF NOT EXISTS torture.counters (name varchar(50) PRIMARY KEY, number bigint);
 INSERT IGNORE INTO torture.counters VALUES ('counter', 0);
 """
-"""One statement a line. The counter is there from the start."""
+"""The init file, which needs one statement per line. It creates the counter."""
 
 
 class MariaDB(System):
@@ -57,7 +57,7 @@ class Client:
     def __init__(self, address: str) -> None:
         import pymysql
 
-        self._line: Any = pymysql.connect(
+        self._connection: Any = pymysql.connect(
             host=address,
             port=PORT,
             user="torture",
@@ -65,23 +65,23 @@ class Client:
             connect_timeout=3,
             read_timeout=5,
             autocommit=True,
-            ssl_disabled=True,  # or each connection reads all certificates of the machine
+            ssl_disabled=True,  # otherwise each connection loads all of the machine's certificates
         )
 
     def close(self) -> None:
-        self._line.close()
+        self._connection.close()
 
     def count(self, key: str) -> int:
-        number: int = self._ask("SELECT number FROM counters WHERE name = %s", key)[0][0]
+        number: int = self._execute("SELECT number FROM counters WHERE name = %s", key)[0][0]
         return number
 
     def increment(self, key: str, by: int) -> None:
-        """As applications do it: read, add, write, commit."""
-        self._line.begin()
-        self._ask("UPDATE counters SET number = %s WHERE name = %s", self.count(key) + by, key)
-        self._line.commit()
+        """Read, add, write and commit, as applications do."""
+        self._connection.begin()
+        self._execute("UPDATE counters SET number = %s WHERE name = %s", self.count(key) + by, key)
+        self._connection.commit()
 
-    def _ask(self, statement: str, *values: Any) -> Any:
-        with self._line.cursor() as cursor:
+    def _execute(self, statement: str, *values: Any) -> Any:
+        with self._connection.cursor() as cursor:
             cursor.execute(statement, values)
             return cursor.fetchall()

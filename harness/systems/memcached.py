@@ -1,4 +1,4 @@
-"""memcached: a cache in C, one server. It keeps everything in memory and promises no more."""
+"""memcached: a cache in C, one server. It keeps everything in memory and promises no durability."""
 
 from __future__ import annotations
 
@@ -26,46 +26,46 @@ class Memcached(System):
 
 class Client:
     def __init__(self, address: str) -> None:
-        self._lines = socket.create_connection((address, PORT), timeout=5).makefile("rwb")
+        self._stream = socket.create_connection((address, PORT), timeout=5).makefile("rwb")
 
     def close(self) -> None:
-        self._lines.close()
+        self._stream.close()
 
     def read(self, key: str) -> str | None:
-        return self._held(key)[0]
+        return self._get(key)[0]
 
     def write(self, key: str, value: str) -> None:
         self._put(f"set {key} 0 0", value, "STORED")
 
     def cas(self, key: str, expected: str | None, new: str) -> tuple[bool, str | None]:
         while True:
-            held, version = self._held(key)
-            if held != expected:
-                return False, held
+            found, version = self._get(key)
+            if found != expected:
+                return False, found
             line = f"add {key} 0 0" if expected is None else f"cas {key} 0 0"
             if self._put(line, new, "STORED NOT_STORED EXISTS NOT_FOUND", version) == "STORED":
                 return True, None
 
-    def _held(self, key: str) -> tuple[str | None, str]:
-        self._lines.write(f"gets {key}\r\n".encode())
-        self._lines.flush()
-        words = self._line().split()
+    def _get(self, key: str) -> tuple[str | None, str]:
+        self._stream.write(f"gets {key}\r\n".encode())
+        self._stream.flush()
+        words = self._read_line().split()
         if words == ["END"]:
             return None, ""
-        value = self._lines.read(int(words[3]) + 2)[:-2].decode()
-        self._line()
+        value = self._stream.read(int(words[3]) + 2)[:-2].decode()
+        self._read_line()
         return value, words[4]
 
     def _put(self, line: str, value: str, wanted: str, version: str = "") -> str:
-        self._lines.write(f"{line} {len(value.encode())} {version}".rstrip().encode() + f"\r\n{value}\r\n".encode())
-        self._lines.flush()
-        answer = self._line()
+        self._stream.write(f"{line} {len(value.encode())} {version}".rstrip().encode() + f"\r\n{value}\r\n".encode())
+        self._stream.flush()
+        answer = self._read_line()
         if answer not in wanted.split():
             raise OSError(answer)
         return answer
 
-    def _line(self) -> str:
-        line = self._lines.readline()
+    def _read_line(self) -> str:
+        line = self._stream.readline()
         if not line.endswith(b"\r\n"):
             raise ConnectionError("the server closed the connection")
         return line.decode().strip()

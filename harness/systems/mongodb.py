@@ -1,4 +1,4 @@
-"""MongoDB: a replica set, asked through PyMongo. With ``concern=one`` the primary acknowledges a write by itself."""
+"""MongoDB: a replica set, accessed through PyMongo. With ``concern=one`` the primary acknowledges a write by itself."""
 
 from importlib import import_module
 

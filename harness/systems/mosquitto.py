@@ -1,4 +1,5 @@
-"""Mosquitto: an MQTT broker in C, asked through paho. A register is a retained message; a write waits for the answer."""
+"""Mosquitto: an MQTT broker in C, accessed through paho. A register is a retained message; a write waits for its
+acknowledgement."""
 
 from __future__ import annotations
 
@@ -52,13 +53,13 @@ class Client:
         self._paho.loop_stop()
 
     def write(self, key: str, value: str) -> None:
-        told = self._paho.publish(key, value, qos=1, retain=True)
-        told.wait_for_publish(PATIENCE_S)
-        if not told.is_published():
+        published = self._paho.publish(key, value, qos=1, retain=True)
+        published.wait_for_publish(PATIENCE_S)
+        if not published.is_published():
             raise TimeoutError("the broker did not confirm it")
 
     def read(self, key: str) -> str | None:
-        """A broker sends what it retains after the subscription and before it answers what follows."""
+        """The broker sends the retained message after the subscription, and before it acknowledges the unsubscription."""
         self._found = None
         self._ended.clear()
         self._paho.subscribe(key, qos=0)

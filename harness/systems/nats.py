@@ -14,11 +14,11 @@ from harness.systems.system import Cluster, Node, Refused, System
 CLIENTS, PEERS = 4222, 6222
 STREAM = "registers"
 NO_RESPONDERS = b"NATS/1.0 503"
-"""The only status that says that a request reached nobody."""
+"""The only status that proves that a request reached no server."""
 NOT_FOUND = 10037
-"""Error of JetStream: no message of that subject."""
+"""JetStream's error code for a subject without messages."""
 COMPACTS_AT_BYTES, LARGE_VALUE_BYTES = 8 << 20, 500_000
-"""The first is a constant of the server."""
+"""The server compacts its Raft log at ``COMPACTS_AT_BYTES``."""
 
 
 class Nats(System):
@@ -49,7 +49,7 @@ class Nats(System):
         return Client(node.address, len(cluster.nodes))
 
     def large_writes(self, node: Node, cluster: Cluster) -> None:
-        """So much that each server begins new log files, takes a snapshot of the stream and compacts its Raft log."""
+        """Write enough that each server starts new log files, takes a snapshot of the stream and compacts its Raft log."""
         with closing(self.connect(node, cluster)) as client:
             for _ in range(COMPACTS_AT_BYTES // LARGE_VALUE_BYTES + 1):
                 client.write("scratch", "x" * LARGE_VALUE_BYTES)
@@ -57,7 +57,7 @@ class Nats(System):
     def step_down(self, node: Node, cluster: Cluster) -> None:
         """Make the stream elect another leader."""
         with closing(self.connect(node, cluster)) as client:
-            client._ask(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", {})
+            client._request(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", {})
 
 
 class Client:
@@ -65,12 +65,12 @@ class Client:
         self._socket = socket.create_connection((address, CLIENTS), timeout=5)
         self._file = self._socket.makefile("rb")
         self._inbox = f"answers.{secrets.token_hex(8)}"
-        self._asked = 0
-        self._file.readline()  # what the server is
+        self._requests = 0
+        self._file.readline()  # the server's INFO line
         self._send('CONNECT {"verbose": false, "headers": true, "no_responders": true}')
         self._send(f"SUB {self._inbox}.* 1")
         config = {"name": STREAM, "subjects": [f"{STREAM}.*"], "max_msgs_per_subject": 1, "num_replicas": replicas}
-        self._ask(f"$JS.API.STREAM.CREATE.{STREAM}", config)  # changes nothing if it is there
+        self._request(f"$JS.API.STREAM.CREATE.{STREAM}", config)  # no effect if the stream exists
 
     def close(self) -> None:
         self._file.close()
@@ -78,19 +78,19 @@ class Client:
 
     def write(self, key: str, value: str) -> None:
         """Returns when the stream has acknowledged it."""
-        self._ask(f"{STREAM}.{key}", value)
+        self._request(f"{STREAM}.{key}", value)
 
     def read(self, key: str) -> str | None:
-        found = self._ask(f"$JS.API.STREAM.MSG.GET.{STREAM}", {"last_by_subj": f"{STREAM}.{key}"})
+        found = self._request(f"$JS.API.STREAM.MSG.GET.{STREAM}", {"last_by_subj": f"{STREAM}.{key}"})
         if found is None:
             return None
         value: str = json.loads(base64.b64decode(found["message"]["data"]))
         return value
 
-    def _ask(self, subject: str, question: Any) -> Any:
-        """What JetStream answers; None: there is no such message."""
-        self._asked += 1
-        inbox, body = f"{self._inbox}.{self._asked}", json.dumps(question)
+    def _request(self, subject: str, payload: Any) -> Any:
+        """Return JetStream's answer, or None if there is no such message."""
+        self._requests += 1
+        inbox, body = f"{self._inbox}.{self._requests}", json.dumps(payload)
         self._send(f"PUB {subject} {inbox} {len(body)}", body)
         answer = json.loads(self._answer(inbox))
         error = answer.get("error")

@@ -28,8 +28,8 @@ class Ovsdb(System):
 
 
 class Client:
-    def __init__(self, line, writing):
-        self._line, self._barrier, self.close = line, "barrier" if writing else None, line.close
+    def __init__(self, connection, writing):
+        self._connection, self._barrier, self.close = connection, "barrier" if writing else None, connection.close
 
     def read(self, key):
         return self.write(self._barrier, "", {"op": "select", "where": [["k", "==", key]]})
@@ -37,8 +37,10 @@ class Client:
     def write(self, key, value, *steps):  # in one transaction, after the steps; returns what they select
         put = [{"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}}]
         params = ["db", *({"table": "kv"} | step for step in (*steps, *(put if key else ())))]
-        self._line.sendall(json.dumps({"id": 1, "method": "transact", "params": params}).encode())
-        results = json.loads(self._line.recv(65536))["result"]  # all but a whole answer raises: outcome unknown
+        self._connection.sendall(json.dumps({"id": 1, "method": "transact", "params": params}).encode())
+        results = json.loads(self._connection.recv(65536))[
+            "result"
+        ]  # a partial answer raises, so the outcome is unknown
         if any("error" in result for result in results):
             raise OSError(results)
         return next((row["v"] for row in results[0].get("rows", ())), None)

@@ -2,7 +2,7 @@
 
 By itself it runs its agents as processes of one program that talk through queues. Here each node runs a proposer, an acceptor
 and a learner of the package, unchanged, and a mailbox in this file carries their messages from node to node. An instance
-decides one value: a compare-and-set from nothing proposes one, and tells which was decided.
+decides one value: a compare-and-set from None proposes one, and returns the decided value.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from typing import Any
 PORT, PEERS = 7000, 7001
 PATIENCE_S = 3.0
 AGAIN_S = 0.4
-"""A proposal without a decision is made again after this."""
+"""An undecided proposal is repeated after this time."""
 PACKET_BYTES = 1 << 16
 
 
 class Mailbox:
-    """What the package's agents send and receive with. Agent ``pid`` lives on node ``pid % nodes``. Between nodes a message is
-    a packet of its own: faults of links lose, delay, double and reorder messages."""
+    """The transport of the package's agents. Agent ``pid`` lives on node ``pid % nodes``. Each message between nodes is one
+    UDP packet, so link faults lose, delay, duplicate and reorder messages."""
 
     def __init__(self, own: int, addresses: list[str]) -> None:
         self.own = own
@@ -44,7 +44,7 @@ class Mailbox:
         if node == self.own:
             self._deliver(data)
             return
-        with suppress(OSError):  # nobody listens there
+        with suppress(OSError):  # the node is down
             self.line.sendto(data, (self.addresses[node], PEERS))
 
     def _listen(self) -> None:
@@ -58,16 +58,16 @@ class Mailbox:
 
 
 class Decided:
-    """The package's logger: what the learner of this node has learned."""
+    """The package's logger, which collects the values that this node has learned."""
 
     def __init__(self) -> None:
         self.values: dict[int, Any] = {}
-        self.news = threading.Condition()
+        self.changed = threading.Condition()
 
     def log_result(self, pid: int, instance: int, value: Any) -> None:
-        with self.news:
+        with self.changed:
             self.values[instance] = value
-            self.news.notify_all()
+            self.changed.notify_all()
 
 
 def serve(own_address: str, *addresses: str) -> None:
@@ -77,10 +77,10 @@ def serve(own_address: str, *addresses: str) -> None:
     nodes, own = len(addresses), addresses.index(own_address)
     mailbox, decided = Mailbox(own, list(addresses)), Decided()
     roles = (Proposer, Acceptor, Learner)
-    agents = [role(own + nodes * place, mailbox, decided) for place, role in enumerate(roles)]
+    agents = [role(own + nodes * index, mailbox, decided) for index, role in enumerate(roles)]
     proposer = agents[0]
 
-    def live(agent: Any) -> None:
+    def run_agent(agent: Any) -> None:
         agent.set_config(SystemConfig(nodes, nodes, nodes))
         while True:
             message = mailbox.inboxes[agent.pid].get()
@@ -95,8 +95,8 @@ def serve(own_address: str, *addresses: str) -> None:
             if time.monotonic() > until:
                 return {"error": "nothing was decided in time"}
             mailbox.inboxes[own].put((ClientRequestMsg(None, value), instance))
-            with decided.news:
-                decided.news.wait_for(lambda: instance in decided.values, AGAIN_S)
+            with decided.changed:
+                decided.changed.wait_for(lambda: instance in decided.values, AGAIN_S)
         return {"answer": decided.values[instance]}
 
     class Clients(socketserver.StreamRequestHandler):
@@ -113,12 +113,12 @@ def serve(own_address: str, *addresses: str) -> None:
     print(f"{own_address} runs a proposer, an acceptor and a learner", flush=True)
     sys.stdout = open(os.devnull, "w")  # noqa: PTH123, SIM115 (the package prints every message)
     for agent in agents:
-        threading.Thread(target=live, args=(agent,), daemon=True).start()
+        threading.Thread(target=run_agent, args=(agent,), daemon=True).start()
     Server((own_address, PORT), Clients).serve_forever()
 
 
 if __name__ == "__main__":
-    sys.path.pop(0)  # this folder: its files have the names of packages
+    sys.path.pop(0)  # the files in this directory would shadow installed packages
     serve(*sys.argv[1:])
 else:
     from harness.systems.system import Cluster, Node, Refused, System
@@ -149,7 +149,7 @@ else:
             self._lines.close()
 
         def read(self, key: str) -> Any:
-            """What this node's learner knows to be decided."""
+            """Return the value that this node's learner knows to be decided."""
             answer = self._ask(key, None)
             if "unknown" in answer:
                 raise Refused("not learned here")

@@ -1,4 +1,4 @@
-"""PostgreSQL: the first node is the primary, the others are hot standbys that stream from it. Asked through psycopg."""
+"""PostgreSQL: the first node is the primary, the others are hot standbys that stream from it. Clients use psycopg."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ sync "$1/.."; shift 2; exec postgres "$@" """
 """The copy gets its name only when it is complete and synced, so a crash cannot leave half of it in place."""
 POSTGRES = find_program("postgres", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin")
 FOLDER = str(Path(POSTGRES).resolve().parent) if "/" in POSTGRES else ""
-"""Of PostgreSQL's programs, which distributions keep off the PATH."""
+"""The directory of PostgreSQL's programs, which distributions keep off the PATH."""
 
 
 class PostgreSQL(System):
@@ -80,15 +80,15 @@ class Client:
     """Writes go to the primary. A standby shows old values while it replays its log; ``fresh`` refuses to use it until then."""
 
     def __init__(self, primary: str, read_from: str, *, fresh: bool = False) -> None:
-        self._line = _connected(primary)
-        self._line.execute(TABLE)
-        self._reads = self._line if read_from == primary else _connected(read_from)
+        self._connection = _connected(primary)
+        self._connection.execute(TABLE)
+        self._reads = self._connection if read_from == primary else _connected(read_from)
         if fresh and self._reads.execute("SELECT pg_last_wal_receive_lsn()").fetchone() == (None,):
             self.close()  # it asks the primary for more only when it has replayed what it has
             raise ConnectionError("the standby has not replayed its log yet")
 
     def close(self) -> None:
-        self._line.close()
+        self._connection.close()
         self._reads.close()
 
     def read(self, key: str) -> str | None:
@@ -97,24 +97,24 @@ class Client:
 
     def write(self, key: str, value: str) -> None:
         change = "INSERT INTO registers VALUES (%s, %s) ON CONFLICT (key) DO UPDATE SET value = excluded.value"
-        self._line.execute(change, [key, value])
+        self._connection.execute(change, [key, value])
 
 
 class PrimaryClient(Client):
     """A client of a node that may be the primary. A read writes the value back, so a deposed primary cannot answer it."""
 
     def __init__(self, address: str) -> None:
-        self._line = self._reads = _connected(address)
-        if self._line.info.parameter_status("in_hot_standby") == "on":
+        self._connection = self._reads = _connected(address)
+        if self._connection.info.parameter_status("in_hot_standby") == "on":
             self.close()
             raise Refused("it is a standby")
-        self._line.execute(TABLE)
+        self._connection.execute(TABLE)
 
     def read(self, key: str) -> str | None:
         touch = (
             "INSERT INTO registers VALUES (%s) ON CONFLICT (key) DO UPDATE SET value = registers.value RETURNING value"
         )
-        value: str | None = self._line.execute(touch, [key]).fetchone()[0]
+        value: str | None = self._connection.execute(touch, [key]).fetchone()[0]
         return value
 
 

@@ -1,10 +1,10 @@
-"""pyraft: Raft in Python, which speaks the protocol of Redis."""
+"""pyraft: Raft in Python, with the Redis protocol."""
 
 from __future__ import annotations
 
 import sys
 
-from harness.systems.redis import Line
+from harness.systems.redis import Connection
 from harness.systems.system import Cluster, Node, System
 
 PORT = 5010
@@ -27,14 +27,14 @@ class Pyraft(System):
 
 class Client:
     def __init__(self, address: str) -> None:
-        self._line = Line(address, PORT)
+        self._connection = Connection(address, PORT)
 
     def close(self) -> None:
-        self._line.close()
+        self._connection.close()
 
     def read(self, key: str) -> str | None:
-        value: str | None = self._line.ask("get", key)
+        value: str | None = self._connection.ask("get", key)
         return value
 
     def write(self, key: str, value: str) -> None:
-        self._line.ask("set", key, value)
+        self._connection.ask("set", key, value)

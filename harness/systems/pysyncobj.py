@@ -1,7 +1,7 @@
-"""PySyncObj: Raft in Python, as a library. A node is a small server around it, which stands in this file too.
+"""PySyncObj, a Raft library in Python. Each node is a small server around it, which is also in this file.
 
-Reads go through the log like writes. The journal is on; ``--system "pysyncobj --memory"`` leaves it out, as the library does by
-itself.
+Reads go through the log like writes. The journal is on; ``--system "pysyncobj --memory"`` turns it off, which is the
+library's default.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def serve(own: str, journal: str, *others: str) -> None:
 
 
 if __name__ == "__main__":
-    sys.path.pop(0)  # this folder: its files have the names of packages
+    sys.path.pop(0)  # the files in this directory would shadow installed packages
     serve(*sys.argv[1:])
 else:
     from harness.systems.system import Cluster, Node, System
@@ -91,18 +91,18 @@ else:
             self._lines.close()
 
         def read(self, key: str) -> Any:
-            return self._ask("read", key)
+            return self._request("read", key)
 
         def write(self, key: str, value: str) -> None:
-            self._ask("write", key, value)
+            self._request("write", key, value)
 
         def cas(self, key: str, expected: Any, new: str) -> Any:
-            return self._ask("cas", key, expected, new)
+            return self._request("cas", key, expected, new)
 
-        def _ask(self, *question: Any) -> Any:
-            self._lines.write(json.dumps(question) + "\n")
+        def _request(self, *request: Any) -> Any:
+            self._lines.write(json.dumps(request) + "\n")
             self._lines.flush()
             answer = json.loads(self._lines.readline())
             if "error" in answer:
-                raise OSError(f"PySyncObj gives up: {answer['error']}")
+                raise OSError(f"PySyncObj failed: {answer['error']}")
             return answer["answer"]

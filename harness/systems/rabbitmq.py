@@ -1,4 +1,4 @@
-"""RabbitMQ, asked through pika: publishing waits for the broker's confirm, taking acknowledges at once."""
+"""RabbitMQ, accessed through pika. Publishing waits for the broker's confirmation, and consuming acknowledges at once."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PORT = 5672
 _CONSUMED: set[str] = set()
 """Values that the clients of this run have taken. They all live in one process."""
 RUN = '"$0" "$@"; code=$?; epmd -kill >/dev/null 2>&1; exit $code'
-"""Erlang leaves its port mapper behind; without that a broker that has ended is seen to have ended."""
+"""Erlang leaves its port mapper running, which would make a broker that has exited look alive."""
 SYNC_CONFIG = """config="$RABBITMQ_MNESIA_BASE/$RABBITMQ_NODENAME/msg_stores/vhosts/628WB79CIFDYO9LJI6DKMI09L/.config"
 for _ in $(seq 600); do [ -s "$config" ] && sync "$config" && break; sleep 0.1; done &
 """
@@ -36,9 +36,9 @@ class RabbitMQ(System):
         "messages": ("persistent", "transient"),
         "flags": ("disk", "safe", "synced"),
     }
-    """``transient``: what pika sends if nothing is said. ``flags=safe``: the file of its feature flags, which it does not sync,
-    is kept where no power cut reaches it; else a broker may not start after one. ``flags=synced``: besides, the file of its
-    virtual host is synced; else a classic queue may not start."""
+    """``messages=transient`` is pika's default. ``flags=safe`` keeps the feature flags file, which the broker does not
+    sync, out of reach of power cuts; otherwise a broker may not start after one. ``flags=synced`` also syncs the virtual
+    host's file; otherwise a classic queue may not start."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         program = find_program("rabbitmq-server")
@@ -51,7 +51,7 @@ class RabbitMQ(System):
     def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
         flags = {"RABBITMQ_FEATURE_FLAGS_FILE": "/tmp/feature_flags"} if self.setting("flags") != "disk" else {}
         return flags | {
-            "HOME": "/tmp",  # Erlang's cookie, which it does not sync, is none of the broker's data
+            "HOME": "/tmp",  # Erlang does not sync its cookie, which is not broker data
             "RABBITMQ_NODENAME": f"rabbit@{node.name}",
             "RABBITMQ_MNESIA_BASE": str(node.folder / "mnesia"),
             "RABBITMQ_LOGS": "-",

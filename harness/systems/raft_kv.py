@@ -35,7 +35,7 @@ class RaftKv(System):
         claims = []
         for node in cluster.nodes:
             with suppress(OSError, ValueError), closing(Client(node.address, timeout_s=0.2)) as client:
-                status = client._ask(op="status")
+                status = client._request(op="status")
                 if status["role"] == "leader":
                     claims.append((status["term"], node.name))
         return max(claims)[1] if claims else None
@@ -47,21 +47,21 @@ class Client:
         self._lines = self._socket.makefile("rb")
 
     def read(self, key: str) -> Any:
-        return self._ask(op="read", key=key)
+        return self._request(op="read", key=key)
 
     def write(self, key: str, value: Any) -> None:
-        self._ask(op="write", key=key, value=value)
+        self._request(op="write", key=key, value=value)
 
     def cas(self, key: str, expected: Any, new: Any) -> tuple[bool, Any]:
-        done, found = self._ask(op="cas", key=key, expected=expected, value=new)
+        done, found = self._request(op="cas", key=key, expected=expected, value=new)
         return done, found
 
     def close(self) -> None:
         self._lines.close()
         self._socket.close()
 
-    def _ask(self, **question: Any) -> Any:
-        self._socket.sendall(json.dumps(question).encode() + b"\n")
+    def _request(self, **request: Any) -> Any:
+        self._socket.sendall(json.dumps(request).encode() + b"\n")
         answer = json.loads(self._lines.readline())
         if "refused" in answer:
             raise Refused(answer["refused"])

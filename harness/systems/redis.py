@@ -11,17 +11,17 @@ from harness.systems.system import Cluster, Node, Refused, System
 
 PORT, SENTINEL = 6379, 26379
 MASTER = "main"
-"""Name of the master among the Sentinels."""
+"""The name under which the Sentinels know the master."""
 START = 'redis-sentinel "$1/sentinel.conf" & folder=$1; shift; exec redis-server "$folder/redis.conf" "$@"'
 LOCK_MS = 10_000
 REFUSALS = ("READONLY", "LOADING", "MASTERDOWN", "NOREPLICAS")
-"""Errors after which nothing was done."""
+"""The errors that mean that the command had no effect."""
 CAS = """local held = redis.call('get', KEYS[1])
 if held == ARGV[1] or (not held and ARGV[3] == '1') then redis.call('set', KEYS[1], ARGV[2]) return 1 end
 return {held}"""
 RELEASE = "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0"
 REPEATS_SINCE = 6
-"""Major version of redis-py."""
+"""The major version since which redis-py retries commands by default."""
 
 
 class Redis(System):
@@ -37,10 +37,10 @@ class Redis(System):
         "log": ("no", "everysec", "always", "replicas"),
         "client": ("plain", "redis-py"),
     }
-    """``failover=none``: the first node is the master for ever. ``reads``: with ``replica`` each client reads at its own node,
-    with ``last`` all read at the last one. ``log``: of every write, and how often it is synced; with ``replicas`` the master
-    has none, and the others sync each write.
-    ``client``: counters are asked through that package, which by itself repeats what had no answer."""
+    """``failover=none``: the first node is always the master. ``reads``: with ``replica`` each client reads at its own
+    node, and with ``last`` all read at the last node. ``log``: whether there is an append-only file, and how often it is
+    synced; with ``replicas`` the master has none, and the others sync each write. ``client=redis-py``: counters use that
+    package, which retries commands that got no answer."""
 
     @property
     def failover_s(self) -> float:  # type: ignore[override]
@@ -84,8 +84,10 @@ class Redis(System):
 
     def ready(self, node: Node, cluster: Cluster) -> bool:
         """A replica answers before it has its first copy: it is ready only when it follows its master."""
-        with closing(Line(node.address, PORT)) as line:
-            return "master_link_status:down" not in line.ask("info", "replication") and super().ready(node, cluster)
+        with closing(Connection(node.address, PORT)) as connection:
+            return "master_link_status:down" not in connection.ask("info", "replication") and super().ready(
+                node, cluster
+            )
 
     def leader(self, cluster: Cluster) -> str | None:
         if self.setting("failover") == "none":
@@ -97,20 +99,20 @@ class Redis(System):
             except OSError:
                 continue
         names = {node.address: node.name for node in cluster.nodes}
-        told = list(masters.values())
-        return names.get(max(told, key=told.count)) if told else None
+        answers = list(masters.values())
+        return names.get(max(answers, key=answers.count)) if answers else None
 
 
 def _master(node: Node, timeout_s: float = 5.0) -> str:
-    line = Line(node.address, SENTINEL, timeout_s)
+    connection = Connection(node.address, SENTINEL, timeout_s)
     try:
-        address: str = line.ask("sentinel", "get-master-addr-by-name", MASTER)[0]
+        address: str = connection.ask("sentinel", "get-master-addr-by-name", MASTER)[0]
         return address
     finally:
-        line.close()
+        connection.close()
 
 
-class Line:
+class Connection:
     """A connection that speaks the protocol of Redis."""
 
     def __init__(self, address: str, port: int, timeout_s: float = 5.0) -> None:
@@ -122,16 +124,16 @@ class Line:
         self._socket.close()
 
     def ask(self, *words: str) -> Any:
-        coded = [word.encode() for word in words]
-        parts = [b"*%d\r\n" % len(coded), *(b"$%d\r\n%s\r\n" % (len(word), word) for word in coded)]
+        encoded = [word.encode() for word in words]
+        parts = [b"*%d\r\n" % len(encoded), *(b"$%d\r\n%s\r\n" % (len(word), word) for word in encoded)]
         self._socket.sendall(b"".join(parts))
         return self._answer()
 
     def _answer(self) -> Any:
-        line = self._file.readline()
-        if not line.endswith(b"\r\n"):
+        connection = self._file.readline()
+        if not connection.endswith(b"\r\n"):
             raise ConnectionError("the server closed the connection")
-        kind, text = line[:1], line[1:-2].decode()
+        kind, text = connection[:1], connection[1:-2].decode()
         if kind == b"-":
             raise Refused(text) if text.split()[0] in REFUSALS else OSError(text)
         if kind == b":":
@@ -151,12 +153,12 @@ class Line:
 
 class Client:
     def __init__(self, master: str, read_from: str) -> None:
-        self._line = Line(master, PORT)
-        self._reads = self._line if read_from == master else Line(read_from, PORT)
+        self._connection = Connection(master, PORT)
+        self._reads = self._connection if read_from == master else Connection(read_from, PORT)
         self._token = secrets.token_hex(8)
 
     def close(self) -> None:
-        self._line.close()
+        self._connection.close()
         self._reads.close()
 
     def read(self, key: str) -> str | None:
@@ -164,43 +166,43 @@ class Client:
         return value
 
     def write(self, key: str, value: str) -> None:
-        self._line.ask("set", key, value)
+        self._connection.ask("set", key, value)
 
     def cas(self, key: str, expected: str | None, new: str) -> tuple[bool, str | None]:
-        answer = self._line.ask("eval", CAS, "1", key, expected or "", new, "1" if expected is None else "0")
+        answer = self._connection.ask("eval", CAS, "1", key, expected or "", new, "1" if expected is None else "0")
         return (True, None) if answer == 1 else (False, answer[0] if answer else None)
 
     def add(self, key: str, value: str) -> None:
-        self._line.ask("sadd", f"set {key}", value)
+        self._connection.ask("sadd", f"set {key}", value)
 
     def members(self, key: str) -> list[str]:
         found: list[str] = self._reads.ask("smembers", f"set {key}")
         return found
 
     def enqueue(self, queue: str, value: str) -> None:
-        self._line.ask("rpush", f"queue {queue}", value)
+        self._connection.ask("rpush", f"queue {queue}", value)
 
     def dequeue(self, queue: str) -> str | None:
-        value: str | None = self._line.ask("lpop", f"queue {queue}")
+        value: str | None = self._connection.ask("lpop", f"queue {queue}")
         return value
 
     def increment(self, key: str, by: int) -> None:
-        self._line.ask("incrby", f"number {key}", str(by))
+        self._connection.ask("incrby", f"number {key}", str(by))
 
     def count(self, key: str) -> int:
         return int(self._reads.ask("get", f"number {key}") or 0)
 
     def acquire(self, lock: str) -> None:
-        """As the manual has it: a key that ends by itself, with a value that only its holder knows."""
-        if self._line.ask("set", f"lock {lock}", self._token, "nx", "px", str(LOCK_MS)) is None:
+        """Take the lock as the Redis manual describes: set an expiring key to a value that only its holder knows."""
+        if self._connection.ask("set", f"lock {lock}", self._token, "nx", "px", str(LOCK_MS)) is None:
             raise Refused("somebody holds it")
 
     def release(self, lock: str) -> None:
-        self._line.ask("eval", RELEASE, "1", f"lock {lock}", self._token)
+        self._connection.ask("eval", RELEASE, "1", f"lock {lock}", self._token)
 
 
 class RepeatingClient(Client):
-    """Adds to counters through redis-py, with its own settings but for a time limit of half a second."""
+    """Increments counters through redis-py, with its default settings except for a timeout of half a second."""
 
     def __init__(self, master: str) -> None:
         import redis

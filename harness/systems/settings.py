@@ -10,7 +10,7 @@ from nemesis.draws import Draw, choice, stream
 
 
 class OneOf(tuple[str, ...]):
-    """A setting for which each generated plan draws one of the values: ``OneOf("usual", "tiny")``.
+    """A setting for which each generated plan picks one of the values: ``OneOf("usual", "tiny")``.
 
     A plan that stores no value, such as one that you write, gets the first."""
 
@@ -27,7 +27,7 @@ class OneOf(tuple[str, ...]):
 
 
 class Between(tuple[str, ...]):
-    """A setting for which each generated plan draws a whole number: ``Between(10, 5000, default=100_000)``.
+    """A setting for which each generated plan picks a whole number: ``Between(10, 5000, default=100_000)``.
 
     Each order of magnitude is equally likely. ``--set`` takes any whole number. A plan that stores no value gets ``default``,
     or else ``highest``."""
@@ -52,7 +52,7 @@ class Between(tuple[str, ...]):
 
 
 def drawn_settings(settings: Mapping[str, tuple[str, ...]], seed: int) -> dict[str, str]:
-    """Each has its own random stream, so that fixing one leaves the others as they are."""
+    """Choose the varying settings. Each has its own random stream, so that fixing one leaves the others unchanged."""
     varying = {name: values for name, values in settings.items() if isinstance(values, OneOf | Between)}
     return {name: values.draw(stream(f"{seed}/settings/{name}")) for name, values in varying.items()}
 

@@ -34,16 +34,16 @@ class StateWatcher:
 
 def restore(system: System, changes: bytes, *, classes: bool) -> None:
     """``classes``: also change the system's classes. A process that outlives the run must not, or state would leak."""
-    for (place, name), data in (pickle.loads(changes) if changes else {}).items():
-        setattr(_owners(system)[place if classes else 0], name, pickle.loads(data))
+    for (index, name), data in (pickle.loads(changes) if changes else {}).items():
+        setattr(_owners(system)[index if classes else 0], name, pickle.loads(data))
 
 
 def _attributes(system: System) -> Iterator[tuple[tuple[int, str], Any]]:
-    """The data attributes of the object and of its own classes, by the place of their owner and their name."""
-    for place, owner in reversed(list(enumerate(_owners(system)))):
+    """Yield the data attributes of the object and of its own classes, keyed by their owner's index and their name."""
+    for index, owner in reversed(list(enumerate(_owners(system)))):
         for name, value in list(vars(owner).items()):
             if not name.startswith("__") and not hasattr(value, "__get__"):
-                yield (place, name), value
+                yield (index, name), value
 
 
 def _owners(system: System) -> list[object]:

@@ -287,46 +287,16 @@ class System:
         return None
 
 
-MUST_SAY = ("command", "connect")
-MAY_SAY = (
-    *(
-        "connect_cluster",
-        "actions",
-        "failover_s",
-        "excluded_faults",
-        "read_only_after",
-        "digest",
-        "checkers",
-        "agreement",
-        "never_decreases",
-        "never_decreases_until_restart",
-        "expected_errors",
-        "environment",
-        "files",
-        "ready",
-        "replace",
-        "leader",
-        "name",
-        "about",
-        "nodes",
-        "start_timeout_s",
-        "operation_timeout_s",
-    ),
-    *(
-        "recovery_s",
-        "quiet_s",
-        "final_reads_once",
-        "log_events",
-        "bug_line",
-        "include_code",
-        "exclude_code",
-        "missing",
-        "packages",
-        "settings",
-        "setting",
-        "version_command",
-    ),
+REQUIRED_MEMBERS = ("command", "connect")
+OPTIONAL_MEMBERS = tuple(
+    """
+    connect_cluster actions failover_s excluded_faults read_only_after digest checkers agreement never_decreases
+    never_decreases_until_restart expected_errors environment files ready replace leader name about nodes
+    start_timeout_s operation_timeout_s recovery_s quiet_s final_reads_once log_events bug_line include_code
+    exclude_code missing packages settings setting version_command
+    """.split()  # noqa: SIM905
 )
+"""A name that closely resembles one of these is refused as a misspelling."""
 
 
 def functions_of(client: object) -> tuple[str, ...]:
@@ -341,7 +311,7 @@ def offers(system: System) -> tuple[str, ...]:
     try:
         connect = type(system).connect_cluster if serves_cluster(system) else type(system).connect
         returned = typing.get_type_hints(connect).get("return", object)
-    except (NameError, TypeError, AttributeError):  # an annotation that names nothing is no reason to stop
+    except (NameError, TypeError, AttributeError):  # an annotation that cannot be resolved is not an error
         return ()
     return functions_of(returned) if isinstance(returned, type) else ()
 

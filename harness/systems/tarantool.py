@@ -1,4 +1,4 @@
-"""Tarantool: a database in C with Lua, all nodes writable and replicating to each other; asked through its Python package."""
+"""Tarantool: a database in C with Lua, all nodes writable and replicating to each other; clients use its Python package."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Tarantool(System):
     nodes = 2
     version_command = ("tarantool", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"wal": ("write", "fsync"), "start": ("usual", "synced")}
-    """``fsync``: the log is synced before the answer. ``start=synced``: its files are synced once when it has started; else it
+    """``wal=fsync`` syncs the log before each answer. ``start=synced`` syncs its files once after the start; otherwise it
     may not start after an early power cut."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
@@ -49,16 +49,16 @@ class Client:
     def __init__(self, address: str) -> None:
         import tarantool
 
-        self._line: Any = tarantool.Connection(
+        self._connection: Any = tarantool.Connection(
             address, PORT, socket_timeout=3, reconnect_max_attempts=0, connection_timeout=3
         )
 
     def close(self) -> None:
-        self._line.close()
+        self._connection.close()
 
     def read(self, key: str) -> str | None:
-        found = self._line.select("registers", key)
+        found = self._connection.select("registers", key)
         return found[0][1] if len(found) else None
 
     def write(self, key: str, value: str) -> None:
-        self._line.replace("registers", (key, value))
+        self._connection.replace("registers", (key, value))

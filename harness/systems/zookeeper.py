@@ -1,4 +1,4 @@
-"""ZooKeeper: a replicated tree of small values in Java, asked through kazoo."""
+"""ZooKeeper: a replicated tree of small values in Java, accessed through kazoo."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ CLIENTS, PEERS, ELECTIONS = 2181, 2888, 3888
 
 
 def _jars() -> str:
-    """Those of Apache's distribution if its ``bin`` is on the PATH, else Debian's."""
+    """Return the class path: the jars of Apache's distribution if its ``bin`` is on the PATH, or else Debian's."""
     libraries = Path(find_program("zkServer.sh")).resolve().parent.parent / "lib"
     if any(libraries.glob("zookeeper-*.jar")):
         return str(libraries / "*")
@@ -45,9 +45,10 @@ class ZooKeeper(System):
         "files": OneOf("usual", "tiny"),
         "catch_up": OneOf("usual", "snapshot"),
     }
-    """``sync``: before each read, which keeps it current. ``snapshot=spared``: a server starts without one too, as it
-    must after an early power cut. ``files=tiny``: a new log file and a snapshot after 20 transactions, instead of 100,000.
-    ``catch_up=snapshot``: the leader always sends a snapshot, as it otherwise does only to a follower that is far behind."""
+    """``sync=yes`` syncs before each read, which makes it current. ``snapshot=spared`` lets a server start without a
+    snapshot, as it must after an early power cut. ``files=tiny`` starts a new log file and a snapshot after 20
+    transactions, instead of 100,000. ``catch_up=snapshot`` makes the leader always send a snapshot, which it otherwise
+    sends only to a follower that is far behind."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false"]
@@ -90,9 +91,9 @@ class ZooKeeper(System):
     def leader(self, cluster: Cluster) -> str | None:
         claims = []
         for node in cluster.nodes:
-            with suppress(OSError), socket.create_connection((node.address, CLIENTS), timeout=0.3) as line:
-                line.sendall(b"srvr")
-                with line.makefile() as answer:
+            with suppress(OSError), socket.create_connection((node.address, CLIENTS), timeout=0.3) as connection:
+                connection.sendall(b"srvr")
+                with connection.makefile() as answer:
                     if claim := re.search(r"Zxid: (\w+)\nMode: leader", answer.read()):
                         claims.append((int(claim[1], 16), node.name))
         return max(claims)[1] if claims else None
@@ -102,7 +103,7 @@ class ZooKeeper(System):
 
 
 class Client:
-    """One try for each request: kazoo's own retries are off."""
+    """Each request is tried once: kazoo's own retries are off."""
 
     def __init__(self, address: str, *, sync: bool) -> None:
         from kazoo.client import KazooClient
@@ -121,7 +122,7 @@ class Client:
         self._zoo.close()
 
     def read(self, key: str) -> str | None:
-        return self._held(key)[0]
+        return self._get(key)[0]
 
     def write(self, key: str, value: str) -> None:
         from kazoo.exceptions import NodeExistsError, NoNodeError
@@ -142,9 +143,9 @@ class Client:
         from kazoo.exceptions import BadVersionError, NodeExistsError
 
         while True:
-            held, version = self._held(key)
-            if held != expected:
-                return False, held
+            found, version = self._get(key)
+            if found != expected:
+                return False, found
             try:
                 if expected is None:
                     self._zoo.create(f"/{key}", new.encode())
@@ -154,7 +155,7 @@ class Client:
             except (BadVersionError, NodeExistsError):
                 continue
 
-    def _held(self, key: str) -> tuple[str | None, Any]:
+    def _get(self, key: str) -> tuple[str | None, Any]:
         from kazoo.exceptions import NoNodeError
 
         try:

@@ -171,5 +171,5 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     assert done.returncode == 0, done.stdout
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
-    assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.last_reads"} <= loaded
+    assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
     assert [module for module in loaded if package_of(module) in PAXOS and module not in PAXOS_PLUGIN] == []

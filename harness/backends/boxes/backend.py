@@ -39,12 +39,12 @@ from harness.backends.boxes.network import NODES_MAX, node_address
 from harness.backends.boxes.node import write_files
 from harness.backends.client_processes import ClientProcesses, Helper, reports_of
 from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
-from harness.backends.endings import SAID_LINES
+from harness.backends.exits import SAID_LINES
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
-from harness.backends.set_up import listening
+from harness.backends.startup import listening
 from harness.clients.context import call_in_context
-from harness.clients.processes import ask_nodes, carry_load, replace_node
+from harness.clients.processes import ask_nodes, replace_node, run_load
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
@@ -225,7 +225,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def start_clients(self, workload: str) -> None:
         arguments = (encode_plan(self.plan), self.cluster, workload, str(self.directory))
-        self.clients.load = self.run_in_clients_box(carry_load, *arguments)
+        self.clients.load = self.run_in_clients_box(run_load, *arguments)
 
     def order_clients(self, word: str) -> None:
         self.clients.send(word)

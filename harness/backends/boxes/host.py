@@ -14,7 +14,7 @@ from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.client_processes import Helper
 from harness.backends.contract import BackendError, Note
-from harness.backends.endings import BUG_LINES, exit_evidence
+from harness.backends.exits import BUG_LINES, exit_evidence
 from harness.ipc.seq_queue import SeqQueue
 from harness.systems.incarnation import source_name
 from nemesis.port import Evidence
@@ -92,7 +92,7 @@ class BoxHost:
             self._on_event(node.id, "started", node.incarnation)
 
     def _on_ended(self, node: BoxedNode, notice: messages.Ended) -> None:
-        """The program's first process has exited. Others may live on (see ``endings.py``)."""
+        """The program's first process has exited. Others may live on (see ``exits.py``)."""
         part = node.part(notice.process)
         part.exit_code = notice.code
         unexpected = not part.expected_to_die and not node.expected_to_die

@@ -22,7 +22,7 @@ from harness.backends.boxes.network import make_box, make_hub, node_address
 from harness.backends.boxes.node import mount_processes
 from harness.backends.boxes.private_files import boot_id, make_private, mount_scratch
 from harness.backends.boxes.sync_calls import intercept_syncs
-from harness.backends.same_code import python
+from harness.backends.python_command import python
 
 PROBE_S = 20.0
 APPARMOR = Path("/proc/sys/kernel/apparmor_restrict_unprivileged_userns")

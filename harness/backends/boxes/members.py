@@ -12,7 +12,7 @@ from harness.backends.boxes.image_root import ASSERTIONS
 from harness.backends.boxes.messages import Program, RestartProcess, Start
 from harness.backends.boxes.private_files import boot_id
 from harness.backends.contract import CannotRun
-from harness.backends.endings import SAID_LINES
+from harness.backends.exits import SAID_LINES
 from harness.backends.real_time import Member
 from harness.errors import UserError
 from harness.record import assertions

@@ -45,7 +45,7 @@ from harness.backends.boxes.namespaces import (
 )
 from harness.backends.boxes.private_files import make_private
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
-from harness.backends.endings import CRASHES
+from harness.backends.exits import CRASHES
 from harness.backends.launcher import receive_request
 from harness.ipc.children import Children
 from harness.record import assertions

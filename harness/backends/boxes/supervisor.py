@@ -3,7 +3,7 @@
 It consists of two processes, because only the children of the process that creates a pid namespace are inside it. The outer
 process waits, and the inner one is process 1 of the run. When the harness dies, even by SIGKILL, the kernel kills both, and
 with them every process in the namespace. Mounts and devices disappear with the last process. ``KILLS=100 pytest
-tests/harness/backends/boxes/test_nothing_left.py`` checks this by killing the harness at random moments.
+tests/harness/backends/boxes/test_cleanup.py`` checks this by killing the harness at random moments.
 """
 
 from __future__ import annotations

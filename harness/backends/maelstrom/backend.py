@@ -25,8 +25,8 @@ from harness.backends.link_proxy import ProxyConnection
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import last_output
 from harness.backends.maelstrom.silence import IdleDetector, why_silent
+from harness.backends.python_command import python
 from harness.backends.real_time import Member, RealTimeBackend
-from harness.backends.same_code import python
 from harness.ipc.children import wait_or_kill
 from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import BAD_LINES, HOST, line_of

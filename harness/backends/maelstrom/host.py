@@ -34,7 +34,7 @@ import msgspec
 from harness.backends.boxes.namespaces import die_with_parent, set_process_name
 from harness.backends.link_proxy import LinkProxy, answer_frames
 from harness.backends.maelstrom.program import FINAL_READS, Program
-from harness.clients.processes import carry_load
+from harness.clients.processes import run_load
 from harness.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
 from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import (
@@ -551,7 +551,7 @@ def load_process(setup: Setup, line: SeqQueue) -> int:
             os.dup2(log, 2)
             set_process_name("clients")
             with suppress(EOFError):
-                carry_load(line, setup.plan, setup.cluster, line.get().decode(), setup.directory)
+                run_load(line, setup.plan, setup.cluster, line.get().decode(), setup.directory)
             code = 0
     finally:
         sys.stderr.flush()

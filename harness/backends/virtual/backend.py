@@ -31,7 +31,7 @@ from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Setup
 from harness.backends.virtual.nodes import FOR_CLIENTS, VirtualNode, inherited_environment, padded
 from harness.backends.virtual.support import must_be_supported
 from harness.clients.context import call_in_context
-from harness.clients.processes import ask_nodes, carry_load, replace_node
+from harness.clients.processes import ask_nodes, replace_node, run_load
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.lines.own_code import OwnCode
@@ -275,7 +275,7 @@ class VirtualBackend:
 
     def start_clients(self, workload: str) -> None:
         self.clients.load = self.run_in_clients_box(
-            carry_load, self._plan_for_clients(), self.cluster, workload, RUN_DIRECTORY
+            run_load, self._plan_for_clients(), self.cluster, workload, RUN_DIRECTORY
         )
 
     def order_clients(self, word: str) -> None:

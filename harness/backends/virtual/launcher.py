@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.backends.contract import BackendError, CannotRun
-from harness.backends.same_code import ROOT
+from harness.backends.python_command import ROOT
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Setup
 

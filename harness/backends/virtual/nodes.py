@@ -12,7 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun, Note
-from harness.backends.endings import BUG_LINES, exit_evidence
+from harness.backends.exits import BUG_LINES, exit_evidence
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.launcher import USE_BOXES
 from harness.backends.virtual.limits import advice

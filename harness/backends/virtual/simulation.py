@@ -12,7 +12,7 @@ from typing import Any
 
 from harness.backends.boxes.namespaces import become_user, drop_host_capabilities
 from harness.backends.boxes.network import CLIENTS_ADDRESS
-from harness.backends.endings import CRASHES
+from harness.backends.exits import CRASHES
 from harness.backends.output import OutputLog, open_streams
 from harness.backends.virtual import faults, sandbox
 from harness.backends.virtual.call_log import CallLog

@@ -11,7 +11,7 @@ import sys
 from functools import cache
 from pathlib import Path
 
-from harness.backends.same_code import python
+from harness.backends.python_command import python
 from harness.backends.virtual import x86_64
 
 OLDEST_KERNEL = (5, 19)

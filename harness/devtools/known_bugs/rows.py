@@ -12,7 +12,7 @@ from typing import Literal
 
 import msgspec
 
-from harness.runs.system_plan import Asked
+from harness.runs.system_plan import PlanOptions
 from nemesis.plan import SECOND
 
 FILE = Path(__file__).with_name("rows.toml")
@@ -87,8 +87,8 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     def with_defaults(self) -> Row:
         return msgspec.structs.replace(self, system=self.system_name, settings={}, nodes=None, clients=None, rate=None)
 
-    def asked(self, seed: int) -> Asked:
-        return Asked(
+    def asked(self, seed: int) -> PlanOptions:
+        return PlanOptions(
             self.system,
             tuple(f"{name}={value}" for name, value in self.settings.items()),
             self.workload,

@@ -8,7 +8,7 @@ from paxos_impl.log import MAGIC
 
 
 def newest_record(durable: Mapping[str, bytes]) -> tuple[str, int, int] | None:
-    """(file, start, end); ``durable``: the synced bytes of all files, by name. None: no segment of the log has a record."""
+    """Return (file, start, end), or None if the log has no record. ``durable`` maps file names to their synced bytes."""
     for name in sorted((name for name in durable if name.startswith("log-")), reverse=True):
         start = durable[name].rfind(MAGIC)
         if start >= 0:

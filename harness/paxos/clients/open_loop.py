@@ -73,14 +73,14 @@ class OpenLoop:
         self._interval_ns = 1e9 / workload.rate if workload.rate > 0 else 0.0
         self._next_ns: int | None = None
         self._backlog: deque[int] = deque()
-        self._errands: deque[Intent] = deque()
+        self._final_reads: deque[Intent] = deque()
         self._deadlines: list[tuple[int, int]] = []
         self._by_client: dict[int, LogicalClient] = {}
         self.places: dict[int, int] = {}
         """Client id -> the logical client that uses or used it."""
         self.clients = [LogicalClient(index, self._new_session()) for index in range(workload.clients)]
         for client in self.clients:
-            self._adopt(client)
+            self._register(client)
         self._idle = deque(self.clients)
 
     # -- host side ------------------------------------------------------------------------------------------------------
@@ -89,22 +89,22 @@ class OpenLoop:
         if self._interval_ns:
             self._next_ns = now_ns + int(self._interval_ns * self.draw())
             return
-        while self._idle and not self._spent():
+        while self._idle and not self._limit_reached():
             self._begin(self._idle.popleft(), now_ns, now_ns)
 
     def slow_down(self, share: float) -> None:
         self._interval_ns /= share
 
     def stop(self) -> None:
-        """No new operations; those in flight end by themselves."""
+        """Start no new operations. Those in flight continue."""
         self._next_ns = None
         self._interval_ns = 1.0
         self._backlog.clear()
 
     def read_back(self, now_ns: int) -> None:
         """Read every key once, ahead of other waiting operations."""
-        self._errands.extend(self.intents.reads())
-        while self._idle and self._errands:
+        self._final_reads.extend(self.intents.reads())
+        while self._idle and self._final_reads:
             self._begin(self._idle.popleft(), now_ns, now_ns)
 
     def deadline_ns(self) -> int | None:
@@ -123,7 +123,7 @@ class OpenLoop:
         while self._next_ns is not None and self._next_ns <= now_ns:
             intended_ns = self._next_ns
             self._next_ns = intended_ns + int(self._interval_ns * (0.5 + self.draw()))
-            if self._spent():
+            if self._limit_reached():
                 self._next_ns = None
             elif self._idle:
                 self._begin(self._idle.popleft(), intended_ns, now_ns)
@@ -139,7 +139,7 @@ class OpenLoop:
                 self._after(client, client.session.on_time(now_ns), now_ns)
 
     def on_message(self, source: int, message: AnyMessage, now_ns: int) -> None:
-        """An answer from an agent; other messages, and answers to clients that gave up, are ignored."""
+        """Handle an answer from an agent. Other messages, and answers to clients that gave up, are ignored."""
         if not isinstance(message, _ANSWERS):
             return
         client = self._by_client.get(message.client)
@@ -157,21 +157,21 @@ class OpenLoop:
             if client.intent is not None:
                 self._complete(client, Finished("info", None, -1, "run ended"), now_ns)
 
-    # -- inside ---------------------------------------------------------------------------------------------------------
+    # -- internals -----------------------------------------------------------------------------------------------------
 
-    def _spent(self) -> bool:
+    def _limit_reached(self) -> bool:
         return 0 < self.workload.operations <= self.started
 
     def _new_session(self) -> ClientSession:
         self._serial += 1
         return self.make_session(self.address << CLIENT_SERIAL_BITS | self._serial, self.config, self.draw)
 
-    def _adopt(self, client: LogicalClient) -> None:
+    def _register(self, client: LogicalClient) -> None:
         self._by_client[client.session.client] = client
         self.places[client.session.client] = client.index
 
     def _begin(self, client: LogicalClient, intended_ns: int, now_ns: int) -> None:
-        intent = self._errands.popleft() if self._errands else self.intents.next()
+        intent = self._final_reads.popleft() if self._final_reads else self.intents.next()
         client.intent = intent
         client.intended_ns = intended_ns
         session = client.session
@@ -180,7 +180,7 @@ class OpenLoop:
         self.in_flight += 1
         self.record(
             Operation(
-                "invoke", now_ns, session.client, seq, intent.f, intent.key, _asked(intent), min(intended_ns, now_ns)
+                "invoke", now_ns, session.client, seq, intent.f, intent.key, _argument(intent), min(intended_ns, now_ns)
             )
         )
         if self.workload.malformed and self.draw() < self.workload.malformed:
@@ -194,11 +194,11 @@ class OpenLoop:
             session.outbox.clear()
         if finished is not None:
             self._complete(client, finished, now_ns)
-            if self._errands:
+            if self._final_reads:
                 self._begin(client, now_ns, now_ns)
             elif self._backlog:
                 self._begin(client, self._backlog.popleft(), now_ns)
-            elif self._interval_ns or self._spent():
+            elif self._interval_ns or self._limit_reached():
                 self._idle.append(client)
             else:
                 self._begin(client, now_ns, now_ns)
@@ -208,7 +208,7 @@ class OpenLoop:
     def _complete(self, client: LogicalClient, finished: Finished, now_ns: int) -> None:
         intent, session = client.intent, client.session
         assert intent is not None
-        value, applied, seen = _asked(intent), None, None
+        value, applied, seen = _argument(intent), None, None
         if finished.type == "ok":
             client.ok_count += 1
             if intent.f == "read":
@@ -246,7 +246,7 @@ class OpenLoop:
         if finished.type == "info":
             del self._by_client[session.client]
             client.session = self._new_session()
-            self._adopt(client)
+            self._register(client)
 
 
 def _cas_answer(result: Any) -> tuple[Any, Any]:
@@ -254,5 +254,5 @@ def _cas_answer(result: Any) -> tuple[Any, Any]:
     return tuple(result) if isinstance(result, list | tuple) and len(result) == 2 else (None, result)
 
 
-def _asked(intent: Intent) -> object:
+def _argument(intent: Intent) -> object:
     return [intent.expected, intent.value] if intent.f in ("cas", "multi") else intent.value

@@ -22,45 +22,45 @@ class Operators:
         self.timing = plan.timing
         self.names = [spec.name for spec in agent_specs(plan)]
         self.outbox: list[tuple[int, ChangeMembers]] = []
-        self.at_work: dict[int, tuple[Operator, list[Wish]]] = {}
+        self.active: dict[int, tuple[Operator, list[Wish]]] = {}
         """Fault -> (its operator, the requested changes)."""
 
     def begin(self, fault: int, changes: Sequence[MemberChange], now_ns: int) -> Evidence:
         operator = Operator(FIRST_OPERATOR + fault, self.servers, self.timing.client_retry_ns, self.timing.heartbeat_ns)
         wishes = [Wish(change.add, change.remove) for change in changes]
-        self.at_work[fault] = operator, wishes
+        self.active[fault] = operator, wishes
         for wish in wishes:
             operator.want(wish, now_ns)
         self._collect()
-        return {"asked_for": [self._in_words(wish) for wish in wishes]}
+        return {"asked_for": [self._describe(wish) for wish in wishes]}
 
     def end(self, fault: int) -> Evidence:
-        """The outcome so far. A pending change may still come into force later."""
-        _, wishes = self.at_work.pop(fault, (None, []))
-        done = [self._in_words(wish) for wish in wishes if wish.status == "ok"]
-        left = {self._in_words(wish): wish.why or "no answer" for wish in wishes if wish.status != "ok"}
+        """Stop the fault's operator, and return the outcome so far. A pending change may still take effect later."""
+        _, wishes = self.active.pop(fault, (None, []))
+        done = [self._describe(wish) for wish in wishes if wish.status == "ok"]
+        left = {self._describe(wish): wish.why or "no answer" for wish in wishes if wish.status != "ok"}
         return {"in_force": done} | ({"given_up": left} if left else {})
 
     def deadline_ns(self) -> int | None:
-        deadlines = [one.deadline_ns for one, _ in self.at_work.values() if one.deadline_ns is not None]
+        deadlines = [one.deadline_ns for one, _ in self.active.values() if one.deadline_ns is not None]
         return min(deadlines, default=None)
 
     def on_reply(self, source: int, reply: MembersReply, now_ns: int) -> None:
-        for operator, _ in self.at_work.values():
+        for operator, _ in self.active.values():
             operator.on_reply(source, reply, now_ns)
         self._collect()
 
     def on_time(self, now_ns: int) -> None:
-        for operator, _ in self.at_work.values():
+        for operator, _ in self.active.values():
             if operator.deadline_ns is not None and operator.deadline_ns <= now_ns:
                 operator.on_time(now_ns)
         self._collect()
 
     def _collect(self) -> None:
-        for operator, _ in self.at_work.values():
+        for operator, _ in self.active.values():
             self.outbox.extend(operator.outbox)
             operator.outbox.clear()
 
-    def _in_words(self, wish: Wish) -> str:
+    def _describe(self, wish: Wish) -> str:
         words = [f"+{self.names[wish.add]}"] * (wish.add >= 0) + [f"-{self.names[wish.remove]}"] * (wish.remove >= 0)
         return " ".join(words)

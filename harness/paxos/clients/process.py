@@ -1,10 +1,10 @@
-"""A client process: some of the plan's logical clients behind one address, over a mailbox.
+"""A client process, which runs some of the plan's logical clients behind one address.
 
-Orders are ``[word, number]``: ``start``; ``mark`` (count progress from here); ``read_back`` (the first process reads every
-key); ``stop`` (start no new operations); ``finish`` (abandon operations in flight, and exit). The first process also runs
-the operators: ``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``.
+Commands are ``[word, number]``: ``start``; ``mark`` (count progress from here); ``read_back`` (the first process reads
+every key); ``stop`` (start no new operations); ``finish`` (abandon operations in flight, and exit). The first process also
+runs the operators: ``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``.
 
-It reports ``["progress", {...}]`` ten times a second, and ``["operator", fault, outcome]`` after an order to an operator.
+It reports ``["progress", {...}]`` ten times a second, and ``["operator", fault, outcome]`` after a command to an operator.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ REPORT_NS = 100_000_000
 
 
 def share_of(workload: Workload, place: int, processes: int) -> Workload:
-    """The part of the load that the ``place``-th of ``processes`` client processes carries."""
+    """Return the part of the load for the client process with the index ``place``, out of ``processes``."""
     clients = workload.clients // processes + (place < workload.clients % processes)
     part = clients / workload.clients
     operations = workload.operations and max(1, round(workload.operations * part))
@@ -58,7 +58,7 @@ class ClientProcess:
         self.operators = Operators(plan)
         """Used only in the first process."""
         self.marked: list[int] = [0] * len(self.loop.clients)
-        self.obeyed = 0
+        self.last_command = 0
         self.finished = False
         self._report_ns = 0
 
@@ -85,7 +85,7 @@ class ClientProcess:
         loop = self.loop
         for frame in frames:
             if is_order(frame):
-                self._obey(decode_control(frame), now_ns)
+                self._handle_command(decode_control(frame), now_ns)
                 continue
             source, _, messages = decode_frame(frame)
             for message in messages:
@@ -116,9 +116,10 @@ class ClientProcess:
             self.operators.outbox.clear()
 
     def progress(self) -> dict[str, Any]:
-        """Counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` since the mark, and the last ``order``."""
+        """Return the counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` since the mark, and as ``command``
+        the number of the last command."""
         return {
-            "order": self.obeyed,
+            "order": self.last_command,
             **self.counts,
             "shed": self.loop.shed,
             "in_flight": self.loop.in_flight,
@@ -128,8 +129,8 @@ class ClientProcess:
             ),
         }
 
-    def _obey(self, order: list[Any], now_ns: int) -> None:
-        word, self.obeyed, *rest = order
+    def _handle_command(self, command: list[Any], now_ns: int) -> None:
+        word, self.last_command, *rest = command
         if word == "change_members":
             changes = [MemberChange(add, remove) for add, remove in rest[1]]
             self.mailbox.report("operator", rest[0], self.operators.begin(rest[0], changes, now_ns))

@@ -1,7 +1,7 @@
 """Counts the calls of a planted bug's code, to distinguish a bug that survived from one that was never reached.
 
 Each overridden function or property is wrapped while a trial runs. Calls are not counted while the simulator rehearses a
-restart (``rehearsal.py``), because that is not part of the run.
+restart (``trial_restarts.py``), because that is not part of the run.
 """
 
 from __future__ import annotations

@@ -75,7 +75,7 @@ def _nothing_is_left() -> Any:
 
 
 @each(HOSTED)
-def test_it_has_every_member_of_the_contract(entry: BackendEntry, tmp_path: Path) -> None:
+def test_backend_has_every_member_of_the_contract(entry: BackendEntry, tmp_path: Path) -> None:
     plan = plan_for(entry)
     backend = entry.load().open(plan, tmp_path, tmp_path / "data", lambda *_: None)
     try:

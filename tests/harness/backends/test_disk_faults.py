@@ -9,7 +9,7 @@ from harness.backends.boxes.machine import abilities
 from harness.backends.contract import CannotRun
 from harness.backends.virtual.support import why_not
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND
 
@@ -22,7 +22,7 @@ each_backend = pytest.mark.parametrize(
 def run(habit, faults, directory, backend="virtual"):
     if why := why_not() if backend == "virtual" else abilities().boxes or abilities().disks:
         pytest.skip(why)
-    plan = plan_for(Asked(system=f"{STORE} {habit}", seed=1, duration_ns=1500 * MILLISECOND, rate=100.0, keys=50))
+    plan = plan_for(PlanOptions(system=f"{STORE} {habit}", seed=1, duration_ns=1500 * MILLISECOND, rate=100.0, keys=50))
     return execute(replace(plan, storm=None, faults=faults), directory, backend=backend, report=False).results
 
 
@@ -40,7 +40,7 @@ def test_a_group_commit_may_acknowledge_only_what_came_before_its_sync(habit, ve
 
 
 @each_backend
-def test_a_disk_fault_takes_effect_only_if_the_program_meets_it(backend, tmp_path):
+def test_disk_fault_takes_effect_only_if_an_operation_hits_it(backend, tmp_path):
     results = run("careful", (fault("disk_full", 100, 300), fault("io_error", 500, 800)), tmp_path, backend)
     assert [(one.kind, one.landed) for one in results.faults[:2]] == [("disk_full", False), ("io_error", True)]
     assert results.verdict == "INCONCLUSIVE", results.sentence

@@ -18,7 +18,7 @@ def base(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_it_is_gone_afterwards_also_after_an_error(base: Path) -> None:
+def test_memory_directory_is_removed_even_after_an_error(base: Path) -> None:
     with pytest.raises(RuntimeError, match="broken"), memory_directory() as made:
         assert made.parent == base
         (made / "log").write_text("")
@@ -39,7 +39,7 @@ with memory.memory_directory() as made:
 """
 
 
-def test_what_a_killed_run_left_behind_is_swept_and_nothing_else(base: Path) -> None:
+def test_only_directories_of_killed_runs_are_removed(base: Path) -> None:
     """What others use stays, whoever they are: their process may belong to another container and be invisible here."""
     runs = [
         subprocess.Popen(
@@ -60,7 +60,7 @@ def test_what_a_killed_run_left_behind_is_swept_and_nothing_else(base: Path) -> 
     assert sorted(base.iterdir()) == sorted(kept[1:])
 
 
-def test_without_memory_it_is_on_disk(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_memory_directory_falls_back_to_disk(base: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(memory, "MEMORY", base / "nothing")
     monkeypatch.setattr("tempfile.tempdir", str(base))
     with memory_directory() as made:

@@ -14,7 +14,7 @@ def opened(path: Path, **log_events: str) -> tuple[int, NodeOutput]:
     return write, NodeOutput(read, path, log_events, time.monotonic_ns() - 12_000_000_000)
 
 
-def test_each_line_has_the_time_of_the_run_and_may_be_an_event(tmp_path: Path) -> None:
+def test_each_line_is_timestamped_and_matched_against_log_events(tmp_path: Path) -> None:
     write, kept = opened(tmp_path / "n1.log", elected=r"^became leader", ready="ready$")
     os.write(write, b"hello\nbecame lea")
     assert kept.read() == []
@@ -27,7 +27,7 @@ def test_each_line_has_the_time_of_the_run_and_may_be_an_event(tmp_path: Path) -
     assert (tmp_path / "n1.log").read_text().startswith("   12.")
 
 
-def test_a_flood_keeps_its_first_and_its_newest_lines(tmp_path: Path, monkeypatch) -> None:
+def test_oversized_log_keeps_its_first_and_newest_lines(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(output, "FIRST_BYTES", 2000)
     monkeypatch.setattr(output, "LAST_BYTES", 2000)
     write, kept = opened(tmp_path / "n1.log")
@@ -41,7 +41,7 @@ def test_a_flood_keeps_its_first_and_its_newest_lines(tmp_path: Path, monkeypatc
     assert last_lines(tmp_path / "n1.log", 1) == ["line 4999"]
 
 
-def test_a_line_without_end_is_cut(tmp_path: Path) -> None:
+def test_overlong_line_is_split(tmp_path: Path) -> None:
     write, kept = opened(tmp_path / "n1.log")
     for _ in range(4):
         os.write(write, b"x" * 30_000)
@@ -52,7 +52,7 @@ def test_a_line_without_end_is_cut(tmp_path: Path) -> None:
     assert (tmp_path / "n1.log").stat().st_size > 110_000
 
 
-def test_the_begin_of_the_load_is_marked_and_is_nobodys_last_word(tmp_path: Path) -> None:
+def test_load_start_marker_is_logged_but_excluded_from_the_last_output(tmp_path: Path) -> None:
     write, kept = opened(tmp_path / "n1.log")
     os.write(write, b"starting\n")
     kept.read()

@@ -9,8 +9,8 @@ import psutil
 import pytest
 
 from harness.clients import external
-from harness.clients.declining import declines
-from harness.clients.external import ClientError, ClientProcesses
+from harness.clients.external import ClientError, ClientPrograms
+from harness.clients.follower_errors import declines
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.catalogue import find_workload
 
@@ -29,7 +29,7 @@ def programs(tmp_path):
             def client_command(self, node, cluster):
                 return command or ["sh", "-c", f"while read -r request; do {reply}; done"]
 
-        made.append(ClientProcesses(Scripted(), find_workload(workload), timeout_s, str(tmp_path), dict(os.environ)))
+        made.append(ClientPrograms(Scripted(), find_workload(workload), timeout_s, str(tmp_path), dict(os.environ)))
         return made[-1]
 
     yield make
@@ -79,7 +79,7 @@ def test_fail_is_definite_and_info_is_not(programs, answer, error, declined):
         ("cat /dev/zero", "more than 16 MB"),
     ],
 )
-def test_misbehaviour_is_an_unknown_outcome_and_is_reported_if_it_repeats(programs, reply, quoted):
+def test_protocol_error_is_an_unknown_outcome_and_is_reported_if_it_repeats(programs, reply, quoted):
     pool = programs(reply)
     for _ in range(external.REPEATED):
         assert not list(pool.remarks())
@@ -111,10 +111,10 @@ def test_a_process_is_reused_only_if_that_is_safe(programs, type_, workload, reu
     assert (ask(pool) == first) == reused
 
 
-def test_a_program_that_cannot_work_is_given_up(programs, monkeypatch):
-    monkeypatch.setattr(external, "HOPELESS_S", 0)
+def test_client_program_that_never_answers_is_marked_broken(programs, monkeypatch):
+    monkeypatch.setattr(external, "FATAL_AFTER_S", 0)
     pools = [programs("", command=["./missing"]), programs("echo usage"), programs("echo cannot connect; exit 1")]
-    for pool in pools * external.HOPELESS:
+    for pool in pools * external.FATAL_COUNT:
         with pytest.raises((ClientError, OSError)):
             pool.ready(NODE, CLUSTER)
     assert "'./missing' cannot be run" in pools[0].broken and "usage" in pools[1].broken and not pools[2].broken

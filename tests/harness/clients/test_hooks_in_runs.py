@@ -14,7 +14,7 @@ from harness.cli import torture
 from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import load_plan
 
 SERVER = """
@@ -80,7 +80,7 @@ def system_file(folder, body="pass"):
 
 def plan(file, faults=(POWER_CUT,), duration="1s", **fields):
     text = json.dumps({"duration": duration, "faults": faults, "durable_first_boot": True} | fields)
-    return complete_plan(text.encode(), "the plan", Asked(str(file), rate=40.0, clients=2))
+    return complete_plan(text.encode(), "the plan", PlanOptions(str(file), rate=40.0, clients=2))
 
 
 def run(one, folder, backend="virtual"):
@@ -111,7 +111,7 @@ def command(self, node, cluster):
 
 
 @pytest.mark.slow
-def test_a_restart_hook_that_keeps_failing_is_named(tmp_path):
+def test_restart_hook_that_keeps_failing_is_reported(tmp_path):
     body = """def setup(self, cluster): self.token = ask(cluster.nodes[0], "secret", "unseal") or "secret"
 def after_restart(self, node, cluster): raise ValueError("no key")"""
     done = run(plan(system_file(tmp_path, body)), tmp_path)
@@ -125,10 +125,12 @@ def test_files_of_the_first_boot_are_lost_only_if_the_plan_allows_it(tmp_path, b
 
 def test_a_share_of_generated_plans_tests_the_first_boot(tmp_path):
     def durable(body):
-        return [plan_for(Asked(str(system_file(tmp_path, body)), seed=seed)).durable_first_boot for seed in range(60)]
+        return [
+            plan_for(PlanOptions(str(system_file(tmp_path, body)), seed=seed)).durable_first_boot for seed in range(60)
+        ]
 
     assert 30 < sum(durable("pass")) < 50 and all(durable("test_first_boot = False"))
-    assert not complete_plan(b"{}", "an older plan", Asked(str(system_file(tmp_path)))).durable_first_boot
+    assert not complete_plan(b"{}", "an older plan", PlanOptions(str(system_file(tmp_path)))).durable_first_boot
 
 
 @pytest.mark.parametrize("duration", [pytest.param("1s", marks=pytest.mark.nightly), "60s"])
@@ -157,13 +159,13 @@ def with_script(folder, reply):
         ("""echo '{"type": "fail", "error": "bad token"}'""", "refuses.*bad token"),
     ],
 )
-def test_a_client_program_that_never_works_is_quoted(tmp_path, reply, message):
+def test_error_shows_the_output_of_a_client_program_that_never_works(tmp_path, reply, message):
     with pytest.raises(UserError, match=message):
         run(plan(with_script(tmp_path, reply)), tmp_path)
 
 
 @pytest.mark.slow
-def test_a_client_program_that_often_misbehaves_is_quoted(tmp_path):
+def test_results_show_the_output_of_a_client_program_that_often_fails(tmp_path):
     reply = """case $request in *write*1\\"*) echo oops;; *) echo '{"type": "ok"}';; esac"""
     assert "oops" in set_up_summary(run(plan(with_script(tmp_path, reply), [], "3s"), tmp_path))
 
@@ -177,7 +179,7 @@ def test_a_client_program_that_often_misbehaves_is_quoted(tmp_path):
         pytest.param("node", "boxes", marks=pytest.mark.nightly),
     ],
 )
-def test_the_clients_that_init_writes_work_and_replay(tmp_path, language, backend, monkeypatch):
+def test_client_templates_of_torture_init_work_and_replay(tmp_path, language, backend, monkeypatch):
     if not shutil.which(language):
         pytest.skip(f"{language} is not installed")
     file = Path(tmp_path, "my store.py")

@@ -16,11 +16,11 @@ from harness.errors import UserError
 from harness.examples import my_store
 from harness.maelstrom.setting import Setting
 from harness.record.store import write_environment, write_plan
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import Cluster, Plan, SystemUsed
 
 NODE = SystemUsed("maelstrom", Setting("echo", (sys.executable,)).words(), workload="echo")
-FILE = plan_for(Asked(my_store.__file__, strategy="outside", seed=1))
+FILE = plan_for(PlanOptions(my_store.__file__, strategy="outside", seed=1))
 RUNS: dict[str, tuple[Plan, dict[str, str]]] = {
     "paxos simulated": (Plan(), {"world": "simulated"}),
     "paxos processes": (Plan(), {}),

@@ -8,7 +8,7 @@ import pytest
 
 from harness.cli import main
 from harness.examples import my_store
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.strategies import STRATEGIES, generate
 from nemesis.strategies.names import DESCRIPTIVE
 
@@ -25,5 +25,5 @@ def test_the_strategies_listed_for_a_system_make_plans_for_it(capsys: pytest.Cap
     names = [row["name"] for row in json.loads(capsys.readouterr().out)["strategies"]]
     assert "storm" in names and "portfolio" not in names
     for name in names:
-        plan = plan_for(Asked(my_store.__file__, strategy=name, seed=1))
+        plan = plan_for(PlanOptions(my_store.__file__, strategy=name, seed=1))
         assert plan.faults or plan.storm

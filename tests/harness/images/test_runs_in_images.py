@@ -12,7 +12,7 @@ from harness.backends.virtual.support import why_not
 from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
-from harness.runs.system_plan import Asked
+from harness.runs.system_plan import PlanOptions
 from harness.systems.container import _note_change, containers, image_digests
 from harness.systems.incarnation import incarnation, make_cluster
 from harness.systems.resolve import system_of
@@ -81,7 +81,7 @@ def program(tmp_path_factory):
 def plan(folder, body='image = "kv.tar"', arguments="", fault=POWER_CUT):
     (folder / "kv.py").write_text(SYSTEM.format(body=body.replace("\n", "\n    ")))
     text = f'{{"duration": "800ms", "faults": [{fault}]}}'
-    return complete_plan(text.encode(), "the plan", Asked(f"{folder}/kv.py {arguments}", rate=60.0, clients=2))
+    return complete_plan(text.encode(), "the plan", PlanOptions(f"{folder}/kv.py {arguments}", rate=60.0, clients=2))
 
 
 def run(one, store, backend):

@@ -7,7 +7,7 @@ import pytest
 from harness.backends.boxes.machine import why_no_boxes
 from harness.backends.virtual.support import why_not
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import MILLISECOND
 
 BACKENDS = [
@@ -67,7 +67,7 @@ def plan_with(folder, server="serve()", system="", client="", **asked):
         SYSTEM.format(python=sys.executable, server=str(folder / "server.py"), system=system, client=client)
     )
     options = {"seed": 1, "kinds": (), "duration_ns": 800 * MILLISECOND, "rate": 30.0, "clients": 2} | asked
-    return plan_for(Asked(str(folder / "habits.py"), **options))
+    return plan_for(PlanOptions(str(folder / "habits.py"), **options))
 
 
 def results_of(folder, backend, *parts, **named):

@@ -14,7 +14,7 @@ from harness.errors import UserError
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
 
@@ -23,7 +23,7 @@ FILE = Path(__file__).with_name("deployment.py")
 
 
 def plan_with(*faults: Fault, file: Path = FILE, duration_ns: int = 2 * SECOND) -> Plan:
-    plan = plan_for(Asked(str(file), seed=1, kinds=(), clients=2, rate=40, duration_ns=duration_ns))
+    plan = plan_for(PlanOptions(str(file), seed=1, kinds=(), clients=2, rate=40, duration_ns=duration_ns))
     return replace(plan, faults=faults)
 
 
@@ -56,7 +56,7 @@ def test_each_process_and_role_is_a_target_with_its_own_log(tmp_path: Path, back
 
 @pytest.mark.slow
 def test_a_rolling_upgrade_reaches_every_node_once(tmp_path: Path) -> None:
-    asked = Asked(str(FILE), strategy="rolling_upgrade", seed=1, kinds=("upgrade",), rate=40, duration_ns=SECOND)
+    asked = PlanOptions(str(FILE), strategy="rolling_upgrade", seed=1, kinds=("upgrade",), rate=40, duration_ns=SECOND)
     done = execute(plan_for(asked), tmp_path, report=False)
     assert [fault.targets for fault in done.results.faults if fault.landed] == [("n1",), ("n2",), ("n3",)]
     assert sum("version 2" in text for text in logs(done.directory).values()) == 3
@@ -93,7 +93,7 @@ def test_a_failed_start_shows_its_error_without_waiting_for_the_timeout(
 
 
 @pytest.mark.slow
-def test_a_pass_without_power_loss_says_so_everywhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_all_reports_mention_when_power_loss_was_not_tested(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(world, "abilities", lambda: Abilities(disks="no FUSE for you"))
     done = execute(replace(plan_with(duration_ns=SECOND // 2), final_power_cut=True), tmp_path)
     results = done.results

@@ -74,7 +74,9 @@ def test_a_program_that_the_backend_cannot_run_never_fails(
 
 
 @pytest.mark.parametrize("loses_writes", [False, True])
-def test_a_stall_is_an_error_that_says_where(run: Run, monkeypatch: pytest.MonkeyPatch, loses_writes: bool) -> None:
+def test_stall_is_an_error_that_names_the_blocked_call(
+    run: Run, monkeypatch: pytest.MonkeyPatch, loses_writes: bool
+) -> None:
     monkeypatch.setattr(watchdog, "STALL_S", 0.5)
     monkeypatch.setattr(Toy, "loses_writes", loses_writes)
     monkeypatch.setattr(Toy, "restart", blocks_forever)
@@ -101,7 +103,7 @@ def test_a_stall_outside_the_main_thread_is_ended_by_abort(run: Run, monkeypatch
     assert "stalled" in results.results.sentence
 
 
-def test_a_long_call_with_heartbeats_is_no_stall(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_long_call_with_heartbeats_is_not_a_stall(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     def slow(self: Toy) -> None:
         for self.heartbeats in range(150):
             threading.Event().wait(0.01)
@@ -111,7 +113,7 @@ def test_a_long_call_with_heartbeats_is_no_stall(run: Run, monkeypatch: pytest.M
     assert run().results.verdict == "PASS"
 
 
-def test_a_slow_start_is_no_stall(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_slow_start_is_not_a_stall(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watchdog, "STALL_S", 1.0)
     monkeypatch.setattr(Toy, "start", lambda self: threading.Event().wait(1.5))
     assert run().results.verdict == "PASS"
@@ -140,7 +142,7 @@ def test_after_an_interrupt_slow_checks_are_left_for_later(run: Run, monkeypatch
 
 
 @pytest.mark.parametrize("name", ["simulator", "free", "bxes"])
-def test_a_backend_that_does_not_fit_is_refused_with_one_that_does(run: Run, tmp_path: Path, name: str) -> None:
+def test_wrong_backend_is_refused_with_a_suggestion(run: Run, tmp_path: Path, name: str) -> None:
     with pytest.raises(UserError, match="boxes"):
         run(backend=name)
     assert not list(tmp_path.iterdir())

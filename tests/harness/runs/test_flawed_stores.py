@@ -10,7 +10,7 @@ from harness.backends.boxes.machine import abilities
 from harness.backends.virtual.support import why_not
 from harness.runs.execute import execute
 from harness.runs.plan_file import read_plan
-from harness.runs.system_plan import Asked
+from harness.runs.system_plan import PlanOptions
 from nemesis.plan import load_plan
 
 pytestmark = pytest.mark.skipif(bool(why_not()), reason="virtual time")
@@ -73,7 +73,7 @@ def plan_file(directory, faults, duration="1500ms"):
 
 
 def run(directory, flaw, faults, system="Store", backend="virtual", duration="1500ms", **asked):
-    asked = Asked(f"{STORE}:{system}", settings=(f"flaw={flaw}",), seed=1, **asked)
+    asked = PlanOptions(f"{STORE}:{system}", settings=(f"flaw={flaw}",), seed=1, **asked)
     plan = read_plan(plan_file(directory, faults, duration), asked)
     return execute(plan, directory, backend=backend, report=False)
 
@@ -98,12 +98,12 @@ def test_a_store_that_keeps_its_promises_passes(flaw, rule, faults, setup, tmp_p
 @nightly
 @pytest.mark.skipif(bool(abilities().boxes or abilities().disks), reason="boxes with disks")
 @pytest.mark.parametrize(("flaw", "expected"), [("stuck-until-restart", {STUCK}), ("none", set())])
-def test_in_boxes(flaw, expected, tmp_path):
+def test_flawed_store_is_detected_in_real_time(flaw, expected, tmp_path):
     assert set(rules(run(tmp_path, flaw, [KILL], backend="boxes", duration="4s").results)) == expected
 
 
 @slow
-def test_a_failed_verification_ends_the_load_before_a_fault_can_cure_it_and_replays(tmp_path):
+def test_failed_verification_ends_the_run_early_and_replays(tmp_path):
     done = run(tmp_path, "stuck-until-restart", [KILL, VERIFY | {"duration": "1s"}, KILL | {"at": "3s"}], duration="5s")
     results = done.results
     assert [step.evidence["outcome"] for step in results.verifications] == ["failed"]
@@ -116,7 +116,7 @@ def test_a_failed_verification_ends_the_load_before_a_fault_can_cure_it_and_repl
 
 
 @nightly
-def test_reruns_name_the_fault_that_matters(tmp_path):
+def test_reruns_identify_the_fault_that_caused_the_failure(tmp_path):
     pause = {"kind": "pause", "target": "all", "at": "1200ms", "duration": "100ms"}
     plan = plan_file(tmp_path, [KILL, pause])
     plan.write_text(json.dumps(json.loads(plan.read_text()) | {"final_power_cut": False}))

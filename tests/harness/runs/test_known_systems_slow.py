@@ -41,7 +41,7 @@ def test_etcd_keeps_what_it_acknowledged(tmp_path: Path) -> None:
     assert not any(check.violations for check in results.checks)
 
 
-def test_etcd_without_syncs_is_found_out(tmp_path: Path) -> None:
+def test_etcd_without_fsync_fails(tmp_path: Path) -> None:
     results = run(tmp_path, "etcd --unsafe-no-fsync")
     assert results.verdict is Verdict.FAIL
     rules = {violation.rule for check in results.checks for violation in check.violations}

@@ -10,7 +10,7 @@ import pytest
 
 from harness.errors import UserError
 from harness.runs.plan_file import read_plan, stale_copy_note
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, decode_plan, encode_plan
 
@@ -53,33 +53,33 @@ def test_durations_have_units() -> None:
 
 
 @pytest.mark.parametrize("fields", [{"at": 3}, {"at": "3"}, {"at": "-3s"}, {"at": "forever"}, {"at": "1s", "at_ns": 1}])
-def test_an_ambiguous_time_is_refused_with_its_place(fields: dict[str, Any]) -> None:
+def test_ambiguous_time_is_refused_with_its_location(fields: dict[str, Any]) -> None:
     with pytest.raises(PlanError, match=r"faults\[0\]\.at"):
         decode_plan(json.dumps([{"kind": "kill", **fields}]).encode())
 
 
 @pytest.mark.parametrize("content", [[CUT], {"faults": [CUT]}])
-def test_faults_alone_get_the_systems_defaults(system: Path, content: Any) -> None:
-    plan = read_plan(written(system.parent, content), Asked(str(system), ("sync=off",), seed=9))
+def test_plan_with_only_faults_gets_the_systems_defaults(system: Path, content: Any) -> None:
+    plan = read_plan(written(system.parent, content), PlanOptions(str(system), ("sync=off",), seed=9))
     assert (plan.cluster.deployment, plan.cluster.nodes, plan.settle_ns, plan.seed) == ("system", 5, 7 * SECOND, 9)
     assert plan.duration_ns > 17 * SECOND
     assert (plan.system.text, plan.system.settings) == (SYSTEM, {"sync": "off"})
 
 
 @pytest.mark.parametrize("named", ["store.py", {"name": "store.py", "settings": {"sync": "off"}}])
-def test_a_plan_names_a_file_beside_it(system: Path, named: Any) -> None:
+def test_system_file_is_found_next_to_the_plan(system: Path, named: Any) -> None:
     plan = read_plan(written(system.parent, {"system": named, "cluster": {"nodes": 7}, "faults": [CUT]}))
     assert (plan.system.text, plan.cluster.nodes, plan.cluster.deployment) == (SYSTEM, 7, "system")
 
 
 def test_a_stored_plan_runs_its_copy_unless_the_file_is_named(system: Path) -> None:
-    stored = plan_for(Asked(str(system), ("sync=off",), seed=1))
+    stored = plan_for(PlanOptions(str(system), ("sync=off",), seed=1))
     path = written(system.parent, encode_plan(stored))
     assert not stale_copy_note(read_plan(path))
     system.write_text(SYSTEM + "# fixed\n")
     assert read_plan(path) == stored
     assert f"--system {system}" in stale_copy_note(stored)
-    current = read_plan(path, Asked(str(system)))
+    current = read_plan(path, PlanOptions(str(system)))
     assert (current.system.text, current.system.settings) == (system.read_text(), {"sync": "off"})
     assert current.faults == stored.faults
     assert not stale_copy_note(current)
@@ -87,6 +87,6 @@ def test_a_stored_plan_runs_its_copy_unless_the_file_is_named(system: Path) -> N
 
 def test_options_never_silently_contradict_a_plan(system: Path) -> None:
     with pytest.raises(UserError, match="--nodes"):
-        read_plan(written(system.parent, {"cluster": {"nodes": 3}}), Asked(str(system), nodes=5))
+        read_plan(written(system.parent, {"cluster": {"nodes": 3}}), PlanOptions(str(system), nodes=5))
     with pytest.raises(UserError, match="built-in Paxos"):
-        read_plan(written(system.parent, encode_plan(Plan())), Asked(str(system)))
+        read_plan(written(system.parent, encode_plan(Plan())), PlanOptions(str(system)))

@@ -140,7 +140,7 @@ def test_a_full_disk_and_a_failing_sync_stop_an_agent_until_they_are_healed(tmp_
     assert [event.evidence[event.targets[0]]["incarnation"] > 1 for event in events(outcome, 0, "end")] == [True]
 
 
-def test_an_agent_that_rightly_refuses_its_damaged_log_is_not_waited_for(tmp_path: Path) -> None:
+def test_run_does_not_wait_for_an_agent_that_refuses_its_corrupt_log(tmp_path: Path) -> None:
     damage = Fault("corrupt", target="agent:r1", at_ns=800 * MS, duration_ns=PAST_A_FAILOVER_NS)
     plan = plan_of(damage, seconds=2.5, disk=Disk(kind="disk"))
     outcome, results = run(plan, tmp_path)
@@ -193,7 +193,7 @@ def test_one_link_stays_cut_while_all_others_are_healed(tmp_path: Path) -> None:
     assert settled.evidence == {"every_client_progressed": True}
 
 
-def test_faults_begin_at_the_very_moment_an_agent_does_something(tmp_path: Path) -> None:
+def test_triggered_fault_begins_exactly_at_the_agents_event(tmp_path: Path) -> None:
     plan = plan_of(
         Fault("kill", target="it", trigger="first leader", duration_ns=100 * MS),
         Fault("power", target="it", trigger="20th appended", duration_ns=100 * MS, params={"unsynced": "lost"}),
@@ -220,7 +220,7 @@ def test_faults_begin_at_the_very_moment_an_agent_does_something(tmp_path: Path)
     assert "did not fire" in foreseen.evidence["not_begun"], "free processes foresee nothing"
 
 
-def test_a_drawn_fault_that_met_nothing_begins_again_and_the_plan_tells_what_was_run(tmp_path: Path) -> None:
+def test_generated_fault_without_effect_is_retried_and_stored_in_the_plan(tmp_path: Path) -> None:
     harmless = Fault("drop", target="all", at_ns=500 * MS, duration_ns=300 * MS, params={"probability": 0.0})
     late = Fault("kill", target="it", trigger="99th leader", duration_ns=300 * MS)
     outcome = record_run(plan_of(harmless, late), tmp_path, adaptive=True)
@@ -235,14 +235,14 @@ def test_a_drawn_fault_that_met_nothing_begins_again_and_the_plan_tells_what_was
     assert "by chance" in results.faults[0].evidence["begun_again"]
 
 
-def test_a_users_fault_that_met_nothing_leaves_the_run_inconclusive(tmp_path: Path) -> None:
+def test_users_fault_without_effect_makes_the_run_inconclusive(tmp_path: Path) -> None:
     harmless = Fault("drop", target="all", at_ns=500 * MS, duration_ns=300 * MS, params={"probability": 0.0})
     outcome, results = run(plan_of(harmless), tmp_path)
     assert results.verdict is Verdict.INCONCLUSIVE, told(results)
     assert load_plan(outcome.directory / "plan.json").faults == (harmless,)
 
 
-def test_clients_were_served_during_a_fault_only_if_their_count_grew_while_it_was_on() -> None:
+def test_success_during_a_fault_counts_only_while_that_fault_is_active() -> None:
     served = ServedDuringFaults()
     for now_ms, active, ok in (
         (0, [], 10),
@@ -253,14 +253,14 @@ def test_clients_were_served_during_a_fault_only_if_their_count_grew_while_it_wa
         (700, [1, 2], 50),
         (750, [2], 50),
     ):
-        served.look(active, {"ok": ok}, now_ms * MS)
+        served.update(active, {"ok": ok}, now_ms * MS)
         assert not served.seen
-    served.look([2], {"ok": 50}, 1100 * MS)
-    served.look([2], {"ok": 51}, 1200 * MS)
+    served.update([2], {"ok": 50}, 1100 * MS)
+    served.update([2], {"ok": 51}, 1200 * MS)
     assert served.seen
 
 
-def test_several_client_processes_share_the_load_and_what_is_too_much_is_shed(tmp_path: Path) -> None:
+def test_client_processes_share_the_load_and_shed_the_excess(tmp_path: Path) -> None:
     plan = plan_of(workload=Workload(clients=100, rate=0.0), seconds=0.5, final_power_cut=False)
     statuses: list[Status] = []
     outcome = record_run(plan, tmp_path, progress=statuses.append)
@@ -348,7 +348,7 @@ LONG = plan_of(
 )
 
 
-def test_an_interrupted_run_heals_stops_everything_and_can_be_judged(tmp_path: Path) -> None:
+def test_interrupted_run_heals_stops_and_can_be_checked(tmp_path: Path) -> None:
     harness = HarnessProcess(LONG, tmp_path / "run", before=ORDERLY)
     directory = harness.wait_for_fault("hog")
     os.kill(harness.process.pid, signal.SIGINT)
@@ -364,7 +364,7 @@ def test_an_interrupted_run_heals_stops_everything_and_can_be_judged(tmp_path: P
     assert {event.fault for event in RecordedRun(directory).faults() if event.edge == "end"} >= {0, 1, 2}
 
 
-def test_a_killed_harness_leaves_no_process_also_no_stopped_one(tmp_path: Path) -> None:
+def test_killed_harness_leaves_no_running_or_paused_process(tmp_path: Path) -> None:
     harness = HarnessProcess(LONG, tmp_path / "run")
     directory = harness.wait_for_fault("hog")
     assert any(child.status() == psutil.STATUS_STOPPED for child in harness.seen.values())
@@ -376,7 +376,7 @@ def test_a_killed_harness_leaves_no_process_also_no_stopped_one(tmp_path: Path) 
     assert "harness was killed" in results.sentence
 
 
-def test_no_room_for_the_record_ends_the_run_with_a_clear_error_and_keeps_what_there_is(tmp_path: Path) -> None:
+def test_full_store_ends_the_run_with_an_error_and_keeps_the_partial_record(tmp_path: Path) -> None:
     limit = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (200_000, 200_000))"
     harness = HarnessProcess(plan_of(seconds=60), tmp_path / "run", before=limit)
     interrupted, error, *_ = harness.result()
@@ -397,7 +397,7 @@ def test_real_processes_have_time_to_settle_whatever_the_plan_says() -> None:
 
 
 @pytest.mark.parametrize("power_cut", [False, True])
-def test_a_plan_that_leaves_no_time_to_settle_is_no_false_alarm(tmp_path: Path, power_cut: bool) -> None:
+def test_plan_without_settle_time_raises_no_false_alarm(tmp_path: Path, power_cut: bool) -> None:
     """A shrunk plan leaves no time after the heal, which is right in virtual time. Real processes get some all the
     same, or correct code would be called stuck and its writes lost."""
     outcome, results = run(plan_of(seconds=0.5, settle_ns=0, final_power_cut=power_cut), tmp_path)
@@ -405,7 +405,7 @@ def test_a_plan_that_leaves_no_time_to_settle_is_no_false_alarm(tmp_path: Path, 
     assert not outcome.errors
 
 
-def test_the_time_in_which_the_harness_is_stopped_does_not_count(tmp_path: Path) -> None:
+def test_time_while_the_harness_is_suspended_is_not_counted(tmp_path: Path) -> None:
     """As by Ctrl-Z: the agents go on, and what is planned comes when the harness does."""
     helpers: list[subprocess.Popen[bytes]] = []
 
@@ -423,7 +423,7 @@ def test_the_time_in_which_the_harness_is_stopped_does_not_count(tmp_path: Path)
     assert stopped.evidence["harness_ms"] > 2000
 
 
-def test_a_killed_launcher_is_named_and_no_rule_is_called_broken(tmp_path: Path) -> None:
+def test_killed_launcher_is_a_harness_error_and_not_a_violation(tmp_path: Path) -> None:
     def kill_once(status: Status) -> None:
         for launcher in psutil.Process().children():
             if status.operations.get("ok"):

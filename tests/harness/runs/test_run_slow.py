@@ -51,7 +51,7 @@ def storm(rounds: int) -> Iterator[Fault]:
 @pytest.mark.parametrize(
     "rounds", [pytest.param(8, marks=pytest.mark.slow), pytest.param(50, marks=pytest.mark.nightly)]
 )
-def test_a_storm_of_kills_under_full_load_wedges_nothing_and_loses_nothing(rounds: int, tmp_path: Path) -> None:
+def test_many_kills_under_full_load_cause_no_hang_or_data_loss(rounds: int, tmp_path: Path) -> None:
     """Fifty rounds kill a thousand agents."""
     faults = tuple(storm(rounds))
     plan = replace(

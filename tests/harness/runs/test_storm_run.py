@@ -10,7 +10,7 @@ from harness.backends.virtual.support import why_not
 from harness.errors import UserError
 from harness.examples import my_store
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND
 
 WITH_ACTIONS = """
@@ -26,13 +26,13 @@ class Client:"""
 @pytest.mark.parametrize(("kind", "nodes", "reason"), [("action", 3, "actions"), ("partition", 1, "single node")])
 def test_a_kind_that_cannot_be_injected_is_refused(kind: str, nodes: int, reason: str, tmp_path: Path) -> None:
     with pytest.raises(UserError, match=reason):
-        execute(plan_for(Asked("raft_kv", nodes=nodes, kinds=(kind,))), tmp_path)
+        execute(plan_for(PlanOptions("raft_kv", nodes=nodes, kinds=(kind,))), tmp_path)
 
 
 def test_the_load_varies_with_the_seed_unless_it_is_given() -> None:
-    varied = [plan_for(Asked("raft_kv", seed=seed)).workload for seed in range(10)]
+    varied = [plan_for(PlanOptions("raft_kv", seed=seed)).workload for seed in range(10)]
     assert len({load.rate for load in varied}) > 1 and len({load.clients for load in varied}) > 1
-    given = plan_for(Asked("raft_kv", seed=1, rate=7, clients=3))
+    given = plan_for(PlanOptions("raft_kv", seed=1, rate=7, clients=3))
     assert (given.workload.rate, given.workload.clients) == (7, 3)
     assert given.storm is not None and "surge" in given.storm.without
 
@@ -43,7 +43,7 @@ def test_actions_and_faults_of_clients_take_effect(tmp_path: Path) -> None:
     file = tmp_path / "store.py"
     file.write_text(Path(my_store.__file__).read_text().replace("\n\nclass Client:", WITH_ACTIONS))
     kinds = ("action", "client_pause", "client_partition", "surge")
-    plan = plan_for(Asked(str(file), seed=1, nodes=1, rate=30, duration_ns=SECOND, kinds=kinds))
+    plan = plan_for(PlanOptions(str(file), seed=1, nodes=1, rate=30, duration_ns=SECOND, kinds=kinds))
     results = execute(plan, tmp_path, backend="virtual", report=False).results
     assert results.verdict == "PASS", results.sentence
     assert {fault.kind for fault in results.faults if fault.landed} == set(kinds)
@@ -52,8 +52,8 @@ def test_actions_and_faults_of_clients_take_effect(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.skipif(bool(why_not()), reason="needs virtual time")
-def test_the_first_failover_exposes_a_leader_that_reads_alone(tmp_path: Path) -> None:
-    asked = Asked("raft_kv --bug read-without-quorum", seed=1, rate=80, duration_ns=SECOND, kinds=("partition",))
+def test_first_failover_exposes_a_leader_that_reads_without_a_quorum(tmp_path: Path) -> None:
+    asked = PlanOptions("raft_kv --bug read-without-quorum", seed=1, rate=80, duration_ns=SECOND, kinds=("partition",))
     results = execute(plan_for(asked), tmp_path, backend="virtual", report=False).results
     checks = {check.name: check for check in results.checks}
     assert checks["linearizability"].verdict == "FAIL"

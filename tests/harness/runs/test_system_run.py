@@ -98,7 +98,7 @@ def said(results: Results, name: str) -> str:
     return next(check.summary for check in results.checks if check.name == name)
 
 
-def test_the_store_of_the_example_survives_a_crash_and_a_power_cut(tmp_path: Path) -> None:
+def test_example_store_survives_a_crash_and_a_power_cut(tmp_path: Path) -> None:
     from msgspec.structs import replace
 
     system = replace(named(str(STORE)), workload="plain-register")
@@ -123,7 +123,7 @@ def test_the_store_of_the_example_survives_a_crash_and_a_power_cut(tmp_path: Pat
     assert results.counts["by_type"]["ok"] > 20
 
 
-def test_what_was_only_in_memory_is_missed_after_a_crash(tmp_path: Path) -> None:
+def test_loss_of_in_memory_data_is_detected_after_a_crash(tmp_path: Path) -> None:
     """So few requests do not write every key again before it is read."""
     results = run(tmp_path, faults=(Fault("kill", "all", at_ns=980 * MILLISECOND),), rate=20)
     assert results.verdict is Verdict.FAIL
@@ -132,7 +132,7 @@ def test_what_was_only_in_memory_is_missed_after_a_crash(tmp_path: Path) -> None
 
 
 @pytest.mark.slow
-def test_no_more_faults_hit_a_program_that_has_not_come_back(tmp_path: Path) -> None:
+def test_faults_stop_when_the_program_does_not_recover(tmp_path: Path) -> None:
     once = "import pathlib, sys\npathlib.Path(sys.argv[2], 'began').touch(exist_ok=False)\n"
     faults = (
         Fault("kill", "all", at_ns=500 * MILLISECOND, duration_ns=100 * MILLISECOND),
@@ -146,7 +146,7 @@ def test_no_more_faults_hit_a_program_that_has_not_come_back(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(("told", "not_replaced"), [("", None), ("raise OSError('no quorum')", "OSError: no quorum")])
-def test_a_node_without_its_disk_is_replaced_as_its_system_says(
+def test_wiped_node_is_replaced_through_the_replace_hook(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, told: str, not_replaced: str | None
 ) -> None:
     monkeypatch.setattr(served, "REPLACE_S", 0.5)
@@ -168,7 +168,7 @@ def test_a_node_without_its_disk_is_replaced_as_its_system_says(
     assert "--replaces" in (logs / "n2.2.log").read_text()
 
 
-def test_a_program_that_is_not_there_is_named_with_what_to_install(tmp_path: Path) -> None:
+def test_missing_program_is_reported_with_install_advice(tmp_path: Path) -> None:
     file = FILE.replace("[sys.executable", '["no-such-program"').replace(
         "start_timeout_s", 'missing = "apt install it"; start_timeout_s'
     )
@@ -177,13 +177,13 @@ def test_a_program_that_is_not_there_is_named_with_what_to_install(tmp_path: Pat
     assert "apt install it" in told
 
 
-def test_a_program_that_ends_at_once_is_told_with_its_last_words(tmp_path: Path) -> None:
+def test_immediate_exit_is_reported_with_the_last_output(tmp_path: Path) -> None:
     told = mistake(tmp_path, "print('no such option: --nodes'); raise SystemExit(3)")
     assert "n1 exited with code 3 before it was ready" in told
     assert "no such option: --nodes" in told
 
 
-def test_a_script_that_misses_the_program_is_told_what_to_install(tmp_path: Path) -> None:
+def test_script_whose_program_is_missing_gets_install_advice(tmp_path: Path) -> None:
     file = FILE.replace("[sys.executable", '["sh", "-c", "no-such-program"').replace(
         "start_timeout_s", 'missing = "apt install it"; start_timeout_s'
     )
@@ -192,42 +192,42 @@ def test_a_script_that_misses_the_program_is_told_what_to_install(tmp_path: Path
     assert "install it: apt install it" in told
 
 
-def test_a_program_that_never_listens_is_told(tmp_path: Path) -> None:
+def test_program_that_never_listens_is_reported(tmp_path: Path) -> None:
     told = mistake(tmp_path, "import time; time.sleep(60)")
     assert "not ready within 2 s" in told
     assert "listens on no TCP port" in told
 
 
-def test_a_program_that_listens_on_localhost_is_told_where_it_should(tmp_path: Path) -> None:
+def test_listening_on_localhost_is_reported_with_the_right_address(tmp_path: Path) -> None:
     told = mistake(tmp_path, f"{SERVER}\nserve('127.0.0.1')")
     assert "listens on 127.0.0.1:7000, where no client can reach it" in told
     assert "node.address" in told
 
 
-def test_a_program_in_the_background_runs_and_is_mentioned(tmp_path: Path) -> None:
+def test_daemonized_program_runs_with_a_warning(tmp_path: Path) -> None:
     results = run(tmp_path, f"import os\nif os.fork(): os._exit(0)\n{FINE}")
     assert results.verdict is Verdict.PASS, results.sentence
     assert "went into the background" in said(results, "set-up")
 
 
-def test_a_program_in_the_background_that_is_not_ready_is_told_first(tmp_path: Path) -> None:
+def test_daemonizing_is_named_as_the_cause_if_the_program_is_not_ready(tmp_path: Path) -> None:
     assert "went into the background" in mistake(tmp_path, "import os, time\nif os.fork(): os._exit(0)\ntime.sleep(60)")
 
 
-def test_files_outside_of_the_folder_make_power_cuts_worthless(tmp_path: Path) -> None:
+def test_writing_outside_the_data_folder_is_reported_as_evading_power_cuts(tmp_path: Path) -> None:
     program = f"log = open({str(tmp_path / 'elsewhere')!r}, 'w')\n{FINE}"
     results = run(tmp_path, program, faults=(Fault("power", "all", at_ns=990 * MILLISECOND),))
     assert "elsewhere but not to node.folder" in said(results, "set-up")
 
 
-def test_a_flood_of_output_is_cut_and_mentioned(tmp_path: Path) -> None:
+def test_excessive_output_is_truncated_and_reported(tmp_path: Path) -> None:
     prints = "lambda: [print('x' * 1000) for _ in range(40_000)]"
     flood = f"import threading, sys\nthreading.Thread(target={prints}).start()\n{FINE}"
     results = run(tmp_path, flood)
     assert "printed more than 8 MB" in said(results, "set-up")
 
 
-def test_a_client_that_hangs_is_given_up_and_replaced(tmp_path: Path) -> None:
+def test_hung_client_times_out_and_is_replaced(tmp_path: Path) -> None:
     hangs = "def write(self, key, value):\n        import time; time.sleep(60)"
     results = run(tmp_path, file=FILE.replace("def write(self, key, value):", hangs), duration_ns=2 * SECOND)
     assert results.counts["errors"]["timeout"] > 2
@@ -237,7 +237,7 @@ def test_a_client_that_hangs_is_given_up_and_replaced(tmp_path: Path) -> None:
     assert "did not return" in results.sentence
 
 
-def test_a_client_that_hangs_from_the_start_is_told_with_the_line_where_it_waits(tmp_path: Path) -> None:
+def test_client_that_hangs_at_startup_is_reported_with_its_source_line(tmp_path: Path) -> None:
     file = FILE.replace("return Client(", "import time; time.sleep(60)\n        return Client(")
     told = mistake(tmp_path, file=file.replace("start_timeout_s = 2.0", "start_timeout_s = 6.0"))
     assert "blocked for" in told
@@ -246,7 +246,7 @@ def test_a_client_that_hangs_from_the_start_is_told_with_the_line_where_it_waits
 
 
 @pytest.mark.slow
-def test_clients_that_always_fail_make_no_verdict(tmp_path: Path) -> None:
+def test_run_whose_clients_always_fail_does_not_pass(tmp_path: Path) -> None:
     raises = "def read(self, key):\n        raise KeyError('token')"
     file = FILE.replace("def read(self, key):", raises).replace(
         "def write(self, key, value):", raises.replace("key)", "key, value)").replace("read", "write")
@@ -261,7 +261,7 @@ def test_clients_that_always_fail_make_no_verdict(tmp_path: Path) -> None:
     assert "KeyError: 'token'" in results.sentence
 
 
-def test_a_client_without_any_known_method_is_told_what_is_needed(tmp_path: Path) -> None:
+def test_client_without_known_methods_gets_a_list_of_required_ones(tmp_path: Path) -> None:
     file = FILE.replace("def read", "def fetch").replace("def write", "def store")
     told = mistake(tmp_path, file=file)
     assert "ask, fetch, store" in told

@@ -42,7 +42,7 @@ def test_clients_that_only_write_need_a_check_of_the_logs(tmp_path, backend):
     assert not {"linearizability", "durability"} & {check.name for check in results.checks}
 
 
-def test_a_lagging_store_passes_only_at_its_level_and_a_forgetful_one_never(tmp_path, backend):
+def test_lagging_store_passes_only_weak_consistency_and_lossy_store_never_passes(tmp_path, backend):
     def run(level, delay):
         plan = plan_with(
             tmp_path, LAGGING.format(delay=delay), f"consistency = {level!r}", duration_ns=1500 * MILLISECOND

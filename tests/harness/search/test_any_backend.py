@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from harness import HarnessFault, Interrupted, shrink
 from harness.examples import my_store
 from harness.record.results import Verdict, Violation
-from harness.runs.system_plan import Asked, base_plan
+from harness.runs.system_plan import PlanOptions, base_plan
 from harness.search.campaign import run_campaign
 from harness.search.own_process import call_in_own_process
 from harness.search.pool import WorkerDied, local_executor
@@ -28,7 +28,7 @@ from harness.search.tasks import Task
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan, encode_plan, load_plan
 
-BASE = replace(base_plan(Asked(my_store.__file__)), duration_ns=60 * SECOND)
+BASE = replace(base_plan(PlanOptions(my_store.__file__)), duration_ns=60 * SECOND)
 LOST = "durability/lost-write"
 
 

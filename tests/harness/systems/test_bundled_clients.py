@@ -35,7 +35,7 @@ EXCHANGES: dict[str, tuple[Callable[[], Any], bytes]] = {
 
 
 @pytest.mark.parametrize("name", EXCHANGES)
-def test_a_reply_that_is_cut_off_is_no_answer(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_truncated_reply_raises_an_error(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     call, reply = EXCHANGES[name]
 
     def answer_after(sent: bytes) -> Any:

@@ -11,7 +11,7 @@ import pytest
 from harness.backends.boxes.machine import why_no_boxes
 from harness.record.results import Results, Verdict
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.find import load, named
 from harness.systems.programs import find_program
 
@@ -32,7 +32,7 @@ def test_only_the_weak_configuration_fails(tmp_path: Path, name: str, program: s
         pytest.skip(f"needs {system.missing} and the packages {system.packages}")
 
     def run(seed: int, *settings: str) -> Results:
-        plan = plan_for(Asked(name, settings, seed=seed, clients=4, rate=50))
+        plan = plan_for(PlanOptions(name, settings, seed=seed, clients=4, rate=50))
         return execute(plan, tmp_path, adaptive=True, report=False).results
 
     sound = run(1)

@@ -109,7 +109,7 @@ def test_what_is_not_translated_is_listed(project):
         assert any(note.startswith(start) for note in notes), start
 
 
-def test_text_stays_text(tmp_path):
+def test_yaml_scalars_are_kept_as_strings(tmp_path):
     text = '"""\'\nraise SystemExit\r\x1b\\'
     system, _ = init(tmp_path, json.dumps({"services": {"a": {"image": text, "command": [text], text: 1}}}))
     assert system.image["a"] == Image(text, cmd=[text], hostnames=["a"])
@@ -133,13 +133,13 @@ ALIASES = "a0: &a0 {x: 1}\n" + "".join(f"a{n + 1}: &a{n + 1} {{<<: [*a{n}, *a{n}
     ],
     ids=range(9),
 )
-def test_mistakes_are_named(tmp_path, text, message):
+def test_compose_file_errors_name_their_cause(tmp_path, text, message):
     with pytest.raises(UserError, match=message):
         init(tmp_path, text)
     assert not (tmp_path / "system.py").exists()
 
 
-def test_a_mangled_file_gives_a_system_or_a_message(project):
+def test_mangled_compose_file_gives_a_system_or_a_user_error(project):
     draw, words = random.Random(1), COMPOSE.split(" ")
     for _ in range(60):
         changed = list(words)

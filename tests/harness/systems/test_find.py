@@ -50,12 +50,12 @@ def test_the_class_in_a_file_is_found_without_being_registered(write) -> None:
     assert offers(system) == ("read", "write")
 
 
-def test_what_stands_behind_the_name_is_for_the_command_line_of_the_nodes() -> None:
+def test_words_after_the_system_name_become_node_arguments() -> None:
     assert named("etcd --unsafe-no-fsync") == SystemUsed("etcd", ("--unsafe-no-fsync",))
     assert load(named("etcd --unsafe-no-fsync")).arguments == ("--unsafe-no-fsync",)
 
 
-def test_a_plan_carries_the_file_and_outlives_it(write) -> None:
+def test_plan_stores_the_system_file_and_loads_without_it(write) -> None:
     path = write(WHOLE)
     plan = Plan(cluster=Cluster("system", 3), system=named(path))
     Path(path).unlink()
@@ -64,7 +64,7 @@ def test_a_plan_carries_the_file_and_outlives_it(write) -> None:
     assert type(load(again.system)).__name__ == "MyStore"
 
 
-def test_a_plan_for_our_paxos_says_nothing_of_systems() -> None:
+def test_built_in_paxos_plan_has_no_system() -> None:
     assert b"system" not in encode_plan(Plan())
 
 
@@ -88,26 +88,26 @@ def test_nodes_are_called_n1_n2_n3() -> None:
         ),
     ],
 )
-def test_an_error_in_the_file_is_told_with_its_place_and_what_to_do(write, text: str, told: str) -> None:
+def test_error_in_the_system_file_is_reported_with_location_and_advice(write, text: str, told: str) -> None:
     path = write(text)
     message = refusal(path)
     assert told in message
     assert path in message
 
 
-def test_one_of_several_classes_is_named_behind_the_file(write) -> None:
+def test_class_can_be_selected_with_a_colon_after_the_file_name(write) -> None:
     second = WHOLE[WHOLE.index("class MyStore") :].replace("MyStore", "Other")
     path = write(WHOLE + second)
     assert type(load(named(f"{path}:Other"))).__name__ == "Other"
     assert "did you mean 'Other'?" in refusal(f"{path}:Othr")
 
 
-def test_unknown_names_and_missing_files_say_what_there_is(tmp_path: Path) -> None:
+def test_unknown_name_or_missing_file_lists_the_alternatives(tmp_path: Path) -> None:
     assert "did you mean 'etcd'?" in refusal("etdc")
     assert "torture init" in refusal(str(tmp_path / "none.py"))
 
 
-def test_every_system_that_comes_along_can_be_loaded_and_says_what_it_offers() -> None:
+def test_every_bundled_system_loads_and_declares_its_operations() -> None:
     for name in SHIPPED:
         if name == "maelstrom":
             continue  # what its clients offer depends on the workload, and there is nothing to install
@@ -117,7 +117,7 @@ def test_every_system_that_comes_along_can_be_loaded_and_says_what_it_offers() -
         assert system.missing or name == "raft_kv"  # its server is part of the project
 
 
-def test_a_plan_waits_only_for_what_can_be_seen(write) -> None:
+def test_triggers_on_unobservable_events_are_refused(write) -> None:
     from nemesis.faults import Fault
     from nemesis.plan import validate
 

@@ -31,7 +31,7 @@ def cluster_of(one: System, nodes: int = 0) -> Cluster:
     return make_cluster(one, [f"n{n + 1}" for n in range(nodes or default_nodes(one))], str, Path("/data"))
 
 
-def test_roles_are_given_in_order_and_the_first_takes_up_a_change_of_size() -> None:
+def test_roles_are_assigned_in_order_and_extra_nodes_get_the_first() -> None:
     one = system(COMMAND + "roles, client_roles = {'store': 3, 'proxy': 2}, ('proxy',)")
     assert [node.name for node in client_nodes(one, cluster_of(one))] == ["n4", "n5"]
     assert len(cluster_of(one, 7).with_role("store")) == 5
@@ -39,7 +39,7 @@ def test_roles_are_given_in_order_and_the_first_takes_up_a_change_of_size() -> N
         cluster_of(one, 2)
 
 
-def test_a_command_sees_its_incarnation_and_the_node_stays_itself() -> None:
+def test_command_sees_the_incarnation_and_node_equality_ignores_it() -> None:
     one = system(COMMAND, "--flag")
     cluster = cluster_of(one)
     later = replace(cluster.nodes[0], incarnation=2)
@@ -67,7 +67,7 @@ def test_prepare_runs_only_on_an_empty_disk() -> None:
         (COMMAND + "roles, client_roles = {'store': 1}, ('stor',)", "'stor'"),
     ],
 )
-def test_a_mistake_is_the_users_and_is_named(body: str, named: str) -> None:
+def test_malformed_hook_is_a_user_error_that_names_it(body: str, named: str) -> None:
     with pytest.raises(UserError, match=named):
         one = system(body)
         incarnation(one, cluster_of(one).nodes[0], cluster_of(one), empty_disk=True)
@@ -81,7 +81,7 @@ def test_a_misspelt_hook_gets_a_suggestion(name: str, meant: str) -> None:
     assert f"did you mean {meant}?" in remark
 
 
-def test_helpers_with_the_names_of_new_hooks_stay_helpers() -> None:
+def test_helper_method_named_like_a_hook_is_not_called_as_one() -> None:
     one = system(
         COMMAND
         + textwrap.dedent("""

@@ -5,17 +5,17 @@ import pickle
 import pytest
 
 from harness import Between, OneOf, UserError
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.resolve import system_of
 from harness.systems.settings import drawn_settings
 from nemesis.plan import Plan, SystemUsed
 
 
 def settings(seed, *fixed):
-    return plan_for(Asked("etcd", fixed, seed=seed)).system.settings
+    return plan_for(PlanOptions("etcd", fixed, seed=seed)).system.settings
 
 
-def test_generated_plans_store_their_values_and_set_fixes_one():
+def test_generated_plans_store_their_settings_and_the_set_option_overrides_one():
     drawn = [settings(seed) for seed in range(8)]
     assert len({one["snapshot_count"] for one in drawn}) > 4 and "reads" not in drawn[0]
     assert [settings(seed, "snapshot_count=7") for seed in range(8)] == [one | {"snapshot_count": "7"} for one in drawn]
@@ -26,13 +26,13 @@ def test_a_plan_without_a_value_gets_the_default():
     assert (system.setting("snapshot_count"), system.setting("padding")) == ("100000", "0")
 
 
-def test_every_value_of_a_range_or_choice_is_drawn():
+def test_every_value_of_a_range_or_choice_is_generated():
     declared = pickle.loads(pickle.dumps({"size": Between(0, 4), "mode": OneOf("a", 2)}))
     drawn = [drawn_settings(declared, seed) for seed in range(100)]
     assert {one["size"] for one in drawn} == set("01234") and {one["mode"] for one in drawn} == {"a", "2"}
 
 
-def test_mistakes_are_refused():
+def test_invalid_settings_are_refused():
     with pytest.raises(UserError, match="whole number"):
         settings(1, "snapshot_count=many")
     with pytest.raises(ValueError, match="lowest <= highest"):

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from harness.clients.black_box import BlackBoxClients
-from harness.clients.last_reads import LastReads
+from harness.clients.final_reads import FinalReads
 from harness.errors import UserError
 from harness.record.rows import Operation
 from harness.systems.system import Cluster, Node, Refused, System
@@ -68,7 +68,7 @@ def until(clients: BlackBoxClients, done: Callable[[], object]) -> None:
     deadline = time.monotonic() + 30
     while not done():
         assert time.monotonic() < deadline
-        clients.look()
+        clients.poll()
         time.sleep(0.01)
 
 
@@ -116,7 +116,7 @@ def test_followers_that_decline_need_not_answer_the_final_reads(error: Exception
 
     with load(Store(only_the_leader)) as (clients, rows):
         until(clients, lambda: {row.node for row in rows if row.error and row.f == "read"} == {1, 2})
-    reads = LastReads(clients)
+    reads = FinalReads(clients)
     until(clients, lambda: reads.states() == {"n1": "answered", "n2": "refuses", "n3": "refuses"})
     clients.system.before = lambda node: None  # lets the readers end
 
@@ -131,7 +131,7 @@ def test_node_that_served_and_then_fails_is_not_mistaken_for_a_follower() -> Non
         until(clients, lambda: any(row.type == "ok" and row.node == 2 and row.f == "read" for row in rows))
     until(clients, lambda: not clients.progress()["in_flight"])
     store.before = broken
-    reads = LastReads(clients)
+    reads = FinalReads(clients)
     until(clients, lambda: reads.states()["n3"] != "asked")
     assert "corrupt" in reads.states()["n3"]
     store.before = lambda node: None
@@ -156,7 +156,7 @@ def test_async_client_of_the_whole_cluster_is_supported() -> None:
     with load(Driver()) as (clients, rows):
         until(clients, lambda: clients.changes > 20)
     until(clients, lambda: not clients.progress()["in_flight"])
-    reads = LastReads(clients)
+    reads = FinalReads(clients)
     until(clients, lambda: set(reads.states().values()) == {"answered"})
     assert {
         row.key: row.value for row in rows if row.type == "ok" and row.value is not None

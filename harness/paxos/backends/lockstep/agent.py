@@ -1,4 +1,4 @@
-"""The agent's side of lockstep: a process that runs one incarnation of a node over real files, order by order."""
+"""The agent's side of lockstep: a process that runs one incarnation of a node on real files, one request at a time."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 from harness.ipc.children import die_with_parent
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends import rot
-from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Order, Traced, decode_order, encode
+from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Request, Traced, decode_request, encode
 from paxos_impl.agent import Config
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
@@ -93,7 +93,7 @@ class ReportedFiles:
 
 
 class LockstepAgent:
-    """Runs orders until the loop is gone."""
+    """Executes requests until the simulator is gone."""
 
     def __init__(
         self, config: Config, incarnation: int, parts: Parts, draw: Callable[[], float], directory: Path, link: SeqQueue
@@ -107,44 +107,44 @@ class LockstepAgent:
     def run(self) -> None:
         while True:
             try:
-                order = decode_order(self.link.get())
+                request = decode_request(self.link.get())
             except EOFError:
                 return
             error = None
             try:
-                self._carry_out(order)
+                self._execute(request)
             except (Exception, SystemExit) as raised:
                 error = (type(raised).__name__, str(raised))
             self._answer(done=True, error=error)
 
-    def _carry_out(self, order: Order) -> None:
+    def _execute(self, request: Request) -> None:
         node = self.node
-        self._obey(order)
-        match order.what:
+        self._apply_settings(request)
+        match request.what:
             case "start":
-                node.start(order.now_ns)
+                node.start(request.now_ns)
             case "handle":
-                node.handle(order.batch, order.now_ns)
+                node.handle(request.batch, request.now_ns)
             case "wake":
-                node.wake(order.now_ns)
+                node.wake(request.now_ns)
                 node.finish()
             case "begin_sync":
                 node.begin_sync()
             case "end_sync":
-                node.end_sync(order.now_ns)
+                node.end_sync(request.now_ns)
             case "fail_sync":
                 node.fail_sync(OSError(errno.EIO, "input/output error (injected)"))
             case "stop":
-                node.stop(order.now_ns)
+                node.stop(request.now_ns)
             case "look":
-                rot.look(node, order.rot, self._traced)
+                rot.look(node, request.rot, self._traced)
             case "rot":
-                part, seed = order.rot
+                part, seed = request.rot
                 rot.damage(node, part, seed, self._traced)
 
-    def _obey(self, order: Order) -> None:
-        self.watched = frozenset(order.watched)
-        self.files.full = order.full
+    def _apply_settings(self, request: Request) -> None:
+        self.watched = frozenset(request.watched)
+        self.files.full = request.full
 
     def _traced(self, kind: str, ballot: Any = None, slot: int = 0, value: Any = None, extra: Any = None, /) -> None:
         self.effects.append(Traced(kind, ballot, slot, value, extra))
@@ -159,10 +159,10 @@ class LockstepAgent:
     def _wait_for_release(self) -> None:
         """At a watched event, wait for the loop to continue or kill this agent."""
         self._answer(done=False, error=None)
-        while (order := decode_order(self.link.get())).what == "rot":
-            self._carry_out(order)
+        while (request := decode_request(self.link.get())).what == "rot":
+            self._execute(request)
             self._answer(done=False, error=None)
-        self._obey(order)
+        self._apply_settings(request)
 
     def _answer(self, *, done: bool, error: tuple[str, str] | None) -> None:
         effects, self.effects = self.effects, []

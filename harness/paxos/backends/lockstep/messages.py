@@ -1,6 +1,6 @@
-"""The protocol between the loop and an agent's process: an order, then its effects in sequence.
+"""The protocol between the simulator and an agent's process. A request is answered with the list of its effects.
 
-An agent that reaches a watched event reports it and waits. The loop then answers, or kills it on the spot.
+An agent that reaches a watched event reports it and waits. The simulator then lets it continue, or kills it there.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import msgspec
 from paxos_impl.messages import AnyMessage, Ballot, Value
 
 
-class Order(msgspec.Struct, array_like=True):
+class Request(msgspec.Struct, array_like=True):
     """``what``: start, handle, wake, begin_sync, end_sync, fail_sync or stop. At a watched event: go_on, rot (damage the
     memory) or look (check that damage)."""
 
@@ -62,5 +62,5 @@ class Answer(msgspec.Struct, array_like=True):
 
 
 encode = msgspec.msgpack.Encoder().encode
-decode_order = msgspec.msgpack.Decoder(Order).decode
+decode_request = msgspec.msgpack.Decoder(Request).decode
 decode_answer = msgspec.msgpack.Decoder(Answer).decode

@@ -1,9 +1,9 @@
-"""The loop's side of lockstep: the simulator, with ``RemoteNode`` instead of ``Node``.
+"""The harness's side of lockstep: the simulator, with ``RemoteNode`` instead of ``Node``.
 
 The simulator's disk model is fed with the changes that the process really made. Power cuts and corruption are written
 through to the real files, and before each recovery the model and the files must match byte for byte.
 
-Time, the network and SIGSTOP are not real: a paused agent simply gets no orders.
+Time, the network and SIGSTOP are not real: a paused agent simply gets no requests.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from harness.backends.memory import memory_directory
 from harness.errors import HarnessFault, UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.lockstep.agent import run_in_child
-from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Order, Traced, decode_answer, encode
+from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Request, Traced, decode_answer, encode
 from harness.paxos.backends.rot import NOTHING
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from harness.paxos.backends.simulated.network import Sender
@@ -121,32 +121,32 @@ class RemoteNode:
         self.outbox: list[tuple[int, AnyMessage]] = []
 
     def start(self, now_ns: int) -> None:
-        self._order(Order("start", now_ns))
+        self._request(Request("start", now_ns))
 
     def handle(self, batch: Sequence[tuple[Sender, AnyMessage]], now_ns: int) -> None:
-        self._order(Order("handle", now_ns, batch=batch))
+        self._request(Request("handle", now_ns, batch=batch))
 
     def wake(self, now_ns: int) -> None:
-        self._order(Order("wake", now_ns))
+        self._request(Request("wake", now_ns))
 
     def finish(self) -> None:
-        """Nothing to do: each order finishes its own batch."""
+        """Nothing to do: each request finishes its own batch."""
 
     def take_outbox(self) -> list[tuple[int, AnyMessage]]:
         outbox, self.outbox = self.outbox, []
         return outbox
 
     def begin_sync(self) -> None:
-        self._order(Order("begin_sync", 0))
+        self._request(Request("begin_sync", 0))
 
     def end_sync(self, now_ns: int) -> None:
-        self._order(Order("end_sync", now_ns))
+        self._request(Request("end_sync", now_ns))
 
     def fail_sync(self, error: OSError) -> None:
-        self._order(Order("fail_sync", 0))
+        self._request(Request("fail_sync", 0))
 
     def stop(self, now_ns: int) -> None:
-        self._order(Order("stop", now_ns))
+        self._request(Request("stop", now_ns))
 
     def deadline_ns(self) -> int | None:
         return self.timers.get("next")
@@ -154,23 +154,23 @@ class RemoteNode:
     def applied_slot(self) -> int:
         return self._applied
 
-    def _order(self, order: Order) -> None:
-        """Execute an order effect by effect. A trigger may kill the agent in the middle."""
+    def _request(self, order: Request) -> None:
+        """Execute a request effect by effect. A trigger may kill the agent in the middle."""
         process = self.process
         answer = process.ask(order)
         while True:
-            self.live_through(answer)
+            self.apply_effects(answer)
             if answer.done:
                 break
-            answer = process.ask(Order("go_on", 0))
+            answer = process.ask(Request("go_on", 0))
         self.timers = {} if answer.deadline_ns is None else {"next": answer.deadline_ns}
         self.wants_sync = answer.wants_sync
         self._applied = answer.applied
         self.outbox.extend(answer.outbox)
         if answer.error is not None:
-            raise _as_raised(*answer.error)
+            raise _rebuild_exception(*answer.error)
 
-    def live_through(self, answer: Answer) -> None:
+    def apply_effects(self, answer: Answer) -> None:
         process = self.process
         for effect in answer.effects:
             if isinstance(effect, FileChange):
@@ -180,7 +180,7 @@ class RemoteNode:
 
 
 class LockstepProcess(SimulatedProcess):
-    """One agent over all its incarnations, each a real process."""
+    """One agent over all its incarnations, each of which is a real process."""
 
     def __init__(
         self,
@@ -202,17 +202,17 @@ class LockstepProcess(SimulatedProcess):
     def begin_incarnation(self) -> Any:
         super().begin_incarnation()
         self.lockstep_disk.compare()
-        here, there = SeqQueue.pair()
-        others = [here, *(other.link for other in self.lockstep.lockstep_processes() if other.link is not None)]
+        near, far = SeqQueue.pair()
+        others = [near, *(other.link for other in self.lockstep.lockstep_processes() if other.link is not None)]
         draw = Random(f"{self.seed}/agent/{self.id}/{self.incarnation}").random
         parent = os.getpid()
         self.pid = os.fork()
         if self.pid == 0:
             run_in_child(
-                parent, self.config, self.incarnation, self.parts, draw, self.lockstep_disk.directory, there, others
+                parent, self.config, self.incarnation, self.parts, draw, self.lockstep_disk.directory, far, others
             )
-        there.close()
-        self.link = here
+        far.close()
+        self.link = near
         self.lockstep.forks += 1
         node: Any = RemoteNode(self, self.incarnation)
         self.node = node
@@ -233,20 +233,20 @@ class LockstepProcess(SimulatedProcess):
             self.link = None
 
     def damage(self, part: str, seed: str) -> Evidence:
-        told = [effect for effect in self._rot_order("rot", [part, seed]) if isinstance(effect, Traced)]
-        return dict(told[0].extra) if told else NOTHING
+        traced = [effect for effect in self._memory_request("rot", [part, seed]) if isinstance(effect, Traced)]
+        return dict(traced[0].extra) if traced else NOTHING
 
     def report_rot(self, found: Evidence) -> None:
-        self._rot_order("look", found)
+        self._memory_request("look", found)
 
-    def _rot_order(self, what: str, rot: Any) -> list[Effect]:
+    def _memory_request(self, what: str, rot: Any) -> list[Effect]:
         """May be called in the middle of a step, and touches no files."""
-        answer = self.ask(Order(what, 0, rot=rot))
+        answer = self.ask(Request(what, 0, rot=rot))
         node: Any = self.node
-        node.live_through(answer)
+        node.apply_effects(answer)
         return answer.effects
 
-    def ask(self, order: Order) -> Answer:
+    def ask(self, order: Request) -> Answer:
         assert self.link is not None
         order.watched = tuple(sorted(self.lockstep.watched_kinds))
         order.full = self.disk.full
@@ -266,7 +266,7 @@ class LockstepProcess(SimulatedProcess):
         self.kill()
         self.lockstep_disk.write_through()
         how = "exit code" if found.si_code == os.CLD_EXITED else "signal"
-        return _as_raised("exit", f"its process exited unexpectedly, {how} {found.si_status}")
+        return _rebuild_exception("exit", f"its process exited unexpectedly, {how} {found.si_status}")
 
 
 class LockstepSimulation:
@@ -309,7 +309,7 @@ def run_in_lockstep(plan: Plan, **options: Any) -> SimulatedRun:
         return LockstepSimulation(plan, directory, **options).run()
 
 
-def _as_raised(name: str, text: str) -> Exception:
+def _rebuild_exception(name: str, text: str) -> Exception:
     """Rebuild the exception that ended the agent."""
     known = {kind.__name__: kind for kind in (ProtocolViolation, LogCorrupted, StorageFault)}
     error: Exception = (known.get(name) or type(name, (Exception,), {}))(text)

@@ -21,8 +21,8 @@ from harness.backends.link_proxy import SWITCHBOARD_ADDRESS
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, die_with_parent, print_to
 from harness.ipc.seq_queue import SeqQueue
-from harness.paxos.backends.real import orders
-from harness.paxos.backends.real.orders import Exited, Failed, Notice, Setup, Spawn, Started
+from harness.paxos.backends.real import messages
+from harness.paxos.backends.real.messages import Exited, Failed, Notice, Setup, Spawn, Started
 from nemesis.plan import decode_plan
 
 DEATH_S = 30.0
@@ -47,53 +47,53 @@ class _Server:
             for fd, _ in poll.poll():
                 if fd == self.children.wake:
                     for pid, child, code in self.children.reap():
-                        self._tell(Exited(child.role, child.address, child.incarnation, pid, code))
+                        self._notify(Exited(child.role, child.address, child.incarnation, pid, code))
                     continue
                 data, _ = receive_request(self.control)
                 if not data:
                     self._kill_all()
                     return
-                self._obey(orders.decode_order(data))
+                self._handle(messages.decode_request(data))
 
-    def _obey(self, order: Spawn) -> None:
+    def _handle(self, request: Spawn) -> None:
         try:
-            self._spawn(order)
+            self._spawn(request)
         except OSError as error:
-            self._tell(Failed(f"cannot start {order.role} {order.address}: {error}"))
+            self._notify(Failed(f"cannot start {request.role} {request.address}: {error}"))
 
-    def _tell(self, notice: Notice, fds: Sequence[int] = ()) -> None:
-        send_notice(self.control, orders.encode(notice), fds)
+    def _notify(self, notice: Notice, fds: Sequence[int] = ()) -> None:
+        send_notice(self.control, messages.encode(notice), fds)
 
-    def _spawn(self, order: Spawn) -> None:
+    def _spawn(self, request: Spawn) -> None:
         near, far = SeqQueue.pair()
         launcher = os.getpid()
 
         def run() -> int:
             die_with_parent(launcher)
             near.close()
-            return self._child(order, far)
+            return self._child(request, far)
 
-        pid = self.children.fork(order, run)
+        pid = self.children.fork(request, run)
         far.close()
-        started = Started(order.role, order.address, order.incarnation, pid)
-        if order.role == "switchboard":
-            self._tell(started, [near.fileno()])
+        started = Started(request.role, request.address, request.incarnation, pid)
+        if request.role == "switchboard":
+            self._notify(started, [near.fileno()])
             self.attach_far.close()
         else:
-            head = order.address.to_bytes(4, "little") + order.incarnation.to_bytes(4, "little")
-            socket.send_fds(self.attach, [head], [near.fileno()])
-            self._tell(started)
+            header = request.address.to_bytes(4, "little") + request.incarnation.to_bytes(4, "little")
+            socket.send_fds(self.attach, [header], [near.fileno()])
+            self._notify(started)
         near.close()
 
-    def _child(self, order: Spawn, queue: SeqQueue) -> int:
+    def _child(self, request: Spawn, queue: SeqQueue) -> int:
         """The child's main function; returns the exit code."""
         self.control.close()
         self.attach.close()
-        if order.role != "switchboard":
+        if request.role != "switchboard":
             self.attach_far.close()
         plan = self.plan
         directory = Path(self.setup.directory)
-        if order.role == "switchboard":
+        if request.role == "switchboard":
             print_to(directory / "logs" / "switchboard.log")
             from harness.paxos.backends.real.switchboard import Switchboard
 
@@ -101,14 +101,14 @@ class _Server:
             return 0
         from harness.paxos.backends.real.agent_process import client_log, log_path, run_agent
 
-        if order.role == "client":
-            print_to(client_log(directory, order.address))
+        if request.role == "client":
+            print_to(client_log(directory, request.address))
             from harness.paxos.clients.process import run_client
 
-            return run_client(plan, directory, queue, order.address, self.setup.client_processes)
-        print_to(log_path(plan, directory, order.address, order.incarnation))
+            return run_client(plan, directory, queue, request.address, self.setup.client_processes)
+        print_to(log_path(plan, directory, request.address, request.incarnation))
         data = Path(self.setup.data_directory)
-        return run_agent(plan, directory, data, queue, self.memory, order.address, order.incarnation, founded=True)
+        return run_agent(plan, directory, data, queue, self.memory, request.address, request.incarnation, founded=True)
 
     def _kill_all(self) -> None:
         for pid in self.children.labels:
@@ -118,7 +118,7 @@ class _Server:
 
 
 class LauncherError(HarnessFault):
-    """The processes of a run cannot be started; the text says why."""
+    """The processes of a run cannot be started."""
 
 
 class LauncherGone(LauncherError, EOFError):
@@ -135,10 +135,10 @@ class Launcher(LauncherHandle):
         self.pending: deque[Notice] = deque()
         """The notices that have not been handled."""
         self._switchboard: SeqQueue | None = None
-        self._send(orders.encode(setup))
+        self._send(messages.encode(setup))
 
-    def spawn(self, role: orders.Role, address: int, incarnation: int) -> None:
-        self._send(orders.encode(Spawn(role, address, incarnation)))
+    def spawn(self, role: messages.Role, address: int, incarnation: int) -> None:
+        self._send(messages.encode(Spawn(role, address, incarnation)))
 
     def start_switchboard(self, timeout_s: float) -> tuple[Started, SeqQueue]:
         """Return the switchboard's start notice and the harness's queue to it. Raises LauncherError."""
@@ -152,7 +152,7 @@ class Launcher(LauncherHandle):
         return notice, self._switchboard
 
     def _on_notice(self, data: bytes, pid: int, fds: Sequence[int]) -> None:
-        self.pending.append(orders.decode_notice(data))
+        self.pending.append(messages.decode_notice(data))
         if fds:
             self._switchboard = SeqQueue.from_fd(fds[0])
 
@@ -167,7 +167,7 @@ def main() -> None:
     try:
         die_with_parent(parent)
     except OSError as error:
-        control.send(orders.encode(Failed(str(error))))
+        control.send(messages.encode(Failed(str(error))))
         return
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     memory = memoryview(mmap.mmap(memory_fd, 0))
@@ -176,7 +176,7 @@ def main() -> None:
     gc.collect()
     gc.freeze()
     if data := receive_request(control)[0]:
-        _Server(control, memory, orders.decode_setup(data)).run()
+        _Server(control, memory, messages.decode_setup(data)).run()
 
 
 if __name__ == "__main__":

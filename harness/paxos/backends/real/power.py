@@ -27,10 +27,10 @@ def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evide
     keep = {"lost": 0, "kept": len(record.pending)}.get(unsynced, below(draw, len(record.pending) + 1))
     for change in reversed(record.pending[keep:]):
         _undo(directory, change)
-    for path in _limbo(directory):
+    for path in _set_aside_files(directory):
         path.unlink()
     survived: dict[int, int] = {}
-    in_doubt = lost = garbled = 0
+    total_unsynced = lost = garbled = 0
     for path in _files(directory):
         status = path.stat()
         durable = min(record.durable.get(status.st_ino, 0), status.st_size)
@@ -39,10 +39,10 @@ def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evide
         with path.open("r+b") as file:
             loss = cut(file.fileno(), status.st_size, appended, unsynced, draw)
         survived[status.st_ino] = loss.size
-        in_doubt, lost, garbled = in_doubt + tail, lost + loss.lost, garbled + loss.garbled
+        total_unsynced, lost, garbled = total_unsynced + tail, lost + loss.lost, garbled + loss.garbled
     publish(panel, DiskRecord(survived, []))
     return {
-        "unsynced_bytes": in_doubt,
+        "unsynced_bytes": total_unsynced,
         "lost_bytes": lost,
         "garbled_bytes": garbled,
         "lost_names": len(record.pending) - keep,
@@ -54,7 +54,7 @@ def wipe(directory: Path, panel: Panel) -> Evidence:
     drop_padding(directory, panel)
     files = _files(directory)
     evidence = {"wiped_files": len(files), "wiped_bytes": sum(path.stat().st_size for path in files)}
-    for path in (*files, *_limbo(directory)):
+    for path in (*files, *_set_aside_files(directory)):
         path.unlink()
     publish(panel, DiskRecord({}, []))
     return evidence
@@ -73,7 +73,7 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
             return {"nothing_to_damage": True}
         record = read_disk_record(panel)
         for marker in filter(lambda path: is_marker(path.name), _files(directory)):
-            # Data rots at rest, long after the operating system has written back the unsynced marker.
+            # Data is corrupted at rest, long after the operating system has written back the unsynced marker.
             record.durable[marker.stat().st_ino] = marker.stat().st_size
         publish(panel, record)
         name, start, end = found
@@ -108,6 +108,6 @@ def _files(directory: Path) -> list[Path]:
     return sorted(path for path in directory.iterdir() if not path.name.startswith("."))
 
 
-def _limbo(directory: Path) -> list[Path]:
-    limbo = directory / LIMBO
-    return sorted(limbo.iterdir()) if limbo.is_dir() else []
+def _set_aside_files(directory: Path) -> list[Path]:
+    aside = directory / LIMBO
+    return sorted(aside.iterdir()) if aside.is_dir() else []

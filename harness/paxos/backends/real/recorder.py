@@ -21,7 +21,7 @@ class AgentRecorder:
         self._decided_rows: list[AgentEvent] = []
         self._traced_rows: list[AgentEvent] = []
         self._trace_rows_max = trace_rows_max
-        self._room = trace_rows_max
+        self._rows_left = trace_rows_max
 
     def trace(
         self, time_ns: int, kind: str, ballot: Ballot | None, slot: int, value: Value | None, extra: Any, /
@@ -30,11 +30,11 @@ class AgentRecorder:
         row = AgentEvent(time_ns, kind, ballot, slot, value, extra)  # type: ignore[arg-type]
         if kind in DECIDED_KINDS:
             self._decided_rows.append(row)
-        elif self._room > 1:
-            self._room -= 1
+        elif self._rows_left > 1:
+            self._rows_left -= 1
             self._traced_rows.append(row)
-        elif self._room == 1:
-            self._room = 0
+        elif self._rows_left == 1:
+            self._rows_left = 0
             self._traced_rows.append(AgentEvent(time_ns, "bounded", extra=self._trace_rows_max))
 
     def flush(self) -> None:

@@ -6,10 +6,9 @@ Rules
 * ``nemesis.links`` decides the fate of each frame under a link fault. Delayed frames wait in a heap.
 * A frame goes to the target's current incarnation, or is counted as lost if there is none. A dead sender's frames still
   arrive.
-* A receiver that does not read, such as a paused agent, has a bounded queue. Overflow is counted as lost; orders always
-  fit.
+* A receiver that does not read, such as a paused agent, has a bounded queue. Overflow is counted as lost; commands always fit.
 
-The harness sends orders to ``SWITCHBOARD_ADDRESS`` as ``[word, number, …]``, and gets ``["answer", number, result]``.
+The harness sends commands to ``SWITCHBOARD_ADDRESS`` as ``[word, number, …]``, and gets ``["answer", number, result]``.
 """
 
 from __future__ import annotations
@@ -141,11 +140,11 @@ class Switchboard:
         self.forwarded += forwarded
 
     def _forward_slowly(self, target: int, frame: bytes) -> None:
-        """The slow path: orders, long frames, and receivers that are gone or slow."""
+        """The slow path: commands, long frames, and receivers that are gone or slow."""
         receiver = self.endpoints.get(target)
         if receiver is None:
             if target == SWITCHBOARD_ADDRESS:
-                self._obey(decode_control(frame))
+                self._handle_command(decode_control(frame))
             else:
                 self.undeliverable += 1
             return
@@ -199,10 +198,10 @@ class Switchboard:
             self._proxy.delay((target, frame), now_ns + extra_ns)
         return False
 
-    # -- who is there -------------------------------------------------------------------------------------------------
+    # -- endpoints -----------------------------------------------------------------------------------------------------
 
     def _attach_next(self) -> None:
-        """A new process: ``address u32 | incarnation u32`` and its end of the queue."""
+        """Accept a new process: ``address u32 | incarnation u32``, and the descriptor of its queue."""
         data, fds, _, _ = socket.recv_fds(self.attach, ADDRESS_BYTES, 1)
         if not data:
             raise EOFError("the launcher is gone")
@@ -224,10 +223,10 @@ class Switchboard:
         if self.endpoints.get(endpoint.address) is endpoint:
             del self.endpoints[endpoint.address]
 
-    # -- orders -------------------------------------------------------------------------------------------------------
+    # -- commands ------------------------------------------------------------------------------------------------------
 
-    def _obey(self, order: list[Any]) -> None:
-        word, number, *rest = order
+    def _handle_command(self, command: list[Any]) -> None:
+        word, number, *rest = command
         for answer in answer_frames(number, self._proxy.execute(word, *rest)):
             self._forward_slowly(CONTROL_ADDRESS, answer)
 

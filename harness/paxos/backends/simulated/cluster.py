@@ -176,7 +176,7 @@ class SimulatedCluster:
             return
         process.wake_ns = None
         if process.blocked:
-            process.overslept = True
+            process.timer_missed = True
         else:
             self._step(process, self._fire_timers, node)
 
@@ -295,7 +295,7 @@ class SimulatedCluster:
 
     def _on_wake(self, process: SimulatedProcess) -> None:
         if process.blocked:
-            process.overslept = True
+            process.timer_missed = True
             return
         node = process.node
         assert node is not None
@@ -359,20 +359,20 @@ class SimulatedCluster:
         node = process.node
         assert node is not None
         process.blocked = False
-        overslept, process.overslept = process.overslept, False
+        timer_missed, process.timer_missed = process.timer_missed, False
         batch, process.inbox = process.inbox, []
-        if overslept or batch:
+        if timer_missed or batch:
             self._send(process, node.gate)
-        self.steps += overslept + len(batch)
+        self.steps += timer_missed + len(batch)
         # Like a real process, a busy agent handles messages before its timers.
-        hears_first = process.processor is not None
-        if overslept and not hears_first:
+        messages_first = process.processor is not None
+        if timer_missed and not messages_first:
             self._fire_timers(node, now_ns)
         if batch:
             for sender, message in batch:
                 self.seen_messages.arrived(process, sender, message)
             node.handle(batch, now_ns)
-        if overslept and hears_first:
+        if timer_missed and messages_first:
             self._fire_timers(node, now_ns)
 
     def _deliver_sized(self, target: int, sized: tuple[Sender, int], message: AnyMessage) -> None:

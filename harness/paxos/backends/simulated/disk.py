@@ -58,7 +58,7 @@ class SimulatedDisk:
         self.on_append: Callable[[], None] | None = None
         """Called after bytes were appended, before anything else happens, so that a trigger can fire there."""
         self.appended_bytes = 0
-        """The total over all files."""
+        """The total number of bytes appended to all files."""
         self.syncs = 0
         self.name_syncs = 0
         """Syncs that made a name change durable, and so changed which files a power cut would leave."""
@@ -68,10 +68,10 @@ class SimulatedDisk:
         self._syncing_changes = 0
 
     def found(self) -> None:
-        """Initialise the disk for a new cluster, with a marker."""
+        """Initialise the disk for a newly founded cluster, with the first marker file."""
         self.files[FIRST_MARKER] = self._durable_names[FIRST_MARKER] = _File()
 
-    # -- the port -----------------------------------------------------------------------------------------------------
+    # -- the file port -------------------------------------------------------------------------------------------------
 
     def names(self) -> list[str]:
         return sorted(self.files)
@@ -122,7 +122,7 @@ class SimulatedDisk:
     def sync_directory(self) -> None:
         self._syncing_changes = len(self._directory_changes)
 
-    # -- the world ----------------------------------------------------------------------------------------------------
+    # -- called by the simulator ---------------------------------------------------------------------------------------
 
     def end_sync(self) -> None:
         """Finish the running sync. If a fault makes it fail, its bytes are lost and OSError is raised."""
@@ -148,7 +148,7 @@ class SimulatedDisk:
             self.name_syncs += 1
 
     def after_power_cut(self) -> SimulatedDisk:
-        """A copy of the disk with what would be left if the power failed now and everything not synced were lost."""
+        """Return a copy of the disk without everything that is not synced."""
         left = SimulatedDisk()
         copies: dict[int, _File] = {}
         for name, file in self._durable_names.items():
@@ -231,7 +231,7 @@ class SimulatedDisk:
         if found is None:
             return {}
         for marker in filter(is_marker, self.files):
-            # Data rots at rest, long after the operating system has written back the unsynced marker.
+            # Data is corrupted at rest, long after the operating system has written back the unsynced marker.
             self.files[marker].durable = len(self.files[marker].data)
         name, start, end = found
         at = start + int(draw() * (end - start))

@@ -1,8 +1,8 @@
-"""Pages: long messages must be sent in pieces, or no socket would take them.
+"""Checks that long messages are split into pages, because no socket would take them whole.
 
-A page ends with the value that fills it, so without its last value it is shorter than ``limits.page_bytes``. A piece of
-a snapshot is never longer than that. The real network refuses only messages that are far too long; here a page with one
-value too many is a violation already.
+A page ends with the value that fills it, so without its last value it is shorter than ``limits.page_bytes``. A page of a
+snapshot is never longer than that. The real network refuses only messages that are far too long; the simulator reports a
+page with one value too many.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 def excess(message: PAGED, page_bytes: int) -> int:
-    """Bytes beyond the limit of a page; 0: it is short enough."""
+    """Return the number of bytes by which the message exceeds the limit, or 0."""
     if isinstance(message, SnapshotPage):
         return max(0, len(message.data) - page_bytes)
     held = message.votes if isinstance(message, Promise) else message.values

@@ -1,4 +1,4 @@
-"""The simulated process of one agent: it runs, stops, is slow, is killed, and restarts as another incarnation.
+"""The simulated process of one agent: it can be paused, slowed, killed, and restarted as a new incarnation.
 
 Injects: death between steps or between two effects of one, pauses after which messages and timers come all at once,
 slowness (each step takes time), a restart that takes time. If the plan says that syncs block, what arrives during a sync is
@@ -40,11 +40,11 @@ class SimulatedProcess:
 
     # Only for speed, as in ``paxos_impl.agent.Agent``.
     __slots__ = (
-        "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "config", "crashed", "disk", "disk_draw",
-        "disk_faults", "disk_was_damaged", "drifts", "free_ns", "heard_ns", "held_until_ns", "id", "in_a_step", "inbox",
-        "incarnation", "led_by", "led_ns", "make_trace", "name", "node", "overslept", "parts", "paused", "processor",
-        "rotted", "said", "seed", "sender", "spec", "step_costs_ns", "sync_extras_ns", "teller", "tellers", "up", "waiting",
-        "wake_ns",
+        "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "commit_source", "commit_source_changes", "config",
+        "corrupted", "crashed", "disk", "disk_draw", "disk_faults", "disk_was_damaged", "drifts", "free_ns", "heard_ns",
+        "held_until_ns", "id", "in_a_step", "inbox", "incarnation", "last_sent", "led_by", "led_ns", "make_trace", "name",
+        "node", "parts", "paused", "processor", "seed", "sender", "spec", "step_costs_ns", "sync_extras_ns", "timer_missed",
+        "up", "waiting", "wake_ns",
     )  # fmt: skip
 
     def __init__(self, spec: AgentSpec, config: Config, parts: Parts, seed: int, make_trace: MakeTrace) -> None:
@@ -57,7 +57,7 @@ class SimulatedProcess:
         self.make_trace = make_trace
         self.disk = SimulatedDisk()
         self.processor: Processor | None = None
-        """None: its work takes no time."""
+        """None if its work takes no time."""
         self.clock = SimulatedClock()
         self.incarnation = 0
         self.sender: Sender = (spec.id, 0)
@@ -78,17 +78,17 @@ class SimulatedProcess:
         """(ballot, time) of the leader that it heard last, unless that leader has restarted since."""
         self.led_ns = LONG_AGO_NS
         """When it last heard from any leader."""
-        self.teller = -1
-        """The agent that last reported to it what is chosen."""
-        self.tellers = 0
+        self.commit_source = -1
+        """The agent that last reported the commit index to it."""
+        self.commit_source_changes = 0
         """How often that agent has changed."""
-        self.said: AnyMessage | None = None
+        self.last_sent: AnyMessage | None = None
         """The last heartbeat, or vote for learners, that it sent."""
         self.held_until_ns = 0
         """Messages sent before this time may be stale, because of a pause, a slow disk or a clock change."""
         self.inbox: list[tuple[Sender, AnyMessage]] = []
         """Messages that arrived while it was blocked."""
-        self.overslept = False
+        self.timer_missed = False
         """A timer became due while it was blocked."""
         self.wake_ns: int | None = None
         self.step_costs_ns: dict[int, int] = {}
@@ -103,19 +103,19 @@ class SimulatedProcess:
         self.disk_faults: set[int] = set()
         """The active faults that make its disk fail."""
         self.disk_was_damaged = False
-        self.rotted: tuple[int, Evidence] | None = None
+        self.corrupted: tuple[int, Evidence] | None = None
         """(incarnation, evidence) of the last memory damage."""
         self.disk_draw = Random(f"{seed}/disk/{spec.id}").random
 
     def begin_incarnation(self) -> Node:
-        """A new node on the old disk. The caller starts it."""
+        """Create a new node on the old disk. The caller starts it."""
         self.incarnation += 1
         if self.incarnation == 1:
             self.disk.found()
         self.up = True
         self.crashed = ""
         self.paused = False
-        self.blocked = self.overslept = False
+        self.blocked = self.timer_missed = False
         self.led_by = (NO_BALLOT, LONG_AGO_NS)
         self.wake_ns = None
         self.free_ns = 0
@@ -127,11 +127,11 @@ class SimulatedProcess:
         return self.node
 
     def die(self) -> None:
-        """SIGKILL: memory and waiting events are gone. Files stay as the operating system has them."""
+        """Like SIGKILL: memory and waiting events are lost, and files stay in the page cache."""
         self.up = False
         self.node = None
         self.paused = False
-        self.blocked = self.overslept = False
+        self.blocked = self.timer_missed = False
         self.waiting.clear()
         self.inbox.clear()
         self.wake_ns = None
@@ -141,7 +141,7 @@ class SimulatedProcess:
         """Damage one entry of its state in memory."""
         found = self.damage(part, seed)
         if "after" in found:
-            self.rotted = (self.incarnation, found)
+            self.corrupted = (self.incarnation, found)
         return found
 
     def damage(self, part: str, seed: str) -> Evidence:
@@ -150,8 +150,8 @@ class SimulatedProcess:
 
     def look_for_rot(self) -> None:
         """Report whether that damage is still there."""
-        if self.up and self.node is not None and self.rotted is not None and self.rotted[0] == self.incarnation:
-            self.report_rot(self.rotted[1])
+        if self.up and self.node is not None and self.corrupted is not None and self.corrupted[0] == self.incarnation:
+            self.report_rot(self.corrupted[1])
 
     def report_rot(self, found: Evidence) -> None:
         assert self.node is not None

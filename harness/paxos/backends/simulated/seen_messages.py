@@ -45,7 +45,7 @@ from paxos_impl.messages import (
     Vote,
 )
 
-_UNASKED = frozenset({Applied, CatchUp})
+_UNPROMPTED = frozenset({Applied, CatchUp})
 """A learner sends these unprompted, so they do not show that it hears a leader."""
 LONG_SYNC = 8
 """A sync counts as a delay if it takes more than ``recent_ns`` divided by this."""
@@ -60,10 +60,10 @@ def long_sync_ns(plan: Plan) -> int:
     return recent_ns(plan) // LONG_SYNC
 
 
-Said = Callable[[SimulatedProcess, int, Any], None]
+OnSend = Callable[[SimulatedProcess, int, Any], None]
 """(sender, target, message)"""
-Heard = Callable[[SimulatedProcess, Sender, Any], None]
-Found = Callable[[str, str, tuple[str, ...]], None]
+OnReceive = Callable[[SimulatedProcess, Sender, Any], None]
+OnViolation = Callable[[str, str, tuple[str, ...]], None]
 """(rule, sentence, names of agents)"""
 
 
@@ -77,7 +77,7 @@ class SeenMessages:
         processes: Sequence[SimulatedProcess],
         handlers: Mapping[str, Handler],
         observed: Callable[[str], Handler],
-        found: Found,
+        found: OnViolation,
         wanted: Set[str],
         *,
         judges: bool,
@@ -92,7 +92,7 @@ class SeenMessages:
         self.recent_ns = recent_ns(plan)
         self.long_sync_ns = long_sync_ns(plan)
         self._handlers = handlers
-        self._judges = judges
+        self._checks = judges
         self._learners = frozenset(process.id for process in processes if process.spec.role == "learner")
         self._found = found
         self._wanted = wanted
@@ -100,8 +100,8 @@ class SeenMessages:
         self._on_snapshot = observed("told_snapshot")
         self._on_heard_vote: Handler = handlers.get("heard_vote", ignore)
         self._on_confirmation: Handler = handlers.get("told_confirmation", ignore)
-        self.leaves: dict[type, Said] = {}
-        self._arrives: dict[type, Heard] = {}
+        self.leaves: dict[type, OnSend] = {}
+        self._arrives: dict[type, OnReceive] = {}
         if judges or records:
             self.leaves |= {
                 Promise: self._report_promise,
@@ -141,7 +141,7 @@ class SeenMessages:
             if "heard_snapshot" in handlers:
                 self._arrives[HeartbeatReply] = self._hear_snapshot
 
-    def _tell(
+    def _report(
         self,
         kind: str,
         process: SimulatedProcess,
@@ -158,14 +158,14 @@ class SeenMessages:
         runs_true = process.clock_is_true or process.clock.rate == 1.0
         return runs_true and self.loop.now_ns > process.held_until_ns + self.recent_ns
 
-    # -- what leaves ----------------------------------------------------------------------------------------------------
+    # -- messages that leave -------------------------------------------------------------------------------------------
 
     def _report_promise(self, process: SimulatedProcess, target: int, message: Promise) -> None:
-        if self._judges:
+        if self._checks:
             self._must_fit(process, target, message)
-            self._tell("told_floor", process, message.ballot, message.floor)
-        told = [(vote.slot, vote.ballot, vote.chosen) for vote in message.votes]
-        extra = [message.last, told] if message.since == NO_BALLOT else [message.last, told, message.since]
+            self._report("told_floor", process, message.ballot, message.floor)
+        reported = [(vote.slot, vote.ballot, vote.chosen) for vote in message.votes]
+        extra = [message.last, reported] if message.since == NO_BALLOT else [message.last, reported, message.since]
         now_ns = self.loop.now_ns
         self._on_promise(process.id, process.incarnation, now_ns, message.ballot, message.start, None, extra)
 
@@ -175,8 +175,8 @@ class SeenMessages:
 
     def _report_vote_once(self, process: SimulatedProcess, target: int, message: Vote) -> None:
         """The same vote sent to another learner adds nothing."""
-        if message is not process.said:
-            process.said = message
+        if message is not process.last_sent:
+            process.last_sent = message
             self._report_vote(process, target, message)
 
     def _report_snapshot(self, process: SimulatedProcess, target: int, message: HeartbeatReply) -> None:
@@ -186,14 +186,14 @@ class SeenMessages:
             self._on_confirmation(process.id, process.incarnation, now_ns, message.ballot, 0, message.beat, None)
 
     def _report_heartbeat(self, process: SimulatedProcess, target: int, message: Heartbeat) -> None:
-        if message is process.said:
+        if message is process.last_sent:
             return  # the same heartbeat, to another agent
-        process.said = message
-        heard = self._heard_lately(process) if self._is_fresh(process) else None
-        self._tell("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, heard])
+        process.last_sent = message
+        heard = self._recent_senders(process) if self._is_fresh(process) else None
+        self._report("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, heard])
         self._report_what_is_wanted()
 
-    def _heard_lately(self, process: SimulatedProcess) -> list[int]:
+    def _recent_senders(self, process: SimulatedProcess) -> list[int]:
         since_ns = self.loop.now_ns - self.recent_ns
         return [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
 
@@ -203,45 +203,45 @@ class SeenMessages:
             self.leaves[Accept] = self._report_accept
 
     def _report_prepare(self, process: SimulatedProcess, target: int, message: Prepare) -> None:
-        self._tell("told_prepare", process, message.ballot, message.slot)
+        self._report("told_prepare", process, message.ballot, message.slot)
 
     def _report_pre_vote(self, process: SimulatedProcess, target: int, message: PreVote) -> None:
         heard_ns = max(process.led_ns, process.held_until_ns) if self._is_fresh(process) else None
-        self._tell("told_pre_vote", process, message.ballot, extra=heard_ns)
+        self._report("told_pre_vote", process, message.ballot, extra=heard_ns)
 
     def _report_grant(self, process: SimulatedProcess, target: int, message: PreVoteReply) -> None:
         if message.granted:
             led_by = process.led_by if self._is_fresh(process) else None
-            self._tell("told_grant", process, message.ballot, extra=led_by)
+            self._report("told_grant", process, message.ballot, extra=led_by)
 
     def _report_accept(self, process: SimulatedProcess, target: int, message: Accept) -> None:
-        kept_back = self.loop.now_ns <= process.held_until_ns  # paused in the middle of a step
-        extra = (target, None if kept_back else message.commit)
-        self._tell("told_accept", process, message.ballot, message.slot, extra=extra)
+        delayed = self.loop.now_ns <= process.held_until_ns  # paused in the middle of a step
+        extra = (target, None if delayed else message.commit)
+        self._report("told_accept", process, message.ballot, message.slot, extra=extra)
 
     def _report_catch_up(self, process: SimulatedProcess, target: int, message: CatchUp) -> None:
-        self._tell("told_catch_up", process, slot=message.slot, extra=(target, process.tellers))
+        self._report("told_catch_up", process, slot=message.slot, extra=(target, process.commit_source_changes))
 
     def _report_fetch(self, process: SimulatedProcess, target: int, message: FetchPage) -> None:
         question = (target, message.page) if self._is_fresh(process) else None
-        self._tell("told_fetch", process, slot=message.slot, extra=question)
+        self._report("told_fetch", process, slot=message.slot, extra=question)
 
     def _report_learn(self, process: SimulatedProcess, target: int, message: Learn) -> None:
         self._must_fit(process, target, message)
-        self._tell("told_learn", process, slot=message.slot)
+        self._report("told_learn", process, slot=message.slot)
 
     def _report_page(self, process: SimulatedProcess, target: int, message: SnapshotPage) -> None:
         self._must_fit(process, target, message)
-        self._tell("told_page", process, slot=message.slot, extra=target)
+        self._report("told_page", process, slot=message.slot, extra=target)
 
     def _report_answer(self, process: SimulatedProcess, target: int, message: Reply) -> None:
-        self._tell("told_answer", process, value=message.status, extra=(message.client, message.seq))
+        self._report("told_answer", process, value=message.status, extra=(message.client, message.seq))
 
     def _report_local_value(self, process: SimulatedProcess, target: int, message: LocalValue) -> None:
-        self._tell("told_local_value", process, value="ok")
+        self._report("told_local_value", process, value="ok")
 
     def _report_change(self, process: SimulatedProcess, target: int, message: MembersReply) -> None:
-        self._tell("told_change", process, value=message.status, extra=(message.client, message.seq))
+        self._report("told_change", process, value=message.status, extra=(message.client, message.seq))
 
     def _must_fit(self, process: SimulatedProcess, target: int, message: PAGED) -> None:
         bytes_over = excess(message, self.page_bytes)
@@ -249,12 +249,12 @@ class SeenMessages:
             what = f"a {type(message).__name__} that is {bytes_over} bytes longer than a page"
             self._found("crash/page-too-long", f"{process.name} sent {what} may be", (process.name,))
 
-    # -- what arrives ---------------------------------------------------------------------------------------------------
+    # -- messages that arrive ------------------------------------------------------------------------------------------
 
     def arrived(self, process: SimulatedProcess, sender: Sender, message: AnyMessage) -> None:
         """The agent is about to handle the message."""
         kind = type(message)
-        if kind not in _UNASKED:
+        if kind not in _UNPROMPTED:
             process.heard_ns[sender[0]] = self.loop.now_ns
         hear = self._arrives.get(kind)
         if hear is not None:
@@ -266,7 +266,7 @@ class SeenMessages:
 
     def _hear_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
         process.led_ns = self.loop.now_ns
-        if sender[0] != process.teller:
+        if sender[0] != process.commit_source:
             self._note_commit_source(process, sender, message)
         if sender == self.processes[sender[0]].sender:
             process.led_by = (message.ballot, process.led_ns)
@@ -275,28 +275,30 @@ class SeenMessages:
         self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat | Learn
     ) -> None:
         """Track the peer that the agent would ask first for missing values."""
-        if sender[0] != process.teller:
-            process.teller = sender[0]
-            process.tellers += 1
+        if sender[0] != process.commit_source:
+            process.commit_source = sender[0]
+            process.commit_source_changes += 1
 
     def _hear_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
-        self._tell("request", process, extra=(message.command.client, message.command.seq))
+        self._report("request", process, extra=(message.command.client, message.command.seq))
 
     def _hear_change(self, process: SimulatedProcess, sender: Sender, message: ChangeMembers) -> None:
-        self._tell("heard_change", process, value=(message.add, message.remove), extra=(message.client, message.seq))
+        self._report("heard_change", process, value=(message.add, message.remove), extra=(message.client, message.seq))
 
     def _hear_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
-        told = (sender[0], message.checksum)
-        self._tell("heard_checksum", process, slot=message.slot, value=self._is_current_incarnation(sender), extra=told)
+        reported = (sender[0], message.checksum)
+        self._report(
+            "heard_checksum", process, slot=message.slot, value=self._is_current_incarnation(sender), extra=reported
+        )
 
     def _hear_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
         if sender[0] in self._learners and self._is_current_incarnation(sender):
-            self._tell("heard_snapshot", process, slot=message.durable, extra=sender[0])
+            self._report("heard_snapshot", process, slot=message.durable, extra=sender[0])
 
     def _hear_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
         behind = None if message.last or not message.votes else message.votes[-1].slot + 1
         since = None if message.since == NO_BALLOT else message.since
-        self._tell("heard_promise", process, message.ballot, message.start, since, (sender[0], behind))
+        self._report("heard_promise", process, message.ballot, message.start, since, (sender[0], behind))
 
     def _hear_vote(self, process: SimulatedProcess, sender: Sender, message: Accepted | Vote) -> None:
         self._on_heard_vote(
@@ -305,15 +307,15 @@ class SeenMessages:
 
     def _hear_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
         if self._is_current_incarnation(sender):
-            self._tell("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._is_fresh(process)))
+            self._report("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._is_fresh(process)))
 
     def _hear_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
-        self._tell("heard_applied", process, slot=message.slot)
+        self._report("heard_applied", process, slot=message.slot)
 
     def _hear_page(self, process: SimulatedProcess, sender: Sender, message: SnapshotPage) -> None:
-        self._tell("heard_page", process, slot=message.slot)
+        self._report("heard_page", process, slot=message.slot)
 
     def _hear_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
         if self._is_current_incarnation(sender):
-            self._tell("heard_cut", process, message.ballot, message.floor)
+            self._report("heard_cut", process, message.ballot, message.floor)
             self._report_what_is_wanted()

@@ -19,7 +19,7 @@ from harness.paxos.oracles.recall import RECOVERY_KINDS, Recall, Step
 from paxos_impl.node import Node
 
 BEHIND = {"installed": 3, "restored": 1}
-"""Steps after which an agent may be ahead of its files -> after how many of the next syncs a restart is tried."""
+"""The steps after which an agent's memory may be ahead of its files -> after how many of the next syncs a restart is tried."""
 ALL_UP_TO = 6
 """A restart is tried after each of this many first syncs that change the set of files, and then ever more rarely."""
 ONE_SYNC_IN = 64
@@ -38,13 +38,13 @@ class TrialRestarts:
         self.made = 0
         self._draw = Random(f"{seed}/rehearsals").random
         self._changes: dict[int, int] = {}
-        self._moved: dict[int, int] = {}
+        self._syncs_to_try: dict[int, int] = {}
         """Agent -> after how many of its next syncs a restart is tried."""
         self.handlers: dict[str, Handler] = {kind: self._listener(syncs) for kind, syncs in BEHIND.items()}
 
     def _listener(self, syncs: int) -> Handler:
         def on_step(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-            self._moved[agent] = syncs
+            self._syncs_to_try[agent] = syncs
 
         return on_step
 
@@ -53,8 +53,8 @@ class TrialRestarts:
         if process.disk_was_damaged:
             return False
         agent, changes = process.id, process.disk.name_syncs
-        if self._moved.get(agent, 0):
-            self._moved[agent] -= 1
+        if self._syncs_to_try.get(agent, 0):
+            self._syncs_to_try[agent] -= 1
             return True
         changed = self._changes.get(agent) != changes
         self._changes[agent] = changes

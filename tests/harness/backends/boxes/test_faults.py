@@ -14,7 +14,7 @@ from tests.harness.backends.boxes.conftest import Running
 Start = Callable[..., Running]
 
 
-def test_a_power_cut_takes_what_was_not_synced(start: Start) -> None:
+def test_power_cut_loses_unsynced_data(start: Start) -> None:
     run = start(nodes=2)
     run.ask("n1", "keep synced")
     run.ask("n1", "jot forgotten")
@@ -26,7 +26,7 @@ def test_a_power_cut_takes_what_was_not_synced(start: Start) -> None:
     assert run.ask("n2", "who").startswith("n2")
 
 
-def test_power_may_fail_where_there_is_none(start: Start) -> None:
+def test_power_cut_works_on_a_node_that_is_already_off(start: Start) -> None:
     run = start()
     run.ask("n1", "keep this")
     run.world.power_cut([0], "lost", seed=1)
@@ -35,7 +35,7 @@ def test_power_may_fail_where_there_is_none(start: Start) -> None:
     assert run.ask("n1", "kept") == "this"
 
 
-def test_a_wiped_disk_has_the_system_s_files_again(start: Start) -> None:
+def test_system_files_are_rewritten_after_a_wipe(start: Start) -> None:
     run = start()
     run.ask("n1", "keep this")
     run.world.kill([0])
@@ -44,7 +44,7 @@ def test_a_wiped_disk_has_the_system_s_files_again(start: Start) -> None:
     assert run.ask("n1", "kept") == "nothing"
 
 
-def test_clients_are_cut_off_from_one_node_and_heard_again(start: Start) -> None:
+def test_partition_between_clients_and_a_node_can_be_healed(start: Start) -> None:
     run = start(nodes=2)
     assert run.ask("n1", "who")
     params = fault_params(Fault("partition", at_ns=0))
@@ -55,7 +55,7 @@ def test_clients_are_cut_off_from_one_node_and_heard_again(start: Start) -> None
     assert run.ask("n1", "who")
 
 
-def test_poor_links_let_a_stream_through_and_are_counted(start: Start) -> None:
+def test_tcp_survives_lossy_links_and_affected_packets_are_counted(start: Start) -> None:
     """TCP hides loss and order from the program, not from the evidence."""
     run = start(nodes=2)
     run.ask("n1", "who")
@@ -71,7 +71,7 @@ def test_poor_links_let_a_stream_through_and_are_counted(start: Start) -> None:
     assert run.ask("n1", "who")
 
 
-def test_all_processes_of_a_program_stop_and_go_on(start: Start) -> None:
+def test_pause_and_resume_affect_all_processes_of_a_program(start: Start) -> None:
     run = start()
     run.ask("n1", "who")
     assert run.world.pause([0])["n1"]["state"] == "stopped"
@@ -81,7 +81,7 @@ def test_all_processes_of_a_program_stop_and_go_on(start: Start) -> None:
 
 
 @pytest.mark.parametrize("how", ["kill", "power"])
-def test_a_stopped_program_with_a_written_mapping_dies(start: Start, how: str) -> None:
+def test_paused_program_with_dirty_mmap_can_be_killed(start: Start, how: str) -> None:
     run = start()
     assert run.ask("n1", "map text") == "text"
     run.world.pause([0])
@@ -92,7 +92,7 @@ def test_a_stopped_program_with_a_written_mapping_dies(start: Start, how: str) -
 
 
 @pytest.mark.parametrize("kind", ["stutter", "hog"])
-def test_a_slowed_program_answers_all_the_same(start: Start, kind: str) -> None:
+def test_slowed_program_still_answers(start: Start, kind: str) -> None:
     run = start()
     run.ask("n1", "who")
     run.world.slow(0, kind, [0], fault_params(Fault(kind, at_ns=0)))

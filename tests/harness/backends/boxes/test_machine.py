@@ -33,7 +33,7 @@ def tried(before: str) -> Abilities:
     return msgspec.json.decode(done.stdout, type=Abilities)
 
 
-def test_all_is_found() -> None:
+def test_probe_finds_all_features_on_a_capable_machine() -> None:
     assert tried("") == Abilities()
 
 
@@ -45,19 +45,19 @@ def test_an_ordinary_user_needs_user_namespaces() -> None:
     assert f"sysctl -w user.{Path(MOST).name}=" in found.boxes
 
 
-def test_root_does_without_them() -> None:
+def test_root_needs_no_user_namespaces() -> None:
     assert tried(f"echo 0 > {MOST} &&") == Abilities()
 
 
 @pytest.mark.parametrize(("device", "name", "kind"), [("net/tun", "network", "TUN"), ("fuse", "disks", "FUSE")])
-def test_a_device_that_is_missing(device: str, name: str, kind: str) -> None:
+def test_missing_device_is_reported_with_advice(device: str, name: str, kind: str) -> None:
     found = tried(f"mount --bind /dev/null /dev/{device} &&")
     assert found.boxes == ""
     assert getattr(found, name).startswith(f"{kind}: ")
     assert f"/dev/{device}" in getattr(found, name)
 
 
-def test_without_devices_the_other_faults_go_on(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_process_faults_work_without_tun_and_fuse(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(world, "abilities", lambda: Abilities(network="no TUN: do this", disks="no FUSE: do that"))
     run = start(nodes=2)
     assert run.ask("n2", "jot this") == "done"
@@ -74,7 +74,7 @@ def test_without_devices_the_other_faults_go_on(start: Start, monkeypatch: pytes
     run.world.heal_everything()
 
 
-def test_a_closed_device_needs_permissions_also_in_a_container(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_inaccessible_device_gets_permission_advice_in_a_container(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(machine, "_in_container", lambda: True)
     monkeypatch.setattr(machine.os, "access", lambda *_: False)
     assert "chmod" in machine._device_advice("/dev/null", "null")

@@ -9,7 +9,7 @@ from collections.abc import Callable
 import psutil
 
 from tests.harness.backends.boxes.conftest import Running
-from tests.harness.backends.boxes.test_moments import next_event
+from tests.harness.backends.boxes.test_triggers import next_event
 
 Start = Callable[..., Running]
 

@@ -90,7 +90,7 @@ def test_private_directories_are_private_with_mounts_below(tmp_path: Path, inher
 
 
 @inside
-def test_only_full_isolation_protects_the_rest(tmp_path: Path) -> None:
+def test_only_full_isolation_makes_other_host_directories_read_only(tmp_path: Path) -> None:
     host = Host(tmp_path)
     mount("host", Path("/mnt"), "tmpfs")
     Path("/mnt/home").mkdir()

@@ -74,7 +74,7 @@ def network() -> Iterator[Network]:
     network.close()
 
 
-def test_packets_come_only_while_a_link_fault_is_on(network: Network) -> None:
+def test_packets_pass_the_switch_only_during_a_link_fault(network: Network) -> None:
     network.fault("drop", 0, 1, probability=0.0)
     assert network.detours == [True]
     network.send(N1, N2, "between nodes")
@@ -111,13 +111,13 @@ def test_each_link_fault_acts_on_packets_one_way(
     assert network.arrives(1) == ["healed"]
 
 
-def test_all_clients_are_one_end(network: Network) -> None:
+def test_all_clients_share_one_link_endpoint(network: Network) -> None:
     network.fault("partition", CLIENTS, 1)
     network.send(CLIENTS_ADDRESS, N2, "lost")
     network.send(CLIENTS_ADDRESS, N1, "through")
     assert network.arrives(1) == ["through"]
 
 
-def test_a_machine_is_taken_off_the_network_before_the_answer(network: Network) -> None:
+def test_switch_disconnects_a_machine_before_it_replies(network: Network) -> None:
     network.line.call("cut_cables", [N2])
     assert network.cut == [N2]

@@ -8,7 +8,7 @@ import pytest
 
 from harness.errors import UserError
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND, PlanError, Virtual, decode_plan, encode_plan
 from nemesis.port import LinkRule
 
@@ -62,7 +62,8 @@ def plans(tmp_path, habit="lines", attribute="", seeds=range(1)):
     file = tmp_path / f"store{len(list(tmp_path.iterdir()))}.py"
     file.write_text(SYSTEM.format(server=SERVER, habit=habit, attribute=attribute))
     return [
-        plan_for(Asked(str(file), seed=seed, duration_ns=SECOND, rate=60, kinds=(), virtual=True)) for seed in seeds
+        plan_for(PlanOptions(str(file), seed=seed, duration_ns=SECOND, rate=60, kinds=(), virtual=True))
+        for seed in seeds
     ]
 
 

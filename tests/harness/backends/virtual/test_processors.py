@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from harness.backends.contract import CannotRun
 from harness.errors import UserError
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND, Fault, decode_plan, encode_plan
 
 # The waiter counts its rounds, and the only thread that can end its loop is asleep.
@@ -165,7 +165,7 @@ def test_all_sources_agree_on_the_number_of_processors(new_cluster, count):
 
 
 def test_generated_plans_vary_the_processors_and_old_plans_keep_one():
-    plans = [plan_for(Asked("raft_kv", seed=seed, virtual=True)) for seed in range(20)]
+    plans = [plan_for(PlanOptions("raft_kv", seed=seed, virtual=True)) for seed in range(20)]
     assert {decode_plan(encode_plan(plan)).virtual.processors for plan in plans} == {1, 2, 4}
     assert decode_plan(b"{}").virtual.processors == 1
 
@@ -174,7 +174,7 @@ def test_a_system_chooses_its_processors(tmp_path):
     def plan_with(value):
         file = tmp_path / "chosen.py"
         file.write_text(f"from harness.systems import raft_kv\nclass Chosen(raft_kv.RaftKv): processors = {value}")
-        return plan_for(Asked(f"{file}:Chosen", seed=1, virtual=True))
+        return plan_for(PlanOptions(f"{file}:Chosen", seed=1, virtual=True))
 
     assert plan_with("(8,)").virtual.processors == plan_with("8").virtual.processors == 8
     with pytest.raises(UserError, match="processors"):
@@ -225,7 +225,7 @@ def test_a_thread_that_keeps_spinning_beside_others_is_named(cluster):
 @pytest.mark.parametrize("system", ["etcd", "zookeeper"])
 def test_a_server_with_four_processors_replays(virtual_time, tmp_path, system):
     try:
-        plan = plan_for(Asked(system, seed=1, duration_ns=SECOND, rate=30, kinds=(), virtual=True))
+        plan = plan_for(PlanOptions(system, seed=1, duration_ns=SECOND, rate=30, kinds=(), virtual=True))
         kill = Fault("kill", "agent:n2", at_ns=SECOND // 2, duration_ns=SECOND // 5)
         plan = replace(plan, faults=(kill,), virtual=replace(plan.virtual, processors=4))
         first = execute(plan, tmp_path, backend="virtual", report=False)

@@ -14,7 +14,7 @@ from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.errors import UserError
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
-from harness.runs.system_plan import Asked, plan_for
+from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.find import SHIPPED
 from nemesis.plan import SECOND, load_plan
 from tests.harness.runs.habits import plan_with
@@ -38,7 +38,7 @@ class Script(System):
 
 
 def plan(system=STORE, seconds=1, **asked):
-    return plan_for(Asked(system=str(system), seed=3, duration_ns=seconds * SECOND, rate=30.0, **asked))
+    return plan_for(PlanOptions(system=str(system), seed=3, duration_ns=seconds * SECOND, rate=30.0, **asked))
 
 
 def run(one, store, **options):

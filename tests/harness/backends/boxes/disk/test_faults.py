@@ -57,7 +57,7 @@ def test_a_killed_program_loses_nothing(tmp_path: Path) -> None:
 
 
 @inside
-def test_a_killed_program_leaves_what_it_wrote_through_a_mapping(tmp_path: Path) -> None:
+def test_mmap_writes_survive_a_kill(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     (disk.folder / "data").write_bytes(bytes(4096))
     ready, said = os.pipe()
@@ -79,7 +79,7 @@ def test_a_killed_program_leaves_what_it_wrote_through_a_mapping(tmp_path: Path)
 
 
 @inside
-def test_a_full_disk(tmp_path: Path) -> None:
+def test_full_disk_refuses_writes_with_enospc(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     (disk.folder / "log").write_bytes(b"there")
     disk.control.set_full(True)
@@ -96,7 +96,7 @@ def test_a_full_disk(tmp_path: Path) -> None:
 
 
 @inside
-def test_a_failed_sync_is_told_once_and_its_bytes_are_gone(tmp_path: Path) -> None:
+def test_failed_sync_is_reported_once_and_loses_its_data(tmp_path: Path) -> None:
     """The next sync succeeds: who just tries again has lost them."""
     disk = Disk(tmp_path)
     file = os.open(disk.folder / "log", os.O_RDWR | os.O_CREAT)
@@ -116,7 +116,7 @@ def test_a_failed_sync_is_told_once_and_its_bytes_are_gone(tmp_path: Path) -> No
 
 
 @inside
-def test_an_io_error_fails_so_many_changes_and_leaves_reads_alone(tmp_path: Path) -> None:
+def test_io_error_fails_the_given_number_of_writes_but_no_reads(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     os.chdir(disk.folder)
     file = os.open("log", os.O_RDWR | os.O_CREAT)
@@ -140,7 +140,7 @@ def test_an_io_error_fails_so_many_changes_and_leaves_reads_alone(tmp_path: Path
 
 
 @inside
-def test_slow_syncs_hold_up_nobody_else(tmp_path: Path) -> None:
+def test_slow_sync_does_not_block_other_operations(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     disk.control.slow_sync(3600 * 10**9)
     program = disk.program(lambda: append_and_sync(1))
@@ -157,7 +157,7 @@ def test_slow_syncs_hold_up_nobody_else(tmp_path: Path) -> None:
 
 
 @inside
-def test_damage_hits_what_was_synced(tmp_path: Path) -> None:
+def test_corruption_affects_synced_data(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     assert disk.control.corrupt("x") == {"nothing_to_damage": True}
     for name in ("old", "new"):
@@ -188,7 +188,7 @@ def test_a_wiped_disk_is_empty_and_works(tmp_path: Path) -> None:
 
 
 @inside
-def test_what_stood_in_the_folder_is_there_and_counts_as_synced(tmp_path: Path) -> None:
+def test_existing_files_are_imported_as_synced(tmp_path: Path) -> None:
     (tmp_path / "bytes" / "sub").mkdir(parents=True)
     (tmp_path / "bytes" / "sub" / "settings").write_text("x = 1")
     (tmp_path / "bytes" / "same").hardlink_to(tmp_path / "bytes" / "sub" / "settings")
@@ -199,7 +199,7 @@ def test_what_stood_in_the_folder_is_there_and_counts_as_synced(tmp_path: Path) 
 
 
 @inside
-def test_nobody_hangs_when_the_server_dies(tmp_path: Path) -> None:
+def test_programs_do_not_hang_when_the_disk_server_dies(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     disk.control.watch(["appended"])
     program = disk.program(lambda: append_and_sync(1))

@@ -36,7 +36,7 @@ def refused(code: int) -> Iterator[None]:
 
 
 @inside
-def test_files_and_folders(tmp_path: Path) -> None:
+def test_files_and_directories_can_be_created_and_removed(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     top = disk.folder
     (top / "a").mkdir()
@@ -58,7 +58,7 @@ def test_files_and_folders(tmp_path: Path) -> None:
 
 
 @inside
-def test_names_of_one_file(tmp_path: Path) -> None:
+def test_hard_and_symbolic_links_work(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     top = disk.folder
     (top / "file").write_bytes(b"x")
@@ -76,7 +76,7 @@ def test_names_of_one_file(tmp_path: Path) -> None:
 
 
 @inside
-def test_ways_to_rename(tmp_path: Path) -> None:
+def test_rename_variants_work(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     top = disk.folder
     (top / "a").write_bytes(b"A")
@@ -109,7 +109,7 @@ def test_a_file_lives_as_long_as_it_is_open(tmp_path: Path) -> None:
 
 
 @inside
-def test_room_and_sizes(tmp_path: Path) -> None:
+def test_allocation_and_file_sizes_work(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     file = os.open(disk.folder / "log", os.O_RDWR | os.O_CREAT)
     os.posix_fallocate(file, 0, 1 << 20)
@@ -125,7 +125,7 @@ def test_room_and_sizes(tmp_path: Path) -> None:
 
 
 @inside
-def test_ways_to_write(tmp_path: Path) -> None:
+def test_write_variants_work(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     path = disk.folder / "log"
     synced = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_DSYNC)
@@ -142,7 +142,7 @@ def test_ways_to_write(tmp_path: Path) -> None:
 
 
 @inside
-def test_mappings_of_memory(tmp_path: Path) -> None:
+def test_mmap_works(tmp_path: Path) -> None:
     """Readers as LMDB and RocksDB have them see what is written; what is written through a mapping comes with msync."""
     disk = Disk(tmp_path)
     file = os.open(disk.folder / "data", os.O_RDWR | os.O_CREAT)
@@ -162,7 +162,7 @@ def test_mappings_of_memory(tmp_path: Path) -> None:
 
 
 @inside
-def test_locks(tmp_path: Path) -> None:
+def test_file_locks_work(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     path = disk.folder / "lock"
     ours = path.open("wb")
@@ -180,7 +180,7 @@ def test_locks(tmp_path: Path) -> None:
 
 
 @inside
-def test_attributes(tmp_path: Path) -> None:
+def test_file_attributes_can_be_changed(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     top = disk.folder
     os.umask(0o027)
@@ -197,7 +197,7 @@ def test_attributes(tmp_path: Path) -> None:
 
 
 @inside
-def test_pipes_and_sockets(tmp_path: Path) -> None:
+def test_named_pipes_and_sockets_work(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     top = disk.folder
     os.mkfifo(top / "pipe")
@@ -210,7 +210,7 @@ def test_pipes_and_sockets(tmp_path: Path) -> None:
 
 
 @inside
-def test_a_long_folder_is_read_whole_while_it_changes(tmp_path: Path) -> None:
+def test_large_directory_is_listed_completely_while_it_changes(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     top = disk.folder
     for number in range(1500):
@@ -226,7 +226,7 @@ def test_a_long_folder_is_read_whole_while_it_changes(tmp_path: Path) -> None:
 
 
 @inside
-def test_many_threads(tmp_path: Path) -> None:
+def test_many_threads_can_use_the_disk_at_once(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     top = disk.folder
 

@@ -73,7 +73,7 @@ WORDS += ["rmdir", "unlink", "rename", "rename", "link", "symlink", "list", "sta
 
 @pytest.mark.parametrize("seed", range(4))
 @inside
-def test_the_same_as_a_real_folder(tmp_path: Path, seed: int) -> None:
+def test_random_operations_behave_as_on_a_real_directory(tmp_path: Path, seed: int) -> None:
     disk, draws = Disk(tmp_path), random.Random(seed)
     (tmp_path / "real").mkdir()
     actors = [Actor(disk.folder), Actor(tmp_path / "real")]
@@ -153,7 +153,7 @@ class Expected:
 
 @pytest.mark.parametrize("unsynced", ["lost", "kept", "torn", "scattered"])
 @inside
-def test_what_a_power_cut_leaves(tmp_path: Path, unsynced: str) -> None:
+def test_power_cut_after_random_operations_leaves_a_legal_state(tmp_path: Path, unsynced: str) -> None:
     disk, draws = Disk(tmp_path), random.Random(unsynced)
     for round_number in range(60):
         expected, files = Expected(), 0

@@ -87,7 +87,9 @@ def cut_everywhere(disk: Disk, pragmas: list[str], unsynced: str) -> list[tuple[
     ],
 )
 @inside
-def test_every_boundary(tmp_path: Path, pragmas: list[str], may_lose: int, unsynced: str) -> None:
+def test_sqlite_survives_a_power_cut_at_every_write_and_sync(
+    tmp_path: Path, pragmas: list[str], may_lose: int, unsynced: str
+) -> None:
     found = cut_everywhere(Disk(tmp_path), pragmas, unsynced)
     assert len(found) > 4 * COMMITS
     assert all(told - may_lose <= there <= told + 1 for told, there in found), found

@@ -27,7 +27,7 @@ def content(volume: Volume, name: bytes) -> bytes:
     return volume.read(inode, 0, inode.size)
 
 
-def test_appending_for_ever_needs_no_memory(volume: Volume) -> None:
+def test_endless_appends_use_bounded_memory(volume: Volume) -> None:
     log = make(volume, b"log")
     volume.sync(log)
     for _ in range(10_000):
@@ -37,7 +37,7 @@ def test_appending_for_ever_needs_no_memory(volume: Volume) -> None:
     assert content(volume, b"log") == b""
 
 
-def test_what_is_old_was_written_by_the_kernel(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_unsynced_writes_survive_power_loss(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
     now = [10**18]
     monkeypatch.setattr(module.time, "time_ns", lambda: now[0])
     log = make(volume, b"log")
@@ -49,7 +49,9 @@ def test_what_is_old_was_written_by_the_kernel(volume: Volume, monkeypatch: pyte
     assert content(volume, b"log") == b"a" * 10
 
 
-def test_the_oldest_overwritten_bytes_are_written_back(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oldest_overwrites_become_durable_beyond_the_undo_limit(
+    volume: Volume, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(module, "OLD_BYTES_MAX", 20_000)
     data = make(volume, b"data")
     volume.write(data, 0, b"." * 1000)
@@ -61,7 +63,7 @@ def test_the_oldest_overwritten_bytes_are_written_back(volume: Volume, monkeypat
     assert 70 < int(left[:3]) < 99 and left[3:] == b"-" * 997
 
 
-def test_names_and_removed_files_are_written_back(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_name_changes_become_durable_beyond_the_undo_limit(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "REMOVED_BYTES_MAX", 5000)
     for number in range(100):
         volume.write(make(volume, b"%d" % number), 0, b"x" * 1000)
@@ -74,7 +76,7 @@ def test_names_and_removed_files_are_written_back(volume: Volume, monkeypatch: p
     assert len(volume.top.entries) == 90
 
 
-def test_more_files_than_may_be_open(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_volume_holds_more_files_than_its_descriptor_limit(volume: Volume, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "OPEN_FILES_MAX", 4)
     files = [make(volume, b"%d" % number) for number in range(50)]
     for part in (b"one ", b"two"):
@@ -106,7 +108,7 @@ def test_a_sync_covers_only_what_was_changed_before_it_began(volume):
 
 
 @pytest.mark.parametrize("seed", range(150))
-def test_syncs_of_ranges_leave_what_a_page_cache_would(volume, seed):
+def test_range_syncs_match_a_page_cache_model(volume, seed):
     """The reference is a cache and a disk. A sync copies pages, and commits truncations."""
     draw, file, page = random.Random(seed), make(volume, b"file"), module.PAGE
     volume.sync(file)
@@ -141,7 +143,7 @@ def test_syncs_of_ranges_leave_what_a_page_cache_would(volume, seed):
     assert (file.size, content(volume, b"file")) == (len(disk), disk)
 
 
-def test_overlapping_io_errors_add_up_and_do_not_come_back(volume):
+def test_overlapping_io_error_faults_add_their_counts_once(volume):
     volume.fail_operations(2)
     assert volume.take_failure()
     volume.fail_operations(3)

@@ -193,7 +193,7 @@ def test_unexpected_process_exit_is_a_harness_error(tmp_path: Path) -> None:
         ("raise SystemExit(5)", "crash/SystemExit", "SystemExit: 5"),
     ],
 )
-def test_a_process_that_a_planted_bug_ends_is_a_crash(tmp_path: Path, ends: str, rule: str, told: str) -> None:
+def test_exit_caused_by_a_planted_bug_counts_as_a_crash(tmp_path: Path, ends: str, rule: str, told: str) -> None:
     (tmp_path / "bugs.py").write_text(
         "import os\n"
         "from paxos_impl.acceptor import Acceptor\n"
@@ -209,7 +209,7 @@ def test_a_process_that_a_planted_bug_ends_is_a_crash(tmp_path: Path, ends: str,
     assert run.violations[0].rule == rule and told in run.violations[0].sentence
 
 
-def test_its_directory_is_removed_also_after_an_error(memory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lockstep_directory_is_removed_after_an_error(memory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def broken(self: LockstepSimulation) -> None:
         assert list(memory.iterdir())
         raise HarnessFault("broken")

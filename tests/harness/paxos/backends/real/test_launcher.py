@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.same_code import ROOT
+from harness.backends.python_command import ROOT
 from harness.errors import UserError
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.real.launcher import Launcher
-from harness.paxos.backends.real.orders import Setup
+from harness.paxos.backends.real.messages import Setup
 from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, encode_plan
@@ -71,7 +71,7 @@ def test_non_linux_system_is_refused_before_creating_files(
     assert not list(tmp_path.iterdir())
 
 
-def test_a_system_that_leaves_orphans_is_refused(tmp_path: Path) -> None:
+def test_os_without_parent_death_signal_is_refused(tmp_path: Path) -> None:
     """As in a sandbox without prctl."""
     refuse = "import ctypes; ctypes.CDLL = lambda *_, **__: object()"
     (tmp_path / "sitecustomize.py").write_text(refuse)

@@ -52,7 +52,7 @@ def test_kept_mode_loses_nothing(files: RealFiles, panel: Panel) -> None:
 
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.parametrize("mode", ["torn", "garbled"])
-def test_torn_keeps_a_prefix_and_garbled_adds_noise_behind_what_was_synced(
+def test_torn_keeps_a_prefix_and_garbled_adds_noise_after_the_synced_data(
     files: RealFiles, panel: Panel, mode: str, seed: int
 ) -> None:
     files.create("log")

@@ -111,7 +111,7 @@ def test_long_frames_pass_small_sockets_whole_and_in_order(monkeypatch: pytest.M
         net.close()
 
 
-def test_a_frame_for_several_targets_meets_the_faults_of_each_link(net: Net) -> None:
+def test_multicast_frame_is_subject_to_the_faults_of_each_link(net: Net) -> None:
     a, b, c = net.join(0), net.join(1), net.join(2)
     net.line.call("add_links", [rule("partition", 0, 1)])
     message = prepare(1)
@@ -212,7 +212,7 @@ def test_delayed_frames_come_late_and_duplicated_ones_twice(net: Net) -> None:
     assert numbers(b, 2) == [2, 2]
 
 
-def test_clients_share_one_link_end_and_supervisor_has_none(net: Net) -> None:
+def test_clients_share_one_link_endpoint_and_control_frames_bypass_faults(net: Net) -> None:
     agent, client = net.join(0), net.join(CLIENT + 1)
     net.line.call("add_links", [rule("partition", 0, -1), rule("partition", -1, 0)])
     client.send_all([(0, prepare(1))])
@@ -229,5 +229,5 @@ def test_clients_share_one_link_end_and_supervisor_has_none(net: Net) -> None:
         client.queue.get_nowait()
 
 
-def test_an_unknown_order_is_answered_with_an_error(net: Net) -> None:
-    assert "unknown order" in net.line.call("dance")["error"]
+def test_unknown_command_is_answered_with_an_error(net: Net) -> None:
+    assert "unknown command" in net.line.call("dance")["error"]

@@ -53,15 +53,15 @@ def survive(seeds: range) -> Counter[str]:
     return Counter(row.deployment for row in rows)
 
 
-def test_fifty_schedules_break_nothing() -> None:
+def test_correct_paxos_passes_fifty_plans() -> None:
     assert survive(range(50)) == {"collapsed": 25, "classic": 25}
 
 
 @pytest.mark.slow
-def test_six_hundred_schedules_break_nothing() -> None:
+def test_correct_paxos_passes_six_hundred_plans() -> None:
     assert survive(range(1000, 1600)) == {"collapsed": 300, "classic": 300}
 
 
 @pytest.mark.nightly
-def test_ten_thousand_schedules_break_nothing() -> None:
+def test_correct_paxos_passes_ten_thousand_plans() -> None:
     assert survive(range(1000, 11_000)) == {"collapsed": 5000, "classic": 5000}

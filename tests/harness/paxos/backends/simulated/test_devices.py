@@ -55,7 +55,9 @@ def test_a_clock_without_faults_shows_the_runs_time() -> None:
     ),
     ahead=st.integers(0, 10**9),
 )
-def test_a_deadline_has_come_when_the_clock_shows_it(changes: list[tuple[int, int, float]], ahead: int) -> None:
+def test_deadline_converts_to_the_time_at_which_a_skewed_clock_reaches_it(
+    changes: list[tuple[int, int, float]], ahead: int
+) -> None:
     clock, now_ns = SimulatedClock(), 0
     for later, jump_ns, rate in changes:
         now_ns += later
@@ -207,7 +209,7 @@ def test_synced_truncation_is_permanent() -> None:
     assert disk.read("a") == b"old"
 
 
-def test_a_full_disk_takes_half_of_an_append() -> None:
+def test_append_to_a_full_disk_writes_half_of_the_data() -> None:
     disk = half_synced()
     disk.full = True
     with pytest.raises(OSError, match="no space left"):

@@ -40,7 +40,7 @@ def test_member_change_works_in_lockstep() -> None:
     assert run_in_lockstep(replacement()).digest == simulate(replacement()).digest
 
 
-def test_plans_with_changes_of_members_run_clean() -> None:
+def test_plans_with_membership_changes_pass() -> None:
     for seed in range(4):
         assert simulate(generate("members", seed)).violations == []
 

@@ -8,7 +8,7 @@ from paxos_impl.messages import Command, Learn, PastVote, Promise, SnapshotPage
 ONE = (Command(1, 1, 1, "write", "k", "v" * 100),)
 
 
-def test_a_page_may_hold_one_value_more_than_fits() -> None:
+def test_page_may_exceed_the_limit_by_its_last_value() -> None:
     assert excess(Learn(1, (ONE,) * 2, 9), 150) == 0
     assert excess(Learn(1, (ONE,) * 3, 9), 150) > 0
 

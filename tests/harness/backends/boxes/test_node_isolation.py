@@ -83,7 +83,7 @@ def test_nothing_starts_if_the_host_cannot_be_protected(
 
 
 @pytest.mark.parametrize("disks", ["", "no FUSE"])
-def test_a_folder_has_a_plain_path_wherever_the_run_is_stored(
+def test_data_folder_path_has_no_special_characters_wherever_the_run_is_stored(
     start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: str
 ) -> None:
     monkeypatch.setattr(world, "abilities", lambda: Abilities(disks=disks))

@@ -102,7 +102,7 @@ def test_heal_completes_when_delayed_messages_have_arrived() -> None:
     assert SECOND + 200 * MILLISECOND < run.healed_ns <= SECOND + 310 * MILLISECOND
 
 
-def test_deaf_leader_that_keeps_leading_is_detected() -> None:
+def test_leader_that_receives_nothing_but_keeps_leading_is_detected() -> None:
     mutant = plant(find("E20"))
     rules = {one.rule for one in world(DEAF_LEADER, parts=mutant).run().violations}
     assert "liveness/no-progress" in rules

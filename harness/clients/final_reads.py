@@ -18,7 +18,7 @@ from harness.consistency_levels import WEAK, level_of
 from harness.systems.system import serves_cluster
 from harness.workloads.workload import Request
 
-AGAIN_S = 0.1
+RETRY_S = 0.1
 CATCH_UP_S = 3.0
 """How long a write that no node returns is waited for. One that another node returns gets half the system's recovery time."""
 ANSWERS = "answers"
@@ -27,12 +27,12 @@ WHOLE_CLUSTER = "the cluster"
 """A placeholder for the node name, if clients choose their node themselves."""
 
 
-class LastReads:
+class FinalReads:
     def __init__(self, clients: BlackBoxClients, keys: Collection[Any] | None = None) -> None:
-        """``keys``: ask only for these."""
+        """If ``keys`` is given, read only those."""
         self.clients = clients
-        places = range(clients.plan.workload.clients)
-        per_client = [clients.workload.last(place) for place in places]
+        indexes = range(clients.plan.workload.clients)
+        per_client = [clients.workload.last(index) for index in indexes]
         same = all(requests == per_client[0] for requests in per_client)
         self._requests = per_client[0] if same else [one for requests in per_client for one in requests]
         if keys is not None:
@@ -41,28 +41,28 @@ class LastReads:
         self._states = dict.fromkeys(names, "asked")
         self._current: set[int] = set()
         """The requests, by index, to which some node gave an up-to-date answer."""
-        self._whole: dict[str, list[Any]] = {}
+        self._complete: dict[str, list[Any]] = {}
         """The answers of the nodes that returned everything that was acknowledged."""
         for number, name in enumerate(names):
-            threading.Thread(target=self._ask, args=(name, number), daemon=True).start()
+            threading.Thread(target=self._read_all, args=(name, number), daemon=True).start()
 
     def states(self) -> dict[str, str]:
         """Node -> answered, answers, refuses, asked (no answer yet), or the last error of its client."""
         return dict(self._states)
 
     def whole(self) -> bool:
-        """Whether every node holds everything, so that waiting would change nothing."""
-        answers = list(self._whole.values())
+        """Whether every node returned every acknowledged value, so that waiting would change nothing."""
+        answers = list(self._complete.values())
         differ = self.clients.workload.final_reads_agree and any(one != answers[0] for one in answers)
         return len(answers) == len(self._states) - list(self._states.values()).count("refuses") and not differ
 
-    def _ask(self, name: str, number: int) -> None:
-        client = self.clients.visitor(number)
-        asked_before: Request | None = None
+    def _read_all(self, name: str, number: int) -> None:
+        client = self.clients.extra_client(number)
+        previous: Request | None = None
         empty = False
         answers = []
         for request in self._requests:
-            if request == asked_before and empty:
+            if request == previous and empty:
                 continue  # the container has been emptied
             while True:
                 type_, error, answer = self.clients.ask(client, request, time.monotonic_ns())
@@ -70,8 +70,8 @@ class LastReads:
                     self._states[name] = ANSWERS
                     break
                 self._states[name] = "refuses" if client.declined else error
-                time.sleep(AGAIN_S)
-            asked_before, empty = request, answer is None
+                time.sleep(RETRY_S)
+            previous, empty = request, answer is None
             answers.append(answer)
         system, workload = self.clients.system, self.clients.workload
         weak = level_of(workload.model, workload.level, system.consistency) in WEAK
@@ -79,7 +79,7 @@ class LastReads:
             self._await_catch_up(client, answers)
         with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
             if answers and workload.is_complete(answers):
-                self._whole[name] = answers
+                self._complete[name] = answers
         self._states[name] = "answered"
         close(client.connection)
 
@@ -91,7 +91,7 @@ class LastReads:
             limit_s = recovery_s / 2 if self._current.issuperset(behind) else min(CATCH_UP_S, recovery_s / 2)
             if waited_s >= limit_s:
                 return
-            time.sleep(min(max(2 * AGAIN_S, waited_s), limit_s - waited_s))
+            time.sleep(min(max(2 * RETRY_S, waited_s), limit_s - waited_s))
             for index in list(behind):
                 type_, _, answer = self.clients.ask(client, self._requests[index], time.monotonic_ns())
                 if type_ != "ok":

@@ -10,7 +10,7 @@ from nemesis.plan import Plan
 
 
 @pytest.mark.parametrize(("answers", "whole"), [([5, 9, 12], True), ([5, 9, 9], False), ([0], False)])
-def test_last_reads_are_waited_for_as_long_as_answers_come(answers: list[int], whole: bool) -> None:
+def test_final_reads_continue_while_answers_arrive(answers: list[int], whole: bool) -> None:
     """``answers``: how many there are after each stretch of waiting; the last of three is the end of the queue."""
     run = BlackBoxProcedure.__new__(BlackBoxProcedure)
     waited: list[int] = []

@@ -23,7 +23,7 @@ def declines(error: BaseException) -> bool:
     )
 
 
-class Declining:
+class FollowerErrors:
     """Learns how followers decline: from the errors of nodes that have never served the function that was asked for."""
 
     def __init__(self) -> None:
@@ -31,7 +31,7 @@ class Declining:
         self._usual: set[str] = set()
 
     def learn(self, node: int, function: str, error: BaseException | None) -> None:
-        """``error`` None: the operation succeeded."""
+        """Record an outcome. ``error`` is None if the operation succeeded."""
         if error is None:
             self._served.add((node, function))
         elif (node, function) not in self._served and not isinstance(error, (ConnectionError, TimeoutError, EOFError)):
@@ -42,5 +42,5 @@ class Declining:
 
 
 def _signature(error: BaseException) -> str:
-    """Its type and text without the numbers, which name keys, nodes or terms."""
+    """Return the error's type and text without numbers, which name keys, nodes or terms."""
     return re.sub(r"\d+", "", f"{type(error).__name__}: {error}")[:80]

@@ -1,7 +1,7 @@
 """The messages between the harness and its launcher, over one SOCK_SEQPACKET pair.
 
-The harness gets its connection to the switchboard as a descriptor with ``Started``. Orders to agents and clients, and their
-reports, pass through the switchboard as frames from and to ``CONTROL_ADDRESS``: lists that begin with a word.
+The harness gets its connection to the switchboard as a descriptor with ``Started``. Commands to agents and clients, and
+their reports, pass through the switchboard as frames from and to ``CONTROL_ADDRESS``: lists that begin with a word.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Started(msgspec.Struct, frozen=True, tag=True):
 
 
 class Exited(msgspec.Struct, frozen=True, tag=True):
-    """A child is dead and reaped. ``code``: its exit code, or minus the signal that killed it."""
+    """A child has exited. ``code`` is its exit code, or minus the signal that killed it."""
 
     role: Role
     address: int
@@ -46,14 +46,14 @@ class Exited(msgspec.Struct, frozen=True, tag=True):
 
 
 class Failed(msgspec.Struct, frozen=True, tag=True):
-    """The launcher could not do what was asked."""
+    """The launcher could not carry out a request."""
 
     text: str
 
 
-Order = Setup | Spawn
+Request = Setup | Spawn
 Notice = Started | Exited | Failed
 encode = msgspec.msgpack.Encoder().encode
 decode_setup = msgspec.msgpack.Decoder(Setup).decode
-decode_order = msgspec.msgpack.Decoder(Spawn).decode
+decode_request = msgspec.msgpack.Decoder(Spawn).decode
 decode_notice = msgspec.msgpack.Decoder(Notice).decode

@@ -27,12 +27,12 @@ def assertion(condition):
     ],
     ids=["with a helper", "daemon with a helper", "daemon"],
 )
-def test_other_processes_do_not_excuse_a_crash(tmp_path, backend, start, end, how):
+def test_crash_is_detected_although_other_processes_of_the_node_survive(tmp_path, backend, start, end, how):
     found = violations(results_of(tmp_path, backend, f"{start}after_first_write()\n{end}"))
     assert how in found["crash/unprovoked"]
 
 
-def test_assertions_survive_a_child_that_truncates_the_file_and_those_of_clients_count(tmp_path, backend):
+def test_assertions_of_nodes_and_clients_survive_file_truncation(tmp_path, backend):
     server = f"""
 def record(line):
     fd = os.open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], os.O_RDWR | os.O_CREAT)
@@ -55,7 +55,7 @@ serve()
     assert check.stats["reached"] == {"always: is True": 1}
 
 
-def test_lines_that_c_would_buffer_are_checked(tmp_path, backend):
+def test_output_that_libc_would_buffer_is_checked(tmp_path, backend):
     server = "import ctypes\nfor value in b'a', b'b': ctypes.CDLL(None).printf(b'slot 1 holds %s\\n', value)\nserve()"
     assert "agreement/two-values" in violations(results_of(tmp_path, backend, server, AGREEMENT))
 
@@ -79,7 +79,7 @@ input()
     assert results.verdict == "PASS", results.sentence
 
 
-def test_a_system_can_do_without_a_terminal(tmp_path, backend):
+def test_system_can_run_without_a_terminal(tmp_path, backend):
     server = "assert not os.isatty(1) and os.environ['PYTHONUNBUFFERED']\nserve()"
     assert results_of(tmp_path, backend, server, "terminal = False").verdict == "PASS"
 

@@ -24,7 +24,7 @@ def test_each_node_has_a_machine_of_its_own(start: Start) -> None:
     assert run.ask("n3", "who").split()[::3] == ["n3", "127.0.0.1"]
 
 
-def test_what_nodes_write_into_common_places_only_they_see(start: Start) -> None:
+def test_writes_to_temporary_directories_are_private_to_each_node(start: Start) -> None:
     run = start(nodes=2)
     assert run.ask("n1", "scratch one") == "one"
     assert run.ask("n2", "scratch two") == "two"
@@ -34,7 +34,7 @@ def test_what_nodes_write_into_common_places_only_they_see(start: Start) -> None
     assert not Path(echo.SCRATCH).exists()
 
 
-def test_a_killed_program_is_refused_and_comes_back_with_its_disk(start: Start, notes: list[Any]) -> None:
+def test_killed_program_refuses_connections_and_restarts_with_its_disk(start: Start, notes: list[Any]) -> None:
     run = start()
     assert run.ask("n1", "jot this") == "done"
     assert run.world.kill([0])["n1"]["state"] == "gone"
@@ -46,7 +46,7 @@ def test_a_killed_program_is_refused_and_comes_back_with_its_disk(start: Start, 
     assert notes == []
 
 
-def test_a_program_in_the_background_dies_with_all_it_started(start: Start, notes: list[Any]) -> None:
+def test_kill_ends_a_daemonized_program_and_its_descendants(start: Start, notes: list[Any]) -> None:
     class Forking(Echo):
         def command(self, *about: Any) -> list[str]:
             return [*super().command(*about), "fork"]
@@ -63,7 +63,7 @@ def test_a_program_in_the_background_dies_with_all_it_started(start: Start, note
     assert not any(process.is_running() and process.status() != psutil.STATUS_ZOMBIE for process in members)
 
 
-def test_a_program_that_ends_by_itself_is_noted_with_its_last_words(start: Start, notes: list[Any]) -> None:
+def test_unexpected_exit_is_recorded_with_the_last_output(start: Start, notes: list[Any]) -> None:
     class Failing(Echo):
         def command(self, *about: Any) -> list[str]:
             return ["sh", "-c", "echo no such option >&2; exit 3"]
@@ -73,7 +73,7 @@ def test_a_program_that_ends_by_itself_is_noted_with_its_last_words(start: Start
     assert notes == [("exit", ("n1",), {"code": 3, "said": "no such option"})]
 
 
-def test_a_bug_that_it_admits_is_found_above_a_stack_trace(start: Start, notes: list[Any]) -> None:
+def test_bug_line_is_found_above_a_stack_trace(start: Start, notes: list[Any]) -> None:
     class Admitting(Echo):
         bug_line = "BUG"
 
@@ -84,13 +84,13 @@ def test_a_bug_that_it_admits_is_found_above_a_stack_trace(start: Start, notes: 
     assert notes[0][2]["bug"] == "BUG: not locked"
 
 
-def test_an_order_may_be_long(start: Start) -> None:
+def test_start_request_may_exceed_the_message_size(start: Start) -> None:
     run = start()
     helper = run.world.run_in_clients_box(echo.tell_length, "x" * 3_000_000)
     assert helper.queue.get(timeout=30) == b"3000000"
 
 
-def test_clocks_are_told_as_not_supported(start: Start) -> None:
+def test_clock_faults_are_reported_as_unsupported(start: Start) -> None:
     run = start()
     assert run.world.unsupported["clock_jump"] == NO_CLOCKS
     with pytest.raises(NotSupported, match="clock"):

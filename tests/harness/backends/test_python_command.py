@@ -6,10 +6,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness.backends.same_code import ROOT, python
+from harness.backends.python_command import ROOT, python
 
 
-def test_a_folder_of_the_same_name_where_it_was_started_is_not_taken_for_it(tmp_path: Path) -> None:
+def test_subprocess_ignores_a_harness_directory_in_the_working_directory(tmp_path: Path) -> None:
     for package in ("harness", "paxos_impl", "nemesis"):
         (tmp_path / package).mkdir()
         (tmp_path / package / "__init__.py").write_text("raise SystemExit('other code')")
@@ -19,4 +19,4 @@ def test_a_folder_of_the_same_name_where_it_was_started_is_not_taken_for_it(tmp_
     ours = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert (ours.returncode, ours.stderr) == (0, "")
     assert "agreement" in ours.stdout
-    assert Path(ROOT, "harness", "backends", "same_code.py").exists()
+    assert Path(ROOT, "harness", "backends", "python_command.py").exists()

@@ -1,8 +1,7 @@
-"""The ``processes`` backend: agents as operating-system processes behind the nemesis's port.
+"""The ``processes`` backend: it runs each agent of the built-in Paxos as an operating-system process.
 
-Rules
-* An agent counts as up, and can be faulted, only after it has reported in.
-* Events that arrive while waiting for something else stay in ``events`` until they are taken.
+* An agent counts as up, and can be faulted, only after its first report.
+* Events that arrive during a wait for something else stay in ``events`` until they are handled.
 * Evidence is observed: exit codes from the launcher, states from /proc, counts from the switchboard and the file port.
 * An agent that stopped by itself stays down until it is restarted, and its exit is noted in the record.
 """
@@ -25,7 +24,7 @@ from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, Member, RealTimeBackend, Step
 from harness.paxos.backends.real.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.real.launcher import Launcher
-from harness.paxos.backends.real.orders import Exited, Failed, Setup, Started
+from harness.paxos.backends.real.messages import Exited, Failed, Setup, Started
 from harness.paxos.backends.real.power import cut_power, flip_byte, wipe
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.draws import stream
@@ -41,10 +40,10 @@ from paxos_impl.process.host import EXIT_MEANINGS, EXIT_RECORD, EXIT_STOPPED, EX
 from paxos_impl.process.panel import PANEL_BYTES, WATCH_BITS, Word
 
 START_S = 60.0
-"""Longest wait for a process to start and report in."""
+"""How long a process may take to start and send its first report."""
 DEATH_S = RealTimeBackend.death_s
 OPERATOR_S = 30.0
-"""The longest wait for the operator to acknowledge an order."""
+"""How long the operator may take to acknowledge a command."""
 DISK_OPERATIONS = ("set_full", "sync_error", "slow_sync", "wipe", "corrupt")
 CLIENT_PROCESSES_MAX = 2
 CLIENTS_PER_PROCESS = 64
@@ -56,7 +55,7 @@ def client_processes(plan: Plan) -> int:
 
 
 class _Member(Member):
-    """``ready``: it has reported in."""
+    """``ready`` is set at its first report."""
 
     def __init__(self, id_: int, name: str, role: str) -> None:
         super().__init__(id_, name, role)
@@ -68,8 +67,8 @@ class _Member(Member):
         return self.ready and self.alive
 
 
-class RealWorld(RealTimeBackend[_Member]):
-    """Implements ``contract.Backend``. ``plan``: in real time; ``data``: where the agents keep their logs."""
+class ProcessesBackend(RealTimeBackend[_Member]):
+    """Implements ``contract.Backend``. ``plan`` is scaled to real time, and ``data`` is where the agents keep their logs."""
 
     switch_log = "switchboard.log"
 
@@ -79,15 +78,15 @@ class RealWorld(RealTimeBackend[_Member]):
         self.data = data
         self.progress: dict[int, dict[str, Any]] = {}
         """Client address -> what it reported last."""
-        self.client_addresses = tuple(FIRST_CLIENT_ADDRESS + place for place in range(client_processes))
-        self._operator_said: dict[int, Evidence] = {}
+        self.client_addresses = tuple(FIRST_CLIENT_ADDRESS + index for index in range(client_processes))
+        self._operator_reports: dict[int, Evidence] = {}
         """Fault -> the operator's last report."""
-        self._founders = agents_playing(plan, "acceptor")
+        self._initial_voters = agents_playing(plan, "acceptor")
         self._clocks: dict[int, dict[int, tuple[int, float]]] = {}
         self._damaged: set[int] = set()
         """Agents whose disk was corrupted."""
         self._clients_alive: set[int] = set()
-        self._orders = 0
+        self._commands = 0
         size = PANEL_BYTES * len(self._members)
         self._memory_fd = os.memfd_create("panels")
         os.ftruncate(self._memory_fd, size)
@@ -109,10 +108,10 @@ class RealWorld(RealTimeBackend[_Member]):
         launcher = self._launcher
         return None if launcher is None else launcher.process.pid
 
-    # -- life of the run ----------------------------------------------------------------------------------------------
+    # -- lifecycle -----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Start all processes and wait until every agent has reported in. Raises BackendError."""
+        """Start all processes, and wait for every agent's first report. Raises BackendError."""
         for member in self._members:
             (self.data / member.name).mkdir(parents=True, exist_ok=True)
             (self.data / member.name / FIRST_MARKER).touch()
@@ -192,8 +191,8 @@ class RealWorld(RealTimeBackend[_Member]):
         if notice.role == "client":
             self._clients_alive.discard(notice.address)
             if notice.code != EXIT_STOPPED:
-                said = _how_it_ended(notice.code, client_log(self.directory, notice.address))
-                raise BackendError(f"client process {notice.address} {said}")
+                description = _how_it_ended(notice.code, client_log(self.directory, notice.address))
+                raise BackendError(f"client process {notice.address} {description}")
             return
         member = self._members[notice.address]
         if notice.incarnation != member.incarnation:
@@ -211,7 +210,7 @@ class RealWorld(RealTimeBackend[_Member]):
             self.progress[source], self.silent_probes = content[1], 0
             return
         if content[0] == "operator":
-            self._operator_said[content[1]] = content[2]
+            self._operator_reports[content[1]] = content[2]
             return
         member = self._members[source]
         if incarnation != member.incarnation:
@@ -227,17 +226,16 @@ class RealWorld(RealTimeBackend[_Member]):
     # -- clients ------------------------------------------------------------------------------------------------------
 
     def order_clients(self, word: str) -> None:
-        """start, mark, stop, read_back or finish."""
-        self._orders += 1
+        self._commands += 1
         for address in self.client_addresses:
-            self._order(address, word, self._orders)
+            self._send_command(address, word, self._commands)
         if word == "finish":
             self._wait(lambda: not self._clients_alive, DEATH_S)
 
     def client_totals(self) -> dict[str, int] | None:
-        """Sums over the client processes; None until each has reported since the last order."""
+        """Return the sums over the client processes; None until each has reported since the last command."""
         reports = [self.progress.get(address, {}) for address in self.client_addresses]
-        if any(report.get("order") != self._orders for report in reports):
+        if any(report.get("order") != self._commands for report in reports):
             return None
         totals: dict[str, int] = {}
         for report in reports:
@@ -245,7 +243,7 @@ class RealWorld(RealTimeBackend[_Member]):
                 totals[name] = totals.get(name, 0) + count
         return totals
 
-    # -- what agents tell ---------------------------------------------------------------------------------------------
+    # -- the agents' events and state ----------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
         """Hold agents at exactly these events. ``would_forget`` is not available on this backend."""
@@ -271,10 +269,10 @@ class RealWorld(RealTimeBackend[_Member]):
         for member in self._members:
             if member.up:
                 member.expected_to_die = True
-                self._order(member.id, "stop")
+                self._send_command(member.id, "stop")
         self._wait(lambda: not any(member.up for member in self._members), DEATH_S, for_system=True)
 
-    # -- the port -----------------------------------------------------------------------------------------------------
+    # -- process faults ------------------------------------------------------------------------------------------------
 
     def leader(self) -> int | None:
         led = [(self._panels[member.id].words[Word.LED_NS], member.id) for member in self._members if member.up]
@@ -325,30 +323,30 @@ class RealWorld(RealTimeBackend[_Member]):
     # -- members ------------------------------------------------------------------------------------------------------
 
     def _votes(self, member: _Member) -> bool:
-        """According to the agent that knows of the latest change."""
+        """Ask the agent that knows of the latest membership change."""
         if member.role != "replica":
             return True
         words = max((panel.words for panel in self._panels), key=lambda words: words[Word.MEMBERS_SINCE])
         known = words[Word.MEMBERS]
-        return bool(known >> member.id & 1) if known else member.id in self._founders
+        return bool(known >> member.id & 1) if known else member.id in self._initial_voters
 
     def change_members(self, fault: int, changes: list[MemberChange]) -> Evidence:
-        return self._tell_operator("change_members", fault, [[change.add, change.remove] for change in changes])
+        return self._ask_operator("change_members", fault, [[change.add, change.remove] for change in changes])
 
     def end_change(self, fault: int) -> Evidence:
-        return self._tell_operator("end_change", fault)
+        return self._ask_operator("end_change", fault)
 
-    def _tell_operator(self, word: str, fault: int, *rest: Any) -> Evidence:
+    def _ask_operator(self, word: str, fault: int, *rest: Any) -> Evidence:
         """The operator is in the first client process."""
-        self._operator_said.pop(fault, None)
-        self._order(self.client_addresses[0], word, self._orders, fault, *rest)
-        if not self._wait(lambda: fault in self._operator_said, OPERATOR_S):
+        self._operator_reports.pop(fault, None)
+        self._send_command(self.client_addresses[0], word, self._commands, fault, *rest)
+        if not self._wait(lambda: fault in self._operator_reports, OPERATOR_S):
             raise BackendError(f"the operator has not answered within {OPERATOR_S:g} s; see {self.directory / 'logs'}")
-        return self._operator_said.pop(fault)
+        return self._operator_reports.pop(fault)
 
     # -- links --------------------------------------------------------------------------------------------------------
 
-    def _order(self, address: int, *content: Any) -> None:
+    def _send_command(self, address: int, *content: Any) -> None:
         assert self._proxy is not None
         try:
             self._proxy.order(address, *content)
@@ -448,7 +446,7 @@ def _meaning(code: int) -> str:
 
 
 def _how_it_ended(code: int, path: Path) -> str:
-    """The meaning of the exit code, with the process's last output and its log file."""
+    """Describe an exit, with the process's last output and its log file."""
     words = _last_line(path)
     return f"{_meaning(code)}: {words} ({path})" if words else _meaning(code)
 
@@ -465,4 +463,4 @@ def _wait_readable(sources: tuple[Any, ...], timeout_s: float) -> None:
     poll.poll(timeout_s * 1000)
 
 
-_: type[Backend] = RealWorld  # mypy checks the contract
+_: type[Backend] = ProcessesBackend  # mypy checks the contract

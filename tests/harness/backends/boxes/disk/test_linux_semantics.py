@@ -107,7 +107,7 @@ def test_an_asynchronous_write_with_o_dsync_can_fail(tmp_path: Path) -> None:
 
 
 @inside
-def test_a_disk_that_nobody_releases_goes_on_by_itself(tmp_path: Path) -> None:
+def test_unreleased_hold_expires(tmp_path: Path) -> None:
     server.HOLD_S = 0.05
     disk = Disk(tmp_path)
     disk.control.watch(["appended"])
@@ -118,7 +118,7 @@ def test_a_disk_that_nobody_releases_goes_on_by_itself(tmp_path: Path) -> None:
 
 
 @inside
-def test_a_full_host_disk_is_an_error_of_the_harness_and_no_fault(tmp_path: Path) -> None:
+def test_full_host_disk_is_a_harness_error(tmp_path: Path) -> None:
     (tmp_path / "bytes").mkdir()
     mount("small", tmp_path / "bytes", "tmpfs", options="size=64k")
     disk = Disk(tmp_path)

@@ -31,7 +31,7 @@ def test_power_fails_between_a_write_and_its_sync(start: Start) -> None:
     assert run.ask("n1", "kept") == "old"
 
 
-def test_power_fails_behind_a_sync_that_nobody_heard_of(start: Start) -> None:
+def test_power_can_fail_after_a_sync_but_before_it_returns(start: Start) -> None:
     run = start()
     run.world.watch(["synced"])
     assert run.ask("n1", "keep new", timeout_s=0.3) == "TimeoutError"
@@ -43,7 +43,7 @@ def test_power_fails_behind_a_sync_that_nobody_heard_of(start: Start) -> None:
     assert run.ask("n1", "kept") == "new"
 
 
-def test_a_killed_program_does_not_wait_for_a_disk_that_stands_still(start: Start) -> None:
+def test_killed_program_exits_although_its_disk_is_held(start: Start) -> None:
     run = start()
     run.world.watch(["appended"])
     run.ask("n1", "jot this", timeout_s=0.3)
@@ -51,7 +51,7 @@ def test_a_killed_program_does_not_wait_for_a_disk_that_stands_still(start: Star
     assert run.world.kill([0])["n1"]["state"] == "gone"
 
 
-def test_a_line_of_the_output_is_a_moment(start: Start) -> None:
+def test_log_line_fires_a_trigger_event(start: Start) -> None:
     run = start(nodes=2)
     run.world.watch(["said:marked"])
     run.ask("n1", "say nothing of note")
@@ -62,7 +62,7 @@ def test_a_line_of_the_output_is_a_moment(start: Start) -> None:
     assert not run.world.events
 
 
-def test_a_program_that_prints_without_end_fills_nothing(start: Start, tmp_path: Path) -> None:
+def test_endless_output_keeps_the_log_bounded(start: Start, tmp_path: Path) -> None:
     class Flood(Echo):
         def command(self, node: Node, cluster: Cluster) -> list[str]:
             much = (

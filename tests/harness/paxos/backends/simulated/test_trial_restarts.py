@@ -49,7 +49,7 @@ def test_trial_restarts_do_not_affect_a_correct_run(seed: int) -> None:
     assert world.loop.now_ns == without.loop.now_ns
 
 
-def test_forgetful_checkpoint_is_found_without_a_planned_crash() -> None:
+def test_checkpoint_that_loses_state_is_found_without_a_planned_crash() -> None:
     """A replica whose snapshot is told before it is durable: nothing is lost until the power fails just then."""
     plan = with_bug(BASE, "N09")
     found = simulate(plan, stop_at_first=True)
@@ -67,7 +67,7 @@ def test_lockstep_tries_the_same_restarts(tmp_path: Path, monkeypatch: pytest.Mo
     assert there.digest == here.digest
 
 
-def test_agent_that_could_not_restart_counts_as_forgetting() -> None:
+def test_failed_trial_restart_fires_the_would_forget_trigger() -> None:
     plan = with_bug(msgspec.structs.replace(BASE, final_power_cut=False), "S24")
     assert any(row.fault == 0 and row.edge == "begin" for row in simulate(plan).faults)
 

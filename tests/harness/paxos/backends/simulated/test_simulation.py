@@ -46,7 +46,7 @@ def evidence(run_: SimulatedRun, kind: str, edge: str = "begin") -> dict[str, An
 
 
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
-def test_a_calm_run_serves_its_clients_and_ends_well(deployment: Deployment) -> None:
+def test_run_without_faults_serves_its_clients_and_passes(deployment: Deployment) -> None:
     calm = run(deployment=deployment)
     assert calm.violations == []
     assert calm.commands > 60
@@ -142,7 +142,7 @@ def test_wiped_disk_can_fill_up_and_be_freed() -> None:
     assert run(lost, full).violations == []
 
 
-def test_nobody_is_blamed_if_a_majority_lost_its_disks() -> None:
+def test_no_liveness_violation_if_a_majority_lost_its_disks() -> None:
     """What was chosen may be gone, and nobody can be let in any more."""
     faults = [
         Fault("wipe", f"agent:{name}", at_ns=400 * MILLISECOND, duration_ns=10 * MILLISECOND) for name in ("r0", "r1")
@@ -154,7 +154,7 @@ def test_nobody_is_blamed_if_a_majority_lost_its_disks() -> None:
     assert events(wiped, "rejoined") == []
 
 
-def test_damage_below_what_was_durable_stops_the_agent_at_its_restart() -> None:
+def test_corrupted_durable_data_stops_the_agent_at_its_restart() -> None:
     stops = 0
     for seed in range(12):
         damaged = run(
@@ -172,7 +172,7 @@ def test_damage_below_what_was_durable_stops_the_agent_at_its_restart() -> None:
 @pytest.mark.parametrize(
     ("kind", "params"), [("clock_jump", {"offset_ns": 150 * MILLISECOND}), ("clock_drift", {"rate": 1.3})]
 )
-def test_a_wrong_clock_breaks_nothing(kind: str, params: dict[str, Any]) -> None:
+def test_clock_fault_causes_no_violation(kind: str, params: dict[str, Any]) -> None:
     assert (
         run(Fault(kind, "agent:r0", at_ns=300 * MILLISECOND, duration_ns=200 * MILLISECOND, params=params)).violations
         == []

@@ -67,7 +67,7 @@ def mean_ns(plan: Plan) -> float:
 
 
 @pytest.mark.parametrize("price", [name for name in Costs.__struct_fields__ if name.endswith(("_ns", "_kb"))])
-def test_each_price_makes_clients_wait_longer(price: str) -> None:
+def test_each_cost_increases_client_latency(price: str) -> None:
     plan = msgspec.structs.replace(
         SHORT, workload=msgspec.structs.replace(SHORT.workload, value_bytes=1000), limits=Limits(snapshot_every=5)
     )
@@ -93,7 +93,7 @@ def test_time_scale_raises_costs_but_not_the_slowdown_factor() -> None:
     assert (costs.slower, costs.message_ns, costs.link_bytes_per_second) == (3.0, 10_000, 12_500_000)
 
 
-def test_a_negative_price_is_refused() -> None:
+def test_negative_cost_is_refused() -> None:
     with pytest.raises(PlanError, match=r"costs\.message_ns: must be finite and not negative, not -1"):
         decode_plan(b'{"costs": {"message_ns": -1}}')
 

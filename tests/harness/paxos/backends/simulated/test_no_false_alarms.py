@@ -49,7 +49,7 @@ def test_wait_on_a_slow_clock_is_not_an_idle_violation() -> None:
         assert rules([*lost, slow], seed, duration_ns=3500 * MS, workload=load) == []
 
 
-def test_late_heartbeats_of_a_restarted_leader_still_count_for_unaware_agents() -> None:
+def test_old_heartbeats_count_for_agents_unaware_of_the_leaders_restart() -> None:
     late: dict[str, Parameter] = {"delay_ns": 930 * MS, "jitter_ns": 0, "way": "out", "peer": "r1"}
     faults = [
         Fault("clock_jump", "agent:r0", at_ns=0, duration_ns=100 * MS, params={"offset_ns": 200 * MS}),

@@ -12,7 +12,7 @@ import uuid
 from pathlib import Path
 
 KILLS = int(os.environ.get("KILLS", "4"))
-"""By hand: KILLS=100 pytest tests/harness/backends/boxes/test_nothing_left.py"""
+"""By hand: KILLS=100 pytest tests/harness/backends/boxes/test_cleanup.py"""
 LATEST_S = 2.0
 WAIT_S = 30.0
 
@@ -29,7 +29,7 @@ def marked(mark: str) -> list[str]:
     return found
 
 
-def test_a_killed_harness_leaves_nothing(tmp_path: Path) -> None:
+def test_killed_harness_leaves_no_process_or_mount(tmp_path: Path) -> None:
     mounts = Path("/proc/self/mountinfo").read_text()
     seen: set[str] = set()
     for number in range(KILLS):
