@@ -15,7 +15,7 @@ from nemesis.storm.memory import QUIET, STEADY
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.strikes import ERRORS
 
-CALM, LAGGING, ISOLATED = "no background", "lagging minority", "isolated leader"
+CALM, LAGGING, ISOLATED, DEAF = "no background", "lagging minority", "isolated leader", "deaf leader"
 DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "starve", "hold", "clock_drift")
 
 
@@ -32,16 +32,24 @@ def lagging_minority(episode: Episode) -> None:
 
 
 def isolated_leader(episode: Episode) -> None:
-    """The leader is on the small side of a partition. Usually it does not know yet when the stimulus begins."""
-    side = [LEADER, *episode.minority[1:]] if episode.chance(0.5) else [LEADER]
-    way = episode.choose("shape around the leader", {"isolate": 3.0, "deaf": 2.5, "mute": 1.0})
-    shape: Parameters = {"shape": way} if way == "isolate" else {"shape": "one_way", "direction": way}
-    if way != "deaf" and episode.chance(0.25):  # it has been replaced already
-        episode.take_away(group(side), UNTIL_CLOSED, "partition", shape, at_ns=-episode.span(1, 1.3))
-    elif way == "deaf":  # it may never be replaced, since the others still hear it
-        episode.take_away(group(side), episode.span(0.3, 1), "partition", shape, at_ns=-episode.instant())
+    """The leader is on the small side of a partition, or nobody hears it. Usually it does not know yet when the stimulus
+    begins."""
+    side = group([LEADER, *episode.minority[1:]] if episode.chance(0.5) else [LEADER])
+    shape: Parameters = {"shape": "one_way", "direction": "mute"} if episode.chance(0.25) else {"shape": "isolate"}
+    if episode.chance(0.25):  # it has been replaced already
+        episode.take_away(side, UNTIL_CLOSED, "partition", shape, at_ns=-episode.span(1, 1.3))
     else:
-        episode.replace(group(side), episode.beats(0.3, 1), "partition", at_ns=-episode.instant(), shape=shape)
+        episode.replace(side, episode.beats(0.3, 1), "partition", at_ns=-episode.instant(), shape=shape)
+
+
+def deaf_leader(episode: Episode) -> None:
+    """The leader's requests take effect, but the replies are lost or late. It may never be replaced, since it is heard."""
+    length_ns, at_ns = episode.span(0.4, 1), -episode.instant() // 8
+    if episode.kind("partition", "delay") == "delay":
+        late: Parameters = {"delay_ns": min(length_ns, LONGEST_NS), "way": "in"}
+        episode.add("delay", LEADER, length_ns, at_ns=at_ns, params=late)
+    else:
+        episode.add("partition", LEADER, length_ns, at_ns=at_ns, params={"shape": "one_way", "direction": "deaf"})
 
 
 def cut_links(episode: Episode) -> None:
@@ -111,7 +119,8 @@ class Background(msgspec.Struct, frozen=True):
 BACKGROUNDS = {
     CALM: Background(lambda _: None, 5.0, (), nodes=1),
     LAGGING: Background(lagging_minority, 2.0, OUTAGES, nodes=3, takes_minority=True),
-    ISOLATED: Background(isolated_leader, 1.2, ("partition",), nodes=3, takes_minority=True),
+    ISOLATED: Background(isolated_leader, 0.8, ("partition",), nodes=3, takes_minority=True),
+    DEAF: Background(deaf_leader, 0.8, ("partition", "delay"), nodes=3, takes_minority=True),
     "cut links": Background(cut_links, 1.2, ("partition", "drop"), nodes=3),
     "late links": Background(late_links, 1.8, ("delay",)),
     "failing disk": Background(failing_disk, 1.0, ERRORS, nodes=1),

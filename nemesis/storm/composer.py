@@ -9,7 +9,7 @@ from nemesis.aliases import LEADER
 from nemesis.draws import weighted
 from nemesis.sites import CODE
 from nemesis.storm import stimuli
-from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS, ISOLATED, LAGGING
+from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS, DEAF, ISOLATED, LAGGING
 from nemesis.storm.episode import BACKGROUND, CRASHES, FOLLOW_UP, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
 from nemesis.storm.memory import LINES_KNOWN, PLAYED, QUIET, STEADY, SURGE
@@ -35,7 +35,7 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     """Write an episode, and return the name of its follow-up. ``action``: the stimulus must be this action, on this node."""
     at_lines = not action and _crashes_at_lines(episode)
     name = episode.stimulus = f"{ACTION} {action[0]}" if action else STEADY if at_lines else _choose_stimulus(episode)
-    stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.5)
+    stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.6)
     surveyed = name in episode.knowledge.known.observed
     alone = stimulus.alone if surveyed else 0.6
     if episode.enumerating or at_lines:
@@ -149,11 +149,9 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
     }
     if episode.stimulus == ELECTION:
         weights.pop(ISOLATED, None)
-    elif episode.stimulus.startswith(ACTION):  # an action is hardest when its subject or the leader is out of reach
-        weights = {
-            name: weight * (4 if name == ISOLATED else 3 if name == LAGGING and not episode.strike else 1)
-            for name, weight in weights.items()
-        }
+    elif episode.stimulus.startswith(ACTION):  # an action is hardest when its requests or their replies are lost
+        factors = {ISOLATED: 4.0, DEAF: 7.0, LAGGING: 1.0 if episode.strike else 2.5}
+        weights = {name: weight * factors.get(name, 1.0) for name, weight in weights.items()}
     if episode.enumerating:  # the site must be reached
         weights = {name: weight for name, weight in weights.items() if name in (CALM, LAGGING)}
     if LAGGING in weights:

@@ -162,7 +162,8 @@ def action(episode: Episode, name: str) -> None:
     """An operator acts on the subject. Another action may overlap it, on a node of its own."""
     episode.add("action", episode.subject, episode.beats(0.6, 1.2), params={"name": name})
     episode.window_ns = episode.patience_ns = episode.beat_ns // 8
-    episode.burst(episode.beats(0.4, 0.8), at_ns=episode.beats(0.005, 0.05))
+    lead_ns = episode.beats(0.1, 0.25) if episode.chance(0.7) else 0  # usually it meets a system that is at work
+    episode.burst(lead_ns + episode.beats(0.4, 0.8), at_ns=-lead_ns)
     if episode.chance(0.25):
         episode.add("action", episode.pick(episode.nodes), episode.beats(0.6, 1.2), at_ns=episode.beats(0.003, 0.5))
 
