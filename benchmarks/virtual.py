@@ -103,9 +103,9 @@ def _call_us(count: int) -> float:
             try:
                 tracer.begin(Setup(0, directory, "/", (("n1", "10.77.0.1"),), {}, {}, ()))
                 loop = f"import ctypes\ncall = ctypes.CDLL(None).{call}\nfor _ in range({count}): call(0)"
-                reply = tracer.call("start", 0, Program("", (sys.executable, "-S", "-c", loop), {}, "n1.1.log", 0, 0))
-                tracer.call("run", reply.now_ns + 1000 * SECOND, frozenset())
-                used_s.append(tracer.call("finish", f"{directory}/data").result["processor_s"])
+                tracer.simulation.start(0, Program("", (sys.executable, "-S", "-c", loop), {}, "n1.1.log", 0, 0))
+                tracer.simulation.run(tracer.reply.now_ns + 1000 * SECOND, frozenset())
+                used_s.append(tracer.simulation.finish(f"{directory}/data")["processor_s"])
             finally:
                 tracer.close()
     return float(used_s[0] - used_s[1]) / count * 1e6

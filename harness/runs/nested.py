@@ -16,7 +16,7 @@ from harness.backends.contract import BackendError
 from harness.backends.registry import BACKENDS
 from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.launcher import Tracer
-from harness.backends.virtual.messages import BOOT_NS, Setup
+from harness.backends.virtual.messages import BOOT_NS, Descriptor, Setup
 from harness.backends.virtual.nodes import inherited_environment
 from harness.backends.virtual.support import must_be_supported
 from harness.ipc.seq_queue import SeqQueue
@@ -55,10 +55,10 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
     try:
         tracer.begin(Setup(plan.seed, str(directory), str(Path.cwd()), (), {}, environment, ()))
         call = pickle.dumps((_carry_out, (encode_plan(plan), backend, str(directory), adaptive)))
-        reply = tracer.call("start_helper", "harness", call, descriptor=far.fileno())
-        while not any(ended.first for ended in reply.ended):
-            reply = tracer.call("run", reply.now_ns + SECOND, frozenset())
-        facts = tracer.call("finish", str(directory / "data")).result
+        tracer.simulation.start_helper("harness", call, Descriptor(far.fileno()))
+        while not any(ended.first for ended in tracer.reply.ended):
+            tracer.simulation.run(tracer.reply.now_ns + SECOND, frozenset())
+        facts = tracer.simulation.finish(str(directory / "data"))
         errors, refusal = pickle.loads(near.get(block=False))
     except queue.Empty:
         raise BackendError(f"the run has ended without a result; see {directory / 'logs' / 'harness.log'}") from None
@@ -69,7 +69,7 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
     if refusal is not None:
         raise refusal
     programs = hashes([*facts["programs"], *system_used(plan).arguments])
-    return errors, facts | {"programs": programs, "virtual_s": round((reply.now_ns - BOOT_NS) / 1e9, 3)}
+    return errors, facts | {"programs": programs, "virtual_s": round((tracer.reply.now_ns - BOOT_NS) / 1e9, 3)}
 
 
 def _carry_out(line: SeqQueue, plan_text: bytes, backend: str, place: str, adaptive: bool) -> None:

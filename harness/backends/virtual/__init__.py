@@ -5,6 +5,7 @@ thread. When all threads wait, time jumps to the next timer. The programs run in
 talks to the tracer through ``backend.py``.
 
     backend.py      the harness's side: implements the backend contract
+    remote.py       the typed proxy through which it calls the tracer
     launcher.py     keeps a warm process that forks one tracer for each run
     simulation.py   the tracer's side of the contract: nodes, faults, clients
     scheduler.py    virtual time, timers, and the choice of the next thread

@@ -1,4 +1,4 @@
-"""The backend `virtual`, as a run sees it. It implements ``contract.BlackBoxBackend`` by calling a tracer process.
+"""The harness's side of the backend `virtual`. It implements ``contract.BlackBoxBackend`` by calling a tracer process.
 
 The clients' reports are read only at multiples of ``GRID_NS``. So what the harness knows at a given virtual time does not
 depend on the steps in which it got there, and a stored plan replays exactly.
@@ -27,8 +27,9 @@ from harness.backends.virtual.code_sites import CodeSites
 from harness.backends.virtual.fingerprint import hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
 from harness.backends.virtual.launcher import Tracer
-from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Setup
+from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Descriptor, Request, Setup
 from harness.backends.virtual.nodes import FOR_CLIENTS, VirtualNode, inherited_environment, padded
+from harness.backends.virtual.remote import remote_simulation
 from harness.backends.virtual.support import must_be_supported
 from harness.clients.context import call_in_context
 from harness.clients.processes import ask_nodes, replace_node, run_load
@@ -41,15 +42,14 @@ from harness.systems.find import located
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of, system_used
 from harness.systems.system import asks_leader, replaces_nodes
-from nemesis.faults import DISK_COUNTERS, KINDS, Parameter, beyond_disks, steps_as
-from nemesis.faults.disks import DiskCondition, DiskSteps
+from nemesis.faults import KINDS, Parameter, beyond_disks
 from nemesis.plan import MILLISECOND, SECOND, Plan, Virtual, encode_plan, members
 from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.sites import Sighting
 
 GRID_NS = 50 * MILLISECOND
 REPLACE_S = 10.0
-"""How long a system is asked again to replace a node."""
+"""How long the system's ``replace`` hook is retried."""
 NO_SUCH_FAULT = "only the built-in Paxos has this fault"
 
 
@@ -63,8 +63,9 @@ class VirtualBackend:
         self.start_date = plan.virtual.start_date
         self._roles = dict(members(plan.cluster))
         self.cluster = make_cluster(self.system, list(self._roles), node_address, FOLDERS)
+        self._simulation = simulation = remote_simulation(self._call)
         self._nodes = [
-            VirtualNode(node, self.system, self.cluster, self.directory, self._call) for node in self.cluster.nodes
+            VirtualNode(one, self.system, self.cluster, self.directory, simulation) for one in self.cluster.nodes
         ]
         self.events: deque[WatchedEvent] = deque()
         self.clients = ClientProcesses(self.system, self.cluster, self.directory, self._wait)
@@ -74,11 +75,11 @@ class VirtualBackend:
         self._steps = 0
         self._watched: frozenset[str] = frozenset()
         self._helpers: list[Helper] = []
-        self._links_on: set[int] = set()
+        self._link_faults: set[int] = set()
         self._injected: set[int] = set()
         self._facts: dict[str, Any] = {}
         self._inspection = INSPECTION.get()
-        self._code = CodeSites(OwnCode(self.system.include_code, self.system.exclude_code), self._call)
+        self._code = CodeSites(OwnCode(self.system.include_code, self.system.exclude_code), simulation.breakpoints)
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
@@ -105,49 +106,51 @@ class VirtualBackend:
         for node in self._nodes:
             node.container = in_images.get(node.name)
         self._tracer = Tracer(tuple(self.system.packages))
-        self._tracer.answer = self._code.answer
+        self._tracer.answer = self._code.points_for
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
         used = system_used(self.plan)  # a replay from elsewhere gives the clients their original directory
         file = Path(used.name.partition(".py")[0] + ".py")
         working_directory = Path.cwd() if located(file, used) == file.absolute() else used.directory
-        setup = Setup(
-            self.plan.seed, str(self.directory), str(working_directory), nodes, events, dict(os.environ), trace
-        )
         until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
         roots = {name: container.root for name, container in in_images.items()}
         names = {node.name: hostnames(self.system, node) for node in self.cluster.nodes}
-        self._tracer.begin(setup._replace(virtual=until_load, roots=roots, hostnames=names))
+        paths = str(self.directory), str(working_directory)
+        self._tracer.begin(
+            Setup(self.plan.seed, *paths, nodes, events, dict(os.environ), trace, until_load, roots, names)
+        )
         for name, seen in self.restart([node.number for node in self._nodes]).items():
             if "error" in seen:
                 raise BackendError(f"{name} did not start: {seen['error']}")
 
-    def _call(self, name: str, *arguments: Any, descriptor: int | None = None) -> Any:
+    def _call(self, request: Request) -> Any:
+        """Send a call of ``_simulation`` to the tracer, and process the events and exits that happened during it."""
         if self._tracer is None:
             raise BackendError("the tracer has ended")
         try:
-            reply = self._tracer.call(name, *arguments, descriptor=descriptor)
+            self._tracer.call(request)
         except BaseException:
             self._close_tracer()
             raise
+        reply = self._tracer.reply
         self._now_ns = reply.now_ns
         self._steps += 1
         self.events += (WatchedEvent(node, kind, 0, 0) for node, kind in reply.events if kind)
-        for ended in reply.ended if name != "finish" else ():
+        for ended in reply.ended:
             if ended.node >= 0:
-                self._nodes[ended.node].hear(ended, self.note)
+                self._nodes[ended.node].on_process_end(ended, self.note)
             elif ended.first:
                 self._helpers[int(ended.program.rpartition("-")[2])].exit_code = ended.code
         return reply.result
 
     def stop_agents(self) -> None:
-        """Nothing is checked after this, so ``close`` simply kills them."""
+        """Nothing is checked after this call, so ``close`` simply kills the nodes."""
 
     def close(self) -> None:
         try:
             if self._tracer is not None:
                 self._code.write_coverage(self.directory)
-                self._facts = self._call("finish", str(self._data))
+                self._facts = self._simulation.finish(str(self._data))
         finally:
             self._close_tracer()
             for helper in self._helpers:
@@ -164,7 +167,7 @@ class VirtualBackend:
 
     @property
     def heartbeats(self) -> int:
-        self._steps += self._frozen or self._code.reading  # a person may look for as long as they like
+        self._steps += self._frozen or self._code.reading  # neither debugging nor a large binary is a stall
         return self._steps + (0 if (tracer := self._tracer) is None else tracer.heartbeats)
 
     def facts(self) -> Mapping[str, Any]:
@@ -176,9 +179,9 @@ class VirtualBackend:
     # -- time ---------------------------------------------------------------------------------------------------------
 
     def start_clock(self) -> None:
-        self._code.must_know_sites(self.plan)
-        self._call("start_clock")
-        self._call("network.configure", self.plan.virtual)
+        self._code.validate_sites(self.plan)
+        self._simulation.start_clock()
+        self._simulation.network.configure(self.plan.virtual)
         self.started_ns, self._clock_runs = self._now_ns, True
 
     def now_ns(self) -> int:
@@ -194,12 +197,12 @@ class VirtualBackend:
             if self.now_ns() >= stop_ns:
                 self._freeze()
             until_ns = min(until_ns, self.started_ns + stop_ns)
-        self._call("run", until_ns, self._watched)
+        self._simulation.run(until_ns, self._watched)
         if self._now_ns >= grid_ns:
-            self._hear_clients()
+            self._poll_clients()
 
     def _wait(self, done: Callable[[], bool], timeout_s: float) -> bool:
-        """Triggers do not fire meanwhile."""
+        """Let time pass until ``done()`` or the timeout. Triggers do not fire meanwhile."""
         until_ns = self._now_ns + int(timeout_s * SECOND)
         watched, self._watched = self._watched, frozenset()
         while not done() and self._now_ns < until_ns:
@@ -209,7 +212,7 @@ class VirtualBackend:
 
     def _freeze(self) -> None:
         assert self._tracer is not None
-        description = describe_frozen(self._tracer.pid, self._call("freeze"), self.now_ns())
+        description = describe_frozen(self._tracer.pid, self._simulation.freeze(), self.now_ns())
         self._frozen = True
         try:
             self._inspection.frozen(description)
@@ -222,7 +225,7 @@ class VirtualBackend:
         self._code.watch(self._watched)
 
     def sites_seen(self) -> list[Sighting]:
-        return list(self._call("scheduler.sites.sites_seen"))
+        return self._simulation.scheduler.sites.sites_seen()
 
     def survey_code(self, skip: Collection[str] | None) -> None:
         """From now on, note when each node first reaches each of its own lines, except the sites in ``skip``. None ends it."""
@@ -245,7 +248,7 @@ class VirtualBackend:
     # -- clients ------------------------------------------------------------------------------------------------------
 
     def run_in_clients_box(self, function: Callable[..., object], *arguments: object) -> Helper:
-        """A traced process that calls ``function(queue, *arguments)``. What it prints is in logs/clients-N.log."""
+        """Start a traced process that calls ``function(queue, *arguments)``. Its output goes to logs/clients-N.log."""
         near, far = SeqQueue.pair()
         helper = Helper(len(self._helpers), near)
         self._helpers.append(helper)
@@ -254,13 +257,13 @@ class VirtualBackend:
             if "PATH" in context.environment:
                 context.environment["PATH"] = padded(context.environment["PATH"])
             call = pickle.dumps((call_in_context, (context, function, *arguments)))
-            helper.pid = self._call("start_helper", f"clients-{helper.number}", call, descriptor=far.fileno())
+            helper.pid = self._simulation.start_helper(f"clients-{helper.number}", call, Descriptor(far.fileno()))
         finally:
             far.close()
         return helper
 
     def _plan_for_clients(self) -> bytes:
-        """Without what shrinking and replaying change, which must not move a single byte in the clients' memory."""
+        """The plan without the fields that shrinking and replay change, so that the clients' memory layout stays the same."""
         return encode_plan(
             msgspec.structs.replace(self.plan, faults=(), storm=None, duration_ns=SECOND, name="run", virtual=Virtual())
         )
@@ -287,7 +290,7 @@ class VirtualBackend:
     def client_report(self) -> dict[str, Any]:
         return self.clients.report
 
-    def _hear_clients(self) -> None:
+    def _poll_clients(self) -> None:
         for leader in self.clients.poll_probe():
             if self._nodes[leader].up:
                 self.note("leader", (self._nodes[leader].name,), {"asked_ns": self._now_ns})
@@ -313,31 +316,29 @@ class VirtualBackend:
         return written_to_image(self._tracer.pid if self._tracer else None, SCRATCH / name)
 
     def listening(self, name: str) -> list[tuple[str, int]]:
-        return list(self._call("listening", list(self._roles).index(name)))
+        return self._simulation.listening(list(self._roles).index(name))
 
     def sync_disks(self) -> None:
-        self._call("sync_disks")
+        self._simulation.sync_disks()
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
-        return dict(self._call("change_disk", list(self._roles).index(name), "count"))
+        return self._simulation.disk_counts(list(self._roles).index(name))
 
-    def _having(self, agents: Iterable[int], process: str = "") -> list[VirtualNode]:
+    def _select(self, agents: Iterable[int], process: str = "") -> list[VirtualNode]:
         return [self._nodes[one] for one in agents if not process or process in self._nodes[one].parts]
 
     def kill(self, agents: list[int]) -> Evidence:
         return self.kill_process(agents, "")
 
     def kill_process(self, agents: list[int], process: str) -> Evidence:
-        nodes = self._having(agents, process)
-        evidence = {
-            node.name: {"state": "gone"} for node in nodes if any(part.alive for part in node.selected(process))
-        }
+        nodes = self._select(agents, process)
+        evidence = {node.name: {"state": "gone"} for node in nodes if node.runs(process)}
         for node in nodes:
             node.kill(process)
         return evidence
 
     def restart(self, agents: list[int]) -> Evidence:
-        nodes = self._having(agents)
+        nodes = self._select(agents)
         self.kill([node.number for node in nodes if node.up and node.stopping])
         evidence = {node.name: seen for node in nodes if node.up and (seen := node.revive())}
         down = [node for node in nodes if not node.up]
@@ -348,7 +349,7 @@ class VirtualBackend:
         return self.clients.after_restart(evidence)
 
     def _replace(self, lost: VirtualNode) -> Evidence:
-        """A node with an empty disk becomes a new member of the cluster, if there still is one."""
+        """Add a wiped node to the cluster as a new member, unless all nodes were wiped."""
         lost.node = msgspec.structs.replace(lost.node, replaces=not all(node.wiped for node in self._nodes))
         if not lost.node.replaces or not replaces_nodes(self.system):
             return {}
@@ -361,7 +362,7 @@ class VirtualBackend:
 
     def restart_process(self, agents: list[int], process: str) -> Evidence:
         evidence: Evidence = {}
-        for node in self._having(agents, process):
+        for node in self._select(agents, process):
             up, node.parts[process].kept_down = node.up and not node.stopping, False
             evidence |= {node.name: seen} if up and (seen := node.revive()) else {}
         return self.clients.after_restart(evidence)
@@ -373,25 +374,19 @@ class VirtualBackend:
         return self.pause_process(agents, "", False)
 
     def pause_process(self, agents: list[int], process: str, on: bool) -> Evidence:
-        nodes = [node for node in self._having(agents, process) if any(part.alive for part in node.selected(process))]
+        nodes = [node for node in self._select(agents, process) if node.runs(process)]
         for node in nodes:
-            self._call("pause", node.number, process or None, on)
+            self._simulation.pause(node.number, process or None, on)
         return {node.name: {"state": "stopped" if on else "running"} for node in nodes}
 
     def terminate(self, agents: list[int], process: str = "", upgrade: bool = False) -> Evidence:
-        evidence: Evidence = {}
-        for node in self._having(agents, process):
-            node.node = msgspec.structs.replace(node.node, upgrades=node.node.upgrades + upgrade)
-            node.expect_end(process)
-            if any(part.alive for part in node.selected(process)):
-                self._call("terminate", node.number, process or None)
-                evidence[node.name] = {"signal": "SIGTERM"}
-        return evidence
+        nodes = self._select(agents, process)
+        return {node.name: {"signal": "SIGTERM"} for node in nodes if node.terminate(process, upgrade)}
 
     def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
         parts = {
             node: [part for part in node.selected(process) if part.expected_to_die]
-            for node in self._having(agents, process)
+            for node in self._select(agents, process)
         }
         self._wait(lambda: not any(part.alive for some in parts.values() for part in some), within_ns / 1e9)
         late = [node for node, some in parts.items() if any(part.alive for part in some)]
@@ -400,67 +395,41 @@ class VirtualBackend:
         return evidence | {node.name: {"killed_after_grace": True} for node in late}
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
-        evidence: Evidence = {}
-        for node in self._having(agents):
-            node.expect_end("")
-            evidence[node.name] = {"state": "gone"} | self._call(
-                "cut_power", node.number, unsynced, f"{seed}/{node.name}"
-            )
-        return evidence
+        return {node.name: node.cut_power(unsynced, seed) for node in self._select(agents)}
 
     # -- links, disks, clocks and scheduling --------------------------------------------------------------------------
 
     def add_links(self, rules: list[LinkRule]) -> Evidence:
-        self._links_on.update(rule.fault for rule in rules)
-        return dict(self._call("network.links.add", rules))
+        self._link_faults.update(rule.fault for rule in rules)
+        return self._simulation.network.links.add(rules)
 
     def remove_links(self, fault: int) -> Evidence:
-        self._links_on.discard(fault)
-        return dict(self._call("network.links.remove", fault))
+        self._link_faults.discard(fault)
+        return self._simulation.network.links.remove(fault)
 
     def links_so_far(self, fault: int) -> Evidence:
-        return dict(self._call("network.links.so_far", fault))
+        return self._simulation.network.links.so_far(fault)
 
     def network(self) -> Evidence:
-        return dict(self._call("traffic"))
+        return self._simulation.traffic()
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         if why := self.unsupported_kinds().get(kind):
             raise NotSupported(why)
-        steps = steps_as(kind, DiskSteps)
-        evidence: Evidence = {}
-        for node in self._having(agents):
-            if isinstance(steps, DiskCondition):
-                node.conditions.add(fault, steps, params)
-                self._call("change_disk", node.number, steps.operation, node.conditions.total(steps.operation))
-                evidence[node.name] = {
-                    "armed": kind,
-                    "so_far": self._call("change_disk", node.number, "count")[steps.counter],
-                }
-            else:
-                node.wiped |= steps.operation == "wipe"
-                arguments = (f"{seed}/{node.name}", params.get("record") == "newest")
-                evidence[node.name] = self._call("change_disk", node.number, steps.operation, *arguments)
-        return evidence
+        return {node.name: node.disk_fault(fault, kind, params, seed) for node in self._select(agents)}
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        evidence: Evidence = {}
-        for node in self._having(agents):
-            if operation := node.conditions.remove(fault):
-                self._call("change_disk", node.number, operation, node.conditions.total(operation))
-            counts = self._call("change_disk", node.number, "count")
-            evidence[node.name] = {name: counts[name] for name in DISK_COUNTERS if name in counts}
-        return evidence
+        return {node.name: node.heal_disk(fault) for node in self._select(agents)}
 
     def interfere(
         self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
     ) -> Evidence:
         self._injected.add(fault)
-        return dict(self._call("inject", fault, operation, agents, params, seed))
+        return self._simulation.inject(fault, operation, agents, params, seed)
 
     def stop_interfering(self, fault: int) -> Evidence:
         self._injected.discard(fault)
-        self._call("undo", fault)
+        self._simulation.undo(fault)
         return {}
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
@@ -485,13 +454,13 @@ class VirtualBackend:
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
         self.watch(())
         self.events.clear()
-        for fault in sorted(self._links_on.difference(faults)):
+        for fault in sorted(self._link_faults.difference(faults)):
             self.remove_links(fault)
         for fault in sorted(self._injected):
             self.stop_interfering(fault)
         for node in self._nodes:
             for fault in list(node.conditions.faults):
-                self.heal_disk(fault, "", [node.number])
+                node.heal_disk(fault)
         healed = [node.number for node in self._nodes if node.number not in broken]
         self.resume(healed)
         return {"restarted": restarted} if (restarted := self.restart(healed)) else {}

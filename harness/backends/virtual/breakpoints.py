@@ -1,8 +1,8 @@
 """Breakpoints on source lines, in the tracer. ``code_sites.py`` is the harness's side, and knows what the offsets mean.
 
 A breakpoint replaces one byte in a process's memory. A hit takes no virtual time, lets no other thread run and is not logged,
-so it cannot change a run. Breakpoints for coverage fire once in a run, those of a survey once on each node, and watched ones
-every time. One that is no longer wanted stays until it is hit.
+so it cannot change a run. Coverage breakpoints fire once in a run, survey breakpoints once on each node, and watched ones
+every time. A breakpoint that is no longer wanted stays until it is hit.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Mapping(NamedTuple):
 class Breakpoints:
     def __init__(self) -> None:
         self.nodes: list[Machine] = []
-        self.ask: Callable[[Binary], Points | None] = lambda binary: None
+        self.request_points: Callable[[Binary], Points | None] = lambda binary: None
         """Asks the harness about a binary that the run has not used before."""
         self._known: dict[tuple[str, str, int, int], Image | None] = {}
         self._images: dict[str, Image] = {}
@@ -66,7 +66,7 @@ class Breakpoints:
 
     def watch(self, watched: dict[str, dict[int, tuple[str, ...]]]) -> None:
         """For each binary: offset -> the kinds of event to report there."""
-        for process, mapping in self._everywhere():
+        for process, mapping in self._all_mappings():
             _write(process, mapping, watched[mapping.image.key].keys() - mapping.image.watched.keys())
         for key, image in self._images.items():
             image.watched = watched[key]
@@ -87,18 +87,18 @@ class Breakpoints:
             image = self._images[key]
             dropped = image.uncovered.difference(offsets)
             image.uncovered -= dropped
-            for process, mapping in self._everywhere() if dropped else ():
+            for process, mapping in self._all_mappings() if dropped else ():
                 if mapping.image is image:
                     _write(process, mapping, (), dropped - image.wanted(process.machine.number))
         hits, self._covered = self._covered, []
         return hits
 
     def remove_all(self) -> None:
-        for process, mapping in self._everywhere():
+        for process, mapping in self._all_mappings():
             _write(process, mapping, (), mapping.image.original)
 
     def _renew(self) -> None:
-        for process, mapping in self._everywhere():
+        for process, mapping in self._all_mappings():
             wanted = mapping.image.wanted(process.machine.number)
             _write(process, mapping, wanted, mapping.image.original.keys() - wanted)
 
@@ -108,8 +108,8 @@ class Breakpoints:
         self._mappings[process] = []
         self._plant_new(process)
 
-    def pass_trap(self, thread: Thread, before_waiting: Callable[[Thread], object]) -> Waiting:
-        """After a SIGTRAP. Returns 0 if it was a breakpoint and the thread can go on, or else the status of its stop."""
+    def on_trap(self, thread: Thread, before_waiting: Callable[[Thread], object]) -> Waiting:
+        """Handle a SIGTRAP. Returns 0 if it was a breakpoint and the thread can continue, or else the status of its stop."""
         thread.load_registers()
         process, node, scheduler = thread.process, thread.machine.number, thread.machine.scheduler
         address = thread.registers[INSTRUCTION] - 1
@@ -125,7 +125,7 @@ class Breakpoints:
         if offset in image.uncovered:
             image.uncovered.remove(offset)
             self._covered.append((image.key, offset))
-            for other, same in self._everywhere() if offset not in image.watched else ():
+            for other, same in self._all_mappings() if offset not in image.watched else ():
                 if same.image is image and offset not in image.unsurveyed[other.machine.number]:
                     _write(other, same, (), (offset,))
         if offset in image.loader:
@@ -146,7 +146,7 @@ class Breakpoints:
 
     # -- finding the code of processes
 
-    def _everywhere(self) -> Iterator[tuple[Process, Mapping]]:
+    def _all_mappings(self) -> Iterator[tuple[Process, Mapping]]:
         return ((one, mapping) for node in self.nodes for one in node.processes for mapping in self._mappings_of(one))
 
     def _mappings_of(self, process: Process) -> list[Mapping]:
@@ -183,13 +183,13 @@ class Breakpoints:
             return None
         key = (path, program, status.st_size, status.st_ctime_ns)
         if key not in self._known:
-            points = self.ask(Binary(str(file), f"{proc}/root", *key))
+            points = self.request_points(Binary(str(file), f"{proc}/root", *key))
             self._known[key] = points and self._images.setdefault(points.table, Image(points))
         return self._known[key]
 
 
 def _write(process: Process, mapping: Mapping, planted: Iterable[int], removed: Iterable[int] = ()) -> None:
-    """Page by page: single bytes would be slow, and each page that is written becomes a private copy."""
+    """Plant and remove breakpoints page by page. Single bytes would be slow, and each written page becomes a private copy."""
     start, end, bias, image = mapping
     for ordered, original in ((sorted(removed), image.original), (sorted(planted), None)):
         index, last = bisect_left(ordered, start - bias), bisect_left(ordered, end - bias)

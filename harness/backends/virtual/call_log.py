@@ -1,4 +1,4 @@
-"""The record of every system call that mattered in a run. Two runs are the same if their records are.
+"""The record of every system call that mattered in a run. Two runs are identical if their records are equal.
 
 A row holds the virtual time, the node, the thread, the call and its result. Each write and send adds a row with the checksum
 of its bytes. Reading the host's files leaves no row.
@@ -76,7 +76,7 @@ def _rows(directory: Path) -> Iterator[Row]:
 
 
 def first_difference(first: Path, second: Path) -> str:
-    """Where two runs of one plan part, and the likely cause. Takes their directories; empty if they are the same."""
+    """Describe where the runs in these directories diverge, and the likely cause. Returns "" if they are identical."""
     if not (first / FILE).exists() or not (second / FILE).exists():
         return f"the first differing call is unknown, because a run has no {FILE}"
     spins: dict[int, Row] = {}
@@ -89,7 +89,7 @@ def first_difference(first: Path, second: Path) -> str:
 
 
 def _likely_cause(one: Row | None, other: Row | None, spins: dict[int, Row]) -> str:
-    """``spins``: the latest of each node."""
+    """``spins``: node -> its latest SPIN row."""
     if one is None or other is None:
         return "One run was stopped earlier."
     if spin := spins.get(one.node) or spins.get(other.node):

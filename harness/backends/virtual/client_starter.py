@@ -2,7 +2,7 @@
 
 The tracer's heap depends on real time, on paths and on what it has been asked. A copy of it would get other addresses in each
 replay, and libraries that walk sets of objects or tables of pointers would then send other bytes. So a *starter* is forked
-before the tracer knows anything about the run. It only forks; a client reads its orders after that.
+before the tracer knows anything about the run. It only forks; a client reads its arguments after the fork.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ SHELL_STATE = ("_", "OLDPWD", "PWD", "SHLVL", "PYTEST_CURRENT_TEST")
 
 
 class ClientStarter:
-    """Create it in the tracer, as the first process of its namespace, so that it becomes the parent of the clients."""
+    """Create this in the tracer. As the first process of its namespace, the tracer then becomes the clients' parent."""
 
     def __init__(self) -> None:
         self._socket, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -44,21 +44,21 @@ class ClientStarter:
         pages: ClockPages,
         environment: Mapping[str, str],
         call: bytes,
-        line: int,
+        queue: int,
         directory: Path,
         fds: Sequence[int],
     ) -> int:
-        """A process that calls the pickled function with the queue ``line``. ``fds``: for ``become_tracee``."""
+        """Start a process that calls the pickled function with ``queue``. ``fds`` are passed to ``become_tracee``."""
         kept = sorted(item for item in environment.items() if item[0] not in SHELL_STATE)
-        with os.fdopen(os.memfd_create("orders"), "w+b") as orders:
-            pickle.dump((pages, kept, call), orders)
-            orders.seek(0)
-            places = [os.open(place, os.O_PATH) for place in (directory, ".")]
-            socket.send_fds(self._socket, [b"!"], [orders.fileno(), line, *places, *fds])
-        for fd in places:
+        with os.fdopen(os.memfd_create("startup"), "w+b") as startup:
+            pickle.dump((pages, kept, call), startup)
+            startup.seek(0)
+            directories = [os.open(place, os.O_PATH) for place in (directory, ".")]
+            socket.send_fds(self._socket, [b"!"], [startup.fileno(), queue, *directories, *fds])
+        for fd in directories:
             os.close(fd)
         pid = int(self._socket.recv(16))
-        self._socket.recv(1)  # its first parent is gone
+        self._socket.recv(1)  # the intermediate parent has exited
         return pid
 
 
@@ -77,15 +77,15 @@ def _serve(requests: socket.socket) -> NoReturn:
     os._exit(0)
 
 
-def _become_client(orders: int, line: int, directory: int, working_directory: int, *fds: int) -> NoReturn:
-    with os.fdopen(orders, "rb") as file:
+def _become_client(startup: int, queue: int, directory: int, working_directory: int, *fds: int) -> NoReturn:
+    with os.fdopen(startup, "rb") as file:
         pages, environment, call = pickle.load(file)
 
     def prepare() -> None:
         gc.freeze()  # inherited objects must never close their descriptors here
         os.fchdir(working_directory)
         moved = os.dup2(directory, 100)
-        os.dup2(line, 3)
+        os.dup2(queue, 3)
         os.dup2(moved, 4, inheritable=False)
         os.closerange(5, 2**31 - 1)
         pages.adopt(shared=True)

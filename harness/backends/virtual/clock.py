@@ -1,7 +1,7 @@
 """Clocks in virtual time, which programs read without a system call.
 
-The functions of each process's vDSO are overwritten with jumps into a page of ours. That code reads a page shared with the
-tracer: the virtual time, and the offsets of the node whose thread is running.
+The functions of each process's vDSO are overwritten with jumps into a page of injected code. That code reads a page
+shared with the tracer: the virtual time, and the offsets of the node whose thread is running.
 """
 
 from __future__ import annotations
@@ -87,11 +87,11 @@ class ClockPages:
         self.words[SLICE_END] = 2**63 - 1
 
     def __getstate__(self) -> dict[str, object]:
-        """Enough for ``adopt`` in another process."""
+        """Pickle only what ``adopt`` needs in another process."""
         return {name: value for name, value in vars(self).items() if name not in ("shared", "words", "created_ns")}
 
     def adopt(self, shared: bool) -> None:
-        """Make this process read the virtual clock, or with ``shared`` false a private copy of it that stands still."""
+        """Make this process read the virtual clock, or with ``shared`` false a private copy that never advances."""
         fd = os.open(self._path, os.O_RDWR)
         flags = FIXED_ADDRESS | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)
         libc.mmap(ctypes.c_void_p(CODE), 2 * PAGE, _EVERYTHING, flags, fd, ctypes.c_long(0))

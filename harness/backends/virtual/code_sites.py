@@ -1,4 +1,4 @@
-"""The source lines of a run's programs, in the harness: as events, as a survey for the search, and as coverage.
+"""The harness's side of breakpoints on source lines. They serve as triggers, as a survey for the search, and for coverage.
 
 The tracer (``breakpoints.py``) knows only offsets in binaries. It asks about each binary when a node first maps it.
 """
@@ -6,14 +6,14 @@ The tracer (``breakpoints.py``) knows only offsets in binaries. It asks about ea
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import lru_cache
 from itertools import compress
 from operator import not_
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -26,6 +26,9 @@ from harness.lines.table import EMPTY, LineTable, site_mistake
 from nemesis.plan import Plan
 from nemesis.sites import CODE
 from nemesis.triggers import event_of
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.breakpoints import Breakpoints
 
 TABLES_MAX = 200
 _NOTHING = Coverage()
@@ -45,10 +48,10 @@ def known_coverage(known: Coverage | None) -> Iterator[None]:
 
 
 class CodeSites:
-    """``call``: calls a method of the tracer's ``Simulation``."""
+    """``breakpoints``: the tracer's, through ``remote.py``."""
 
-    def __init__(self, own: OwnCode, call: Callable[..., Any]) -> None:
-        self._own, self._call, self._known = own, call, _KNOWN.get()
+    def __init__(self, own: OwnCode, breakpoints: Breakpoints) -> None:
+        self._own, self._breakpoints, self._known = own, breakpoints, _KNOWN.get()
         self.reading = False
         """A line table is being read, which can take long."""
         self._tables: dict[str, LineTable] = {}
@@ -56,7 +59,7 @@ class CodeSites:
         self._skip: frozenset[str] | None = None
         self._before_faults: list[tuple[str, int]] | None = None
 
-    def answer(self, binary: Binary, tracer_root: Path) -> Points | None:
+    def points_for(self, binary: Binary, tracer_root: Path) -> Points | None:
         key = (self._own, binary.path, binary.program, binary.size, binary.changed_ns)
         if key not in _tables:
             if len(_tables) >= TABLES_MAX:
@@ -75,7 +78,7 @@ class CodeSites:
     def watch(self, kinds: Iterable[str]) -> None:
         if (watched := frozenset(kind for kind in kinds if kind.startswith(CODE))) != self._watched:
             self._watched = watched
-            self._call("breakpoints.watch", {key: self._to_watch(table) for key, table in self._tables.items()})
+            self._breakpoints.watch({key: self._to_watch(table) for key, table in self._tables.items()})
 
     def _to_watch(self, table: LineTable) -> dict[int, tuple[str, ...]]:
         kinds: dict[int, tuple[str, ...]] = {}
@@ -84,7 +87,7 @@ class CodeSites:
                 kinds[offset] = (*kinds.get(offset, ()), kind)
         return kinds
 
-    def must_know_sites(self, plan: Plan) -> None:
+    def validate_sites(self, plan: Plan) -> None:
         """Raises UserError if a fault that the user wrote waits for a line that the running programs do not have."""
         if any(fault.kind == "upgrade" for fault in plan.faults):
             return  # it may be in a program that has not started yet
@@ -98,7 +101,7 @@ class CodeSites:
 
     def survey(self, skip: Collection[str] | None) -> None:
         self._skip = None if skip is None else frozenset(skip)
-        self._call("breakpoints.survey", {key: self._to_survey(table) for key, table in self._tables.items()})
+        self._breakpoints.survey({key: self._to_survey(table) for key, table in self._tables.items()})
 
     def _to_survey(self, table: LineTable) -> list[int]:
         if self._skip is None:
@@ -108,7 +111,7 @@ class CodeSites:
     def hits(self) -> list[tuple[int, int, str]]:
         return [
             (time_ns, node, site)
-            for time_ns, node, key, offset in self._call("breakpoints.take_surveyed")
+            for time_ns, node, key, offset in self._breakpoints.take_surveyed()
             for line in self._tables[key].lines_at[offset]
             if (site := self._tables[key].sites[line]) not in (self._skip or ())
         ]
@@ -116,7 +119,7 @@ class CodeSites:
     # -- coverage
 
     def _to_cover(self, table: LineTable) -> list[int]:
-        """Before the first fault, a line that has so far run only under faults is still news."""
+        """Before the first fault, a line that has so far run only under faults still adds to the coverage."""
         if self._known is None:
             return []
         known = self._known.programs.get(table.key, ProgramCoverage(b""))
@@ -126,12 +129,12 @@ class CodeSites:
         if self._before_faults is None:
             self._before_faults = []
             wanted = {key: self._to_cover(table) for key, table in self._tables.items()}
-            self._before_faults = self._call("breakpoints.take_covered", wanted)
+            self._before_faults = self._breakpoints.take_covered(wanted)
 
     def write_coverage(self, directory: Path) -> None:
         if self._known is None or not any(table.lines_at for table in self._tables.values()):
             return
-        late = self._call("breakpoints.take_covered", {})
+        late = self._breakpoints.take_covered({})
         early = late if self._before_faults is None else self._before_faults
         programs = {
             key: ProgramCoverage(_packed(table), _bits(table, early + late), _bits(table, early))
@@ -143,7 +146,7 @@ class CodeSites:
 
 
 def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
-    """None for a library without own code, and for a program whose libraries do not count either."""
+    """Read a binary's line table. Returns None if neither the binary nor its libraries count as the system's own code."""
     file, root = (tracer_root / path.lstrip("/") for path in (binary.file, binary.root))
     program = binary.program
     if not own.include and not own.has_program(program):

@@ -1,4 +1,4 @@
-"""Looking into a replay: printing a node's system calls, and leaving the cluster frozen for a debugger."""
+"""Debugging a replay: printing a node's system calls, and freezing the cluster for a debugger."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _SIGNATURE_OF = {name: signature for signature, names in _SIGNATURES.items() for
 
 
 class CallPrinter:
-    """Prints each intercepted call of some machines when it returns. ``?`` stands for a result that only the kernel knows."""
+    """Prints each intercepted call of some machines when it returns. ``?`` marks a result that only the kernel knows."""
 
     def __init__(self, machines: tuple[str, ...], started_ns: Callable[[], int | None]) -> None:
         self._machines = machines
@@ -55,13 +55,9 @@ class CallPrinter:
         ]
         if thread.notification is None and name != "execve":
             result = thread.registers[RESULT]
-        outcome = (
-            "?"
-            if not isinstance(result, int)
-            else errno.errorcode.get(-result, "interrupted")
-            if result < 0
-            else result
-        )
+        outcome = result if isinstance(result, int) else "?"
+        if isinstance(result, int) and result < 0:
+            outcome = errno.errorcode.get(-result, "interrupted")
         time = "start-up" if started_ns is None else f"{(machine.scheduler.now - started_ns) / 1e9:.6f}"
         print(f"{time:>10} {machine.name} [{thread.tid}] {name}({', '.join(shown)}) = {outcome}")
 

@@ -39,9 +39,9 @@ if TYPE_CHECKING:
     from harness.backends.virtual.machine import Machine
 
 Result = Any
-"""What handles a call returns an answer (int), None to let the kernel execute the call, ``UNSEEN``, or ``Waiting`` code that
-returns one of these. It may also raise OSError, which answers with that errno."""
-UNSEEN = object()
+"""What a system call handler returns: the call's result (int), None to let the kernel execute the call, ``UNLOGGED``, or a
+``Waiting`` generator that returns one of these. A handler may also raise OSError to fail the call with that errno."""
+UNLOGGED = object()
 """The kernel executes the call. It takes no virtual time and leaves no trace, so the run does not depend on it."""
 RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 DONT_WAIT, WAIT_FOR_ALL, PEEK = int(socket.MSG_DONTWAIT), int(socket.MSG_WAITALL), int(socket.MSG_PEEK)
@@ -52,27 +52,27 @@ class Description:
     """A file or device that never blocks."""
 
     is_host_file = False
-    """Whether fstat tells nothing that differs between runs."""
+    """Whether the result of fstat is the same in every run."""
     is_socket = False
     _flags = 0
     _flags_seen = -1
 
     def flags(self, thread: Thread, fd: int) -> int:
-        """As F_GETFL has them."""
+        """The file status flags, as F_GETFL returns them."""
         if self._flags_seen != thread.machine.flags_changed:
-            ours = thread.process.borrow(fd)
-            self._flags, self._flags_seen = fcntl.fcntl(ours, fcntl.F_GETFL), thread.machine.flags_changed
-            os.close(ours)
+            own_fd = thread.process.borrow(fd)
+            self._flags, self._flags_seen = fcntl.fcntl(own_fd, fcntl.F_GETFL), thread.machine.flags_changed
+            os.close(own_fd)
         return self._flags
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        return UNSEEN
+        return UNLOGGED
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
-        return UNSEEN
+        return UNLOGGED
 
     def release(self) -> None:
-        """One descriptor of it is about to be closed."""
+        """Called before one of its descriptors is closed."""
 
 
 class PlainFile(Description):
@@ -85,7 +85,7 @@ class PlainFile(Description):
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         thread.machine.modified_ns[self.key] = thread.machine.wall()
         self.is_host_file = False
-        return UNSEEN
+        return UNLOGGED
 
 
 class RandomDevice(Description):
@@ -116,22 +116,22 @@ class Stream(Description):
         current = self._flags if self._flags_seen == thread.machine.flags_changed else self.flags(thread, fd)
         return not (current & os.O_NONBLOCK or flags & DONT_WAIT)
 
-    def timeout_ns(self, ours: int, option: int) -> int | None:
+    def timeout_ns(self, own_fd: int, option: int) -> int | None:
         """The socket option SO_RCVTIMEO or SO_SNDTIMEO, if it is set."""
-        return timeval_ns(kernel_option(ours, option, 16)) if self.is_socket else None
+        return timeval_ns(kernel_option(own_fd, option, 16)) if self.is_socket else None
 
     def wait(self, thread: Thread, fd: int, event: int) -> Waiting:
         """Returns None when the descriptor is ready, and otherwise the error with which the call ends."""
-        if (ours := thread.process.borrow(fd)) < 0:
+        if (own_fd := thread.process.borrow(fd)) < 0:
             return -errno.EBADF
         try:
-            return (yield from self._wait(thread, ours, event))
+            return (yield from self._wait(thread, own_fd, event))
         finally:
-            os.close(ours)
+            os.close(own_fd)
 
-    def _wait(self, thread: Thread, ours: int, event: int) -> Waiting:
-        timeout_ns = self.timeout_ns(ours, SO_RCVTIMEO if event == select.POLLIN else SO_SNDTIMEO)
-        outcome = yield from until_events(thread, {ours: event}, timeout_ns)
+    def _wait(self, thread: Thread, own_fd: int, event: int) -> Waiting:
+        timeout_ns = self.timeout_ns(own_fd, SO_RCVTIMEO if event == select.POLLIN else SO_SNDTIMEO)
+        outcome = yield from until_events(thread, {own_fd: event}, timeout_ns)
         if outcome == SIGNALLED:
             return RESTART if timeout_ns is None else -errno.EINTR
         return None if outcome == READY else -errno.EAGAIN
@@ -143,41 +143,41 @@ class Stream(Description):
             self._may_be_unreadable = False
             if thread.perform() in WOULD_BLOCK:
                 thread.set_result(RESTART_ALWAYS)
-            return UNSEEN
+            return UNLOGGED
         return self._read_when_ready(thread, fd, spans, flags)
 
-    def answer_read(self, thread: Thread, ours: int, spans: Spans, flags: int) -> int | None:
-        """The result of a read, if the tracer knows better than the kernel."""
+    def answer_read(self, thread: Thread, own_fd: int, spans: Spans, flags: int) -> int | None:
+        """The simulated result of a read, or None to let the kernel execute it."""
         return None
 
     def _read_when_ready(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
-        if (ours := thread.process.borrow(fd)) < 0:
+        if (own_fd := thread.process.borrow(fd)) < 0:
             return -errno.EBADF
         try:
-            if (error := (yield from self._wait(thread, ours, select.POLLIN))) is not None:
+            if (error := (yield from self._wait(thread, own_fd, select.POLLIN))) is not None:
                 return error
-            if flags & WAIT_FOR_ALL and 0 < queued_bytes(ours) < total(spans) and _is_byte_stream(ours):
-                return thread.scatter(spans, (yield from self._collect(thread, ours, total(spans), flags)))
-            result = self.answer_read(thread, ours, spans, flags)
+            if flags & WAIT_FOR_ALL and 0 < queued_bytes(own_fd) < total(spans) and _is_byte_stream(own_fd):
+                return thread.scatter(spans, (yield from self._collect(thread, own_fd, total(spans), flags)))
+            result = self.answer_read(thread, own_fd, spans, flags)
             if result is None and thread.process.files.get(signed(fd)) is not self:
                 # Another thread has closed the descriptor. As on Linux, the call still reads from the old file.
-                return thread.scatter(spans, os.read(ours, min(total(spans), 1 << 20)))
+                return thread.scatter(spans, os.read(own_fd, min(total(spans), 1 << 20)))
             return result
         finally:
-            os.close(ours)
+            os.close(own_fd)
 
-    def _collect(self, thread: Thread, ours: int, size: int, flags: int) -> Waiting:
+    def _collect(self, thread: Thread, own_fd: int, size: int, flags: int) -> Waiting:
         """MSG_WAITALL: returns ``size`` bytes, or fewer after a signal, a timeout, an error or the end of the stream."""
         if flags & PEEK:
-            while queued_bytes(ours) < size:
-                if (yield from until_events(thread, {ours: select.POLLRDHUP}, RETRY_NS)) != TIMED_OUT:
+            while queued_bytes(own_fd) < size:
+                if (yield from until_events(thread, {own_fd: select.POLLRDHUP}, RETRY_NS)) != TIMED_OUT:
                     break
-            with as_socket(ours) as connection:
+            with as_socket(own_fd) as connection:
                 return connection.recv(size, PEEK | DONT_WAIT)
         data = bytearray()
-        while count := min(queued_bytes(ours), size - len(data)):
-            data += os.read(ours, count)
-            if len(data) < size and (yield from self._wait(thread, ours, select.POLLIN)) is not None:
+        while count := min(queued_bytes(own_fd), size - len(data)):
+            data += os.read(own_fd, count)
+            if len(data) < size and (yield from self._wait(thread, own_fd, select.POLLIN)) is not None:
                 break
         return bytes(data)
 
@@ -196,9 +196,9 @@ class Stream(Description):
         if 0 < done < size:
             data = thread.gather(spans)
             try:
-                with thread.process.borrowed(fd) as ours:
-                    while done < size and (yield from self._wait(thread, ours, select.POLLOUT)) is None:
-                        done += os.write(ours, data[done : done + select.PIPE_BUF])
+                with thread.process.borrowed(fd) as own_fd:
+                    while done < size and (yield from self._wait(thread, own_fd, select.POLLOUT)) is None:
+                        done += os.write(own_fd, data[done : done + select.PIPE_BUF])
             except OSError:
                 if not self.is_socket:
                     raise_sigpipe(thread, flags)
@@ -213,13 +213,13 @@ class KernelSocket(Stream):
 class Epoll(Description):
     """An epoll instance. The tracer keeps a descriptor of its own for it, because programs wait on it all the time."""
 
-    def __init__(self, machine: Machine, ours: int) -> None:
+    def __init__(self, machine: Machine, own_fd: int) -> None:
         self._scheduler = machine.scheduler
-        self._ours = ours
+        self._ours = own_fd
         self._poll = select.poll()
-        self._poll.register(ours, select.POLLIN)
+        self._poll.register(own_fd, select.POLLIN)
         self._waiters: list[Thread] = []
-        self._scheduler.watch_descriptor(ours, select.EPOLLIN | select.EPOLLET, self._wake)
+        self._scheduler.watch_descriptor(own_fd, select.EPOLLIN | select.EPOLLET, self._wake)
 
     def _wake(self, events: int) -> None:
         for thread in self._waiters:
@@ -236,7 +236,7 @@ class Epoll(Description):
                     return None
                 if deadline is not None and machine.monotonic() >= deadline:
                     return 0
-                thread.streak = 0
+                thread.yield_streak = 0
                 self._scheduler.block(thread, deadline)
                 yield
             return None if self._ours >= 0 else -errno.EBADF
@@ -251,16 +251,15 @@ class Epoll(Description):
 
 
 class Emulated(Stream):
-    """A kernel object that the tracer stands in for. The program holds one end of a Unix socket pair, the tracer the other.
-
-    That gives the program a real descriptor whose readiness the tracer controls, and tells the tracer when it is closed."""
+    """A kernel object that the tracer emulates. The program holds one end of a Unix socket pair, and the tracer the other. So
+    the program has a real descriptor whose readiness the tracer controls, and the tracer sees when it is closed."""
 
     _may_be_unreadable = False
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
         self.end: RawSocket | None = None
-        """Ours. None before a program has the other end, and after either was closed."""
+        """The tracer's end. None until the program has its end, and after either is closed."""
         self.identity: tuple[int, int] | None = None
         """Device and inode of the program's end."""
 
@@ -268,24 +267,24 @@ class Emulated(Stream):
         """Give the program its descriptor, and return the number or an error. ``flags``: O_NONBLOCK and O_CLOEXEC."""
         if flags & 0xFFFFFFFF & ~(os.O_NONBLOCK | os.O_CLOEXEC):
             return -errno.EINVAL
-        self.end, theirs = socketpair(socket.AF_UNIX, socket.SOCK_STREAM, 0)
-        self.prepare(self.end, theirs)
+        self.end, program_end = socketpair(socket.AF_UNIX, socket.SOCK_STREAM, 0)
+        self.prepare(self.end, program_end)
         if flags & os.O_NONBLOCK:
-            theirs.setblocking(False)
-        status = os.fstat(theirs.fileno())
+            program_end.setblocking(False)
+        status = os.fstat(program_end.fileno())
         self._inode, self.identity = status.st_ino, (status.st_dev, status.st_ino)
         self._flags, self._flags_seen = flags & os.O_NONBLOCK, self.machine.flags_changed
         self.machine.known_files[self._inode] = self
         self.machine.scheduler.watch_descriptor(self.end.fileno(), 0, self.on_events)
-        fd = thread.give(theirs.fileno(), bool(flags & os.O_CLOEXEC), replacing)
-        theirs.close()
+        fd = thread.give(program_end.fileno(), bool(flags & os.O_CLOEXEC), replacing)
+        program_end.close()
         if fd >= 0:
             thread.process.files[fd] = self
         else:
             Emulated.on_events(self, select.EPOLLHUP)
         return fd
 
-    def prepare(self, ours: RawSocket, theirs: RawSocket) -> None:
+    def prepare(self, tracer_end: RawSocket, program_end: RawSocket) -> None:
         """Set up the new pair."""
 
     def on_events(self, events: int) -> None:
@@ -294,7 +293,7 @@ class Emulated(Stream):
         self.machine.known_files.pop(self._inode, None)
 
     def notice_close(self) -> None:
-        """Now, and not only when the thread that has closed it waits."""
+        """Check now whether the program has closed its end. Otherwise the tracer sees that only when the thread next waits."""
         if self.end is not None:
             poll = select.poll()
             poll.register(self.end, 0)
@@ -309,17 +308,17 @@ class Emulated(Stream):
 
 
 class Queue(Emulated):
-    """An emulated object that is readable while it has items. One byte in the socket pair says so to poll and epoll."""
+    """An emulated object that is readable while it has items. A byte in the socket pair shows that to poll and epoll."""
 
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)
         self.items: deque[Any] = deque()
         self._tokens = 0
 
-    def prepare(self, ours: RawSocket, theirs: RawSocket) -> None:
+    def prepare(self, tracer_end: RawSocket, program_end: RawSocket) -> None:
         if not self.is_socket:  # a full send buffer keeps it from being writable
-            theirs.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1)
-            theirs.send(bytes(2048))
+            program_end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1)
+            program_end.send(bytes(2048))
 
     def put(self, item: Any) -> None:
         self.items.append(item)
@@ -332,9 +331,9 @@ class Queue(Emulated):
     def taken(self, thread: Thread, fd: int) -> None:
         """Call after removing items."""
         if self._tokens and not self.items and thread.process.files.get(signed(fd)) is self:
-            ours = thread.process.borrow(fd)
-            os.read(ours, self._tokens)
-            os.close(ours)
+            own_fd = thread.process.borrow(fd)
+            os.read(own_fd, self._tokens)
+            os.close(own_fd)
             self._tokens = 0
 
     def clear(self, thread: Thread, fd: int) -> None:
@@ -362,20 +361,20 @@ def describe(thread: Thread, fd: int) -> Description:
     process, machine = thread.process, thread.machine
     if (found := process.files.get(fd)) is not None:
         return found
-    if (ours := process.borrow(fd)) < 0:
+    if (own_fd := process.borrow(fd)) < 0:
         raise OSError(errno.EBADF, "bad descriptor")
-    status = os.fstat(ours)
+    status = os.fstat(own_fd)
     kind = stat.S_IFMT(status.st_mode)
     if machine.disk is not None and status.st_dev == machine.disk.device and kind in (stat.S_IFREG, stat.S_IFDIR):
-        found = machine.disk.open_file(ours, status)
-    elif not kind and os.readlink(f"/proc/self/fd/{ours}") == "anon_inode:[eventpoll]":  # noqa: PTH115
-        found = Epoll(machine, ours)
+        found = machine.disk.open_file(own_fd, status)
+    elif not kind and os.readlink(f"/proc/self/fd/{own_fd}") == "anon_inode:[eventpoll]":  # noqa: PTH115
+        found = Epoll(machine, own_fd)
     elif kind in (stat.S_IFREG, stat.S_IFDIR):
-        shown = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % ours) if status.st_nlink else 0
-        os.close(ours)
+        shown = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % own_fd) if status.st_nlink else 0
+        os.close(own_fd)
         found = PlainFile(status, shown == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns)
     else:
-        os.close(ours)
+        os.close(own_fd)
         found = _without_descriptor(machine, kind, status)
     process.files[fd] = found
     return found
@@ -384,32 +383,32 @@ def describe(thread: Thread, fd: int) -> Description:
 def _without_descriptor(machine: Machine, kind: int, status: os.stat_result) -> Description:
     if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:
         return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
-    ours = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals
-    known = ours and machine.known_files.get(status.st_ino)
+    from_tracer = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals
+    known = from_tracer and machine.known_files.get(status.st_ino)
     return known or (KernelSocket() if kind == stat.S_IFSOCK else Stream())
 
 
 @contextmanager
-def as_socket(ours: int) -> Iterator[RawSocket]:
-    """Our descriptor as a socket object, which does not close it."""
-    wrapped = RawSocket(socket.AF_UNIX, socket.SOCK_STREAM, 0, ours)
+def as_socket(own_fd: int) -> Iterator[RawSocket]:
+    """Wrap a descriptor of the tracer in a socket object that does not close it."""
+    wrapped = RawSocket(socket.AF_UNIX, socket.SOCK_STREAM, 0, own_fd)
     try:
         yield wrapped
     finally:
         wrapped.detach()
 
 
-def kernel_option(ours: int, name: int, size: int = 4) -> bytes:
-    with as_socket(ours) as wrapped:
+def kernel_option(own_fd: int, name: int, size: int = 4) -> bytes:
+    with as_socket(own_fd) as wrapped:
         return wrapped.getsockopt(socket.SOL_SOCKET, name, size)
 
 
-def _is_byte_stream(ours: int) -> bool:
-    return kernel_option(ours, socket.SO_TYPE)[0] == socket.SOCK_STREAM
+def _is_byte_stream(own_fd: int) -> bool:
+    return kernel_option(own_fd, socket.SO_TYPE)[0] == socket.SOCK_STREAM
 
 
-def queued_bytes(ours: int) -> int:
-    return int.from_bytes(fcntl.ioctl(ours, termios.FIONREAD, bytes(4)), "little")
+def queued_bytes(own_fd: int) -> int:
+    return int.from_bytes(fcntl.ioctl(own_fd, termios.FIONREAD, bytes(4)), "little")
 
 
 def timeval_ns(value: bytes) -> int | None:

@@ -1,4 +1,4 @@
-"""A node's disk: a folder in memory that the program uses natively, kept in step with the disk model of the boxes.
+"""A node's disk: a tmpfs folder that the program uses natively, kept in step with the disk model of the backend `boxes`.
 
 The model (``Volume``) knows which changes no sync has covered. Each of its files is a hard link to the program's file, so the
 model's writes are what the program reads. After a power cut the folder is rebuilt from what the model has left.
@@ -26,12 +26,12 @@ from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.mappings import Mappings
 from harness.backends.virtual.space import Space
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
-from harness.backends.virtual.waiting import end_naps
+from harness.backends.virtual.waiting import end_short_sleeps
 from nemesis.draws import stream
 from nemesis.port import Evidence
 
 SYNC_TIMES_NS = (200_000, 1_000_000, 1_000_000, 5_000_000)
-"""Each run has one of these. A sync takes between a half and twice as long."""
+"""Each run picks one of these. A sync takes between half and twice as long."""
 COUNTS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed")
 _SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: os.O_APPEND}
 
@@ -44,7 +44,7 @@ class Sync(msgspec.Struct):
 
 
 class Disk:
-    """``home``: an empty file system. ``files`` below it is what the node sees as ``folder``."""
+    """``home``: an empty file system. The node sees its directory ``files`` at the path ``folder``."""
 
     def __init__(self, machine: Machine, home: Path, folder: Path) -> None:
         self.machine = machine
@@ -79,22 +79,22 @@ class Disk:
         inode = self._inodes.get(number)
         return inode if inode is not None and (inode.links or inode.held) else None
 
-    def open_file(self, ours: int, status: os.stat_result) -> DiskFile:
-        return DiskFile(self, ours, status.st_ino)
+    def open_file(self, own_fd: int, status: os.stat_result) -> DiskFile:
+        return DiskFile(self, own_fd, status.st_ino)
 
     def open_inodes(self) -> set[Inode]:
         files = self.machine.supervisor.open_files(self.machine)
         return {inode for file in files if isinstance(file, DiskFile) and (inode := self.inode(file.number))}
 
     def allow_execution(self) -> None:
-        """The kernel refuses to execute a file that somebody has open for writing, as the model has."""
+        """Close the model's descriptors. The kernel refuses to execute a file that is open for writing."""
         self.mappings.forget_unmapped()
         self.volume.close()
 
     # -- names
 
     def adopt(self, folder: Inode, name: bytes, path: bytes) -> None:
-        """The program has just created a name. ``path`` leads to it in the node's view."""
+        """Add a directory entry that the program has just created to the model. ``path``: the entry as the node sees it."""
         status = os.lstat(path)
         if name in folder.entries:
             return
@@ -121,7 +121,7 @@ class Disk:
             os.close(fd)
 
     def put_files(self, files: Mapping[str, str]) -> None:
-        """A system's own files, which count as synced."""
+        """Write the files that the system's definition supplies. They count as synced."""
         full, self.volume.full = self.volume.full, False
         for name, text in files.items():
             (self.files / name).parent.mkdir(parents=True, exist_ok=True)
@@ -140,8 +140,8 @@ class Disk:
     def sync(
         self, thread: Thread, file: DiskFile | None, data_only: bool = False, start: int = 0, end: int = END_OF_FILE
     ) -> Waiting:
-        """Of one file, or of the whole disk. Returns 0 or an error."""
-        end_naps(thread.process)
+        """Sync one file, or the whole disk if ``file`` is None. Returns 0 or an error."""
+        end_short_sleeps(thread.process)
         sync = self.begin_sync(file, data_only, start, end)
         yield from self.machine.scheduler.delay(thread, sync.duration_ns)
         return self.end_sync(sync)
@@ -155,7 +155,7 @@ class Disk:
             self.mappings.collect(inode, start, end)
             coverage = self.volume.begin_sync(inode, data_only, start, end)
         else:
-            self._synced_nameless[file.number] = os.fstat(file.ours).st_size if file.ours >= 0 else END_OF_FILE
+            self._synced_nameless[file.number] = os.fstat(file.own_fd).st_size if file.own_fd >= 0 else END_OF_FILE
             coverage = Coverage([], 0, 0)
         duration_ns = int(self._sync_ns * (0.5 + 1.5 * self.machine.draw())) + self.slow_sync_ns
         return Sync(file, coverage, self.machine.scheduler.now, duration_ns)
@@ -167,8 +167,8 @@ class Disk:
             self._fail(coverage.files)
         else:
             self.volume.end_sync(coverage)
-        if file is not None and file.owes_error:
-            file.owes_error, failed = False, True
+        if file is not None and file.has_unreported_error:
+            file.has_unreported_error, failed = False, True
         if failed:
             return -errno.EIO
         self.counts["syncs"] += 1
@@ -187,10 +187,10 @@ class Disk:
         self.failed += inodes
         for file in self.machine.supervisor.open_files(self.machine):
             if isinstance(file, DiskFile) and self.inode(file.number) in inodes:
-                file.owes_error = True
+                file.has_unreported_error = True
 
     def evict_closed_files(self) -> None:
-        """Before a program can see one of ``failed`` again: if nobody has it open, it has the size that is on the disk."""
+        """Drop the cached state of the ``failed`` files that nobody has open, so that they have their on-disk size again."""
         still_open = self.open_inodes() | self.mappings.copies.keys() if self.failed else set()
         for inode in (one for one in self.failed if one not in still_open and one.links):
             self.volume.evict(inode)
@@ -218,14 +218,10 @@ class Disk:
         self.slow_sync_ns = delay_ns
 
     def wipe(self, *_: object) -> Evidence:
-        return self.treat(Volume.wipe)
+        return self.rebuild_after(Volume.wipe)
 
     def corrupt(self, seed: str, newest: bool) -> Evidence:
         return self.volume.flip_bit(stream(seed), newest)
-
-    def exhausted_size(self) -> int:
-        """The size of the disk if that has made a call fail, and otherwise 0."""
-        return self.space.size if self.space.ran_out else 0
 
     def count(self) -> dict[str, int]:
         return {
@@ -236,7 +232,7 @@ class Disk:
 
     # -- while no program runs
 
-    def treat(self, change: Callable[[Volume], Evidence]) -> Evidence:
+    def rebuild_after(self, change: Callable[[Volume], Evidence]) -> Evidence:
         """Change the model, and then make the folder show it."""
         self.mappings.clear()
         self.space.credit = 0
@@ -267,7 +263,7 @@ class Disk:
         return evidence
 
     def copy_to(self, target: Path) -> None:
-        """For the run directory. Holes stay holes."""
+        """Copy the disk's content to ``target``, keeping sparse files sparse."""
         target.mkdir(parents=True, exist_ok=True)
         for path, inode in _walk(self.volume.top, target):
             if inode.is_folder:
@@ -281,23 +277,23 @@ class Disk:
 
 
 class DiskFile(Description):
-    """A file or folder on the node's disk. ``ours`` shares its position with the program's descriptor."""
+    """A file or folder on the node's disk. ``own_fd`` shares its position with the program's descriptor."""
 
-    def __init__(self, disk: Disk, ours: int, number: int) -> None:
+    def __init__(self, disk: Disk, own_fd: int, number: int) -> None:
         self.disk = disk
-        self.ours = ours
+        self.own_fd = own_fd
         self.number = number
-        self.owes_error = False
+        self.has_unreported_error = False
         self._size_limit = -1
         """The process's RLIMIT_FSIZE at its first write."""
 
     def release(self) -> None:
         with suppress(OSError):
-            os.close(self.ours)
-        self.ours = -1
+            os.close(self.own_fd)
+        self.own_fd = -1
 
     def writable_inode(self, thread: Thread, fd: int) -> Inode | None:
-        """None if the kernel is to execute the change, or to refuse it."""
+        """The file's inode in the model; None if the kernel should execute or refuse the change."""
         return self.disk.inode(self.number) if self.flags(thread, fd) & os.O_ACCMODE != os.O_RDONLY else None
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
@@ -309,39 +305,41 @@ class DiskFile(Description):
         if flags & os.O_ACCMODE == os.O_RDONLY or not data or (offset or 0) < 0:
             return None
         if flags & os.O_APPEND:
-            at = inode.size if (inode := self.disk.inode(self.number)) else os.fstat(self.ours).st_size
+            at = inode.size if (inode := self.disk.inode(self.number)) else os.fstat(self.own_fd).st_size
         else:
-            at = os.lseek(self.ours, 0, os.SEEK_CUR) if offset is None else offset
+            at = os.lseek(self.own_fd, 0, os.SEEK_CUR) if offset is None else offset
         if self._size_limit < 0:
             self._size_limit = resource.prlimit(thread.tid, resource.RLIMIT_FSIZE)[0] & END_OF_FILE - 1
         if at >= self._size_limit:
             return None  # the kernel fails the call and sends SIGXFSZ
         if flags & os.O_DIRECT:
             check_alignment(at, len(data))
-        written = self.store(thread, self.ours, at, data[: self._size_limit - at])
+        written = self.store(thread, self.own_fd, at, data[: self._size_limit - at])
         if offset is None:
-            os.lseek(self.ours, at + written, os.SEEK_SET)
-        return self._and_sync(thread, at, written, flags & os.O_SYNC != os.O_SYNC) if flags & os.O_DSYNC else written
+            os.lseek(self.own_fd, at + written, os.SEEK_SET)
+        return (
+            self._sync_written(thread, at, written, flags & os.O_SYNC != os.O_SYNC) if flags & os.O_DSYNC else written
+        )
 
-    def store(self, thread: Thread, ours: int, at: int, data: bytes) -> int:
-        """Write as much as fits, through our descriptor ``ours``. Raises OSError."""
+    def store(self, thread: Thread, own_fd: int, at: int, data: bytes) -> int:
+        """Write as much as fits, through the tracer's descriptor ``own_fd``. Raises OSError."""
         disk, inode = self.disk, self.disk.inode(self.number)
         disk.volume.check_io()
         data = data[: disk.space.take(inode, at, len(data))]
         if inode is None:
-            return os.pwrite(ours, data, at)
+            return os.pwrite(own_fd, data, at)
         if inode in disk.mappings.copies:
             with disk.mappings.changing(inode, at, at + len(data)):
-                written = disk.volume.write(inode, at, data, ours)
+                written = disk.volume.write(inode, at, data, own_fd)
         else:
-            written = disk.volume.write(inode, at, data, ours)
+            written = disk.volume.write(inode, at, data, own_fd)
         disk.counts["writes"] += 1
         disk.counts["written_bytes"] += written
         disk.machine.log_data(thread, data)
         disk.machine.scheduler.report(disk.machine.number, "appended")
         return written
 
-    def _and_sync(self, thread: Thread, at: int, written: int, data_only: bool) -> Waiting:
+    def _sync_written(self, thread: Thread, at: int, written: int, data_only: bool) -> Waiting:
         return (yield from self.disk.sync(thread, self, data_only, at, at + written)) or written
 
 

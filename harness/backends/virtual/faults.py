@@ -13,7 +13,7 @@ from nemesis.port import Evidence, Parameter
 Undo = Callable[[], None]
 Params = Mapping[str, Parameter]
 RECENT = 3
-"""A fault of one connection or thread picks among so many of the most recently active. Most others are idle."""
+"""A fault on one connection or thread picks among this many of the most recently active, because most others are idle."""
 
 
 def stutter(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
@@ -31,14 +31,14 @@ def stutter(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo
 def hog(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
     def change(by: int) -> None:
         machine.hogs += by
-        machine.hindrance_changed()
+        machine.holds_changed()
 
     change(int(params["hogs"]))
     return {"hogs": params["hogs"]}, lambda: change(-int(params["hogs"]))
 
 
 def starve(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
-    threads = sorted(machine.threads(), key=lambda one: -one.turn)[: 2 * RECENT]
+    threads = sorted(machine.threads(), key=lambda one: -one.wait_count)[: 2 * RECENT]
     return _hold_thread(random.Random(seed).choice(threads))
 
 
@@ -53,7 +53,7 @@ def stall(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
 def _hold_thread(thread: Thread) -> tuple[Evidence, Undo]:
     def change(by: int) -> None:
         thread.held += by
-        thread.machine.hindrance_changed()
+        thread.machine.holds_changed()
 
     change(1)
     return {"thread": thread.tid, "name": thread.proc_file("comm").decode(errors="replace").strip()}, lambda: change(-1)
@@ -78,7 +78,7 @@ def clock_drift(machine: Machine, params: Params, seed: int) -> tuple[Evidence, 
 
 
 def _connection(machine: Machine, seed: int) -> TcpSocket | None:
-    """One to another node if there is any, and else one to a client."""
+    """Pick a recently used connection to another node, or to a client if there is none."""
     found = [one for one in machine.network.sockets if isinstance(one, TcpSocket) and one.machine is machine]
     found = [one for one in found if one.state == OPEN and one.target is not machine and one.peer is not None]
     found = [one for one in found if one.target.number >= 0] or found

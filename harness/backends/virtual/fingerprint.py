@@ -1,4 +1,4 @@
-"""Hashes of the programs, libraries and scripts that a run executed. A replay is exact only while they are the same."""
+"""Hashes of the programs, libraries and scripts that a run executed. A replay is exact only if they are unchanged."""
 
 from __future__ import annotations
 

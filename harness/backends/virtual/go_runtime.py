@@ -29,7 +29,7 @@ from harness.backends.virtual.shortcuts import MAP_TABLE, SHORTCUT_HANDLERS
 from harness.backends.virtual.tracee import Thread, Waiting
 from harness.backends.virtual.waiting import takes_signal
 
-SHORT_REST_NS, REST_NS = 25_000_000, 100_000_000
+SHORT_MONITOR_SLEEP_NS, MONITOR_SLEEP_NS = 25_000_000, 100_000_000
 _MONITORS_FIRST_SLEEP_NS, _MILLISECOND, _RUNTIME_EVENTS = 20_000, 1_000_000, 128
 _NANOSLEEP, _EPOLL_PWAIT = x86_64.NUMBERS["nanosleep"], x86_64.NUMBERS["epoll_pwait"]
 _SYSCALL_FUNCTION = re.compile(rb"(syscall\.Syscall|(runtime/internal|internal/runtime)/syscall(/linux)?\.Syscall6)\0")
@@ -44,7 +44,7 @@ _patches: dict[tuple[int, int, int], list[tuple[int, bytes]]] = {}
 
 
 def prepare(thread: Thread, wait: Callable[[Thread], int]) -> None:
-    """Call it right after exec. Only Go programs are changed."""
+    """Patch a process that has just called exec, if it is a Go program."""
     thread.process.handlers, thread.process.monitor = HANDLERS, None
     if patches := _patches_for(f"/proc/{thread.tid}/exe"):
         thread.inject(wait, [("mmap", *MAP_TABLE)])
@@ -63,19 +63,19 @@ def _sleep(thread: Thread, duration: int, *others: int) -> Result:
         duration_ns = thread.read_ns(duration)
         if process.monitor is not None or duration_ns != _MONITORS_FIRST_SLEEP_NS:
             if duration_ns >= _MILLISECOND:
-                thread.machine.scheduler.rouse_monitor(process)
+                thread.machine.scheduler.wake_monitor(process)
             return HANDLERS[_NANOSLEEP](thread, duration, *others)
         process.monitor = thread
-    return _rest(thread)
+    return _monitor_sleep(thread)
 
 
-def _rest(thread: Thread) -> Waiting:
+def _monitor_sleep(thread: Thread) -> Waiting:
     """The monitor must see a blocked thread twice before it takes its processor, or for 10 ms if others are idle."""
     machine = thread.machine
-    thread.naps += 1
-    rest_ns = REST_NS if machine.virtual.processors == 1 else SHORT_REST_NS
-    if thread.naps > 1 and not (thread.signalled and takes_signal(thread)):
-        machine.scheduler.block(thread, machine.monotonic() + rest_ns)
+    thread.short_sleeps += 1
+    sleep_ns = MONITOR_SLEEP_NS if machine.virtual.processors == 1 else SHORT_MONITOR_SLEEP_NS
+    if thread.short_sleeps > 1 and not (thread.signalled and takes_signal(thread)):
+        machine.scheduler.block(thread, machine.monotonic() + sleep_ns)
         yield
     return 0
 
@@ -83,7 +83,7 @@ def _rest(thread: Thread) -> Waiting:
 def _poll(thread: Thread, fd: int, events: int, most: int, timeout_ms: int, mask: int, size: int) -> Result:
     """The runtime rounds its timeout down, and would then wait again for a millisecond."""
     if most & 0xFFFFFFFF != _RUNTIME_EVENTS:
-        thread.machine.scheduler.rouse_monitor(thread.process)
+        thread.machine.scheduler.wake_monitor(thread.process)
     elif 1 < timeout_ms < 10**9:
         timeout_ms += 1
     return HANDLERS[_EPOLL_PWAIT](thread, fd, events, most, timeout_ms, mask, size)
@@ -96,7 +96,7 @@ _GO_HANDLERS = SHORTCUT_HANDLERS | {_NANOSLEEP: _sleep, _EPOLL_PWAIT: _poll}
 
 
 def _patches_for(program: str) -> list[tuple[int, bytes]]:
-    """Code, and its distance from the entry point."""
+    """The program's patches, as (distance from the entry point, code)."""
     with suppress(OSError), open(program, "rb") as file:  # noqa: PTH123
         status = os.fstat(file.fileno())
         if (key := (status.st_dev, status.st_ino, status.st_mtime_ns)) not in _patches:
@@ -110,9 +110,9 @@ def _patches_for(program: str) -> list[tuple[int, bytes]]:
 def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:
     """The stubs go into the padding between functions. Code that does not look as expected stays as it is."""
     sections = _sections(image)
-    home = sections.get(b".gopclntab") or sections.get(b".data.rel.ro.gopclntab")
-    home = home or (b".go.buildinfo" in sections and sections.get(b".data.rel.ro")) or None
-    if home is None or b".text" not in sections or (table := _TABLE.search(image, home[1])) is None:
+    section = sections.get(b".gopclntab") or sections.get(b".data.rel.ro.gopclntab")
+    section = section or (b".go.buildinfo" in sections and sections.get(b".data.rel.ro")) or None
+    if section is None or b".text" not in sections or (table := _TABLE.search(image, section[1])) is None:
         return []
     text, to_offset = sections[b".text"][0], sections[b".text"][1] - sections[b".text"][0]
     lock = b"runtime.lock2\0" if image.find(b"runtime.lock2\0", table.start()) > 0 else b"runtime.lock\0"
@@ -151,7 +151,7 @@ def _sections(image: mmap.mmap) -> dict[bytes, tuple[int, int]]:
 
 
 def _functions(image: mmap.mmap, table: int, text: int) -> Iterator[tuple[int, int, int]]:
-    """Where each function's name is, and its first and last address, from the table that even stripped programs have."""
+    """Yield each function's name offset, start and end address, from the table that even stripped programs have."""
     header = struct.unpack_from("<8Q", image, table + 8)
     word, base, names, rows, records = {
         _GO_1_2: ("Q", 0, 0, 16, 0),

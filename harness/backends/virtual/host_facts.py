@@ -35,11 +35,11 @@ _CONSTANT = {
 _STABLE = re.compile(
     r"/proc/(version|filesystems|cmdline|sysvipc/.*|net/(dev|route|if_inet6|ipv6_route)|sys/(?!fs/.*(nr|state)$).*)"
 )
-"""All other files in /proc are empty, except those of processes."""
-_BELOW_A_PROCESS = re.compile(r"/proc/(self|thread-self|\d+)/")
-_OF_A_PROCESS = re.compile(_BELOW_A_PROCESS.pattern + r"(?:task/(\d+)/)?(\w+)")
-_OWN_NETWORK = re.compile(_BELOW_A_PROCESS.pattern + "net/")
-_CONSTANT_OF_A_PROCESS = {
+"""Files that are passed through. All other files in /proc are empty, except those of processes."""
+_PROCESS_DIRECTORY = re.compile(r"/proc/(self|thread-self|\d+)/")
+_PROCESS_FILE = re.compile(_PROCESS_DIRECTORY.pattern + r"(?:task/(\d+)/)?(\w+)")
+_OWN_NETWORK = re.compile(_PROCESS_DIRECTORY.pattern + "net/")
+_CONSTANT_PROCESS_FILES = {
     "statm": "25600 6400 1600 256 0 12800 0\n",
     "io": "".join(f"{name}: 0\n" for name in ("rchar", "wchar", "syscr", "syscw", "read_bytes", "write_bytes")),
     "cgroup": "0::/\n",
@@ -53,29 +53,29 @@ _CHANGING_STATUS = re.compile(r"^(?:(Vm|Rss)\w+:\t).*|^(\w*ctxt_switches:\t|SigQ
 
 
 def content(thread: Thread, path: bytes) -> bytes | None:
-    """None: the real file does no harm. Raises OSError."""
+    """The text that replaces a file, or None if the real file is deterministic. Raises OSError."""
     name = _OWN_NETWORK.sub("/proc/net/", os.path.normpath(path.decode(errors="replace")))
     first = re.match(r"/proc/(\d+)", name)
     if first and thread.machine.supervisor.owners.get(int(first[1]), thread.machine) is not thread.machine:
         raise OSError(errno.ENOENT, "a process of another node")
     if name in _COMPUTED:
         return _COMPUTED[name](thread).encode()
-    if match := _OF_A_PROCESS.fullmatch(name):
+    if match := _PROCESS_FILE.fullmatch(name):
         own = {"self": thread.process.pid, "thread-self": thread.tid}
         pid = int(match[2] or own.get(match[1]) or match[1])
         stopped = any(process.stopped and process.pid == pid for process in thread.machine.processes)
-        text = _of_a_process(pid, match[3], "T" if stopped else "S", thread.machine.virtual.processors)
+        text = _process_file(pid, match[3], "T" if stopped else "S", thread.machine.virtual.processors)
     elif name in _CONSTANT or not name.startswith("/proc/"):
         text = _CONSTANT.get(name)
     else:
-        changes = not _STABLE.fullmatch(name) and not _BELOW_A_PROCESS.match(name) and os.path.isfile(name)  # noqa: PTH113
+        changes = not _STABLE.fullmatch(name) and not _PROCESS_DIRECTORY.match(name) and os.path.isfile(name)  # noqa: PTH113
         text = "" if changes else None
     return None if text is None else text.encode(errors="surrogateescape")
 
 
-def _of_a_process(pid: int, name: str, state: str, processors: int) -> str | None:
+def _process_file(pid: int, name: str, state: str, processors: int) -> str | None:
     if name not in ("stat", "status", "maps"):
-        return _CONSTANT_OF_A_PROCESS.get(name)
+        return _CONSTANT_PROCESS_FILES.get(name)
     text = Path(f"/proc/{pid}/{name}").read_text(errors="surrogateescape")
     if name == "maps":  # without devices and inodes
         return re.sub(r"^(\S+ \S+ \S+) \S+ (0 ?|\d+ )", r"\1 00:00 0 ", text, flags=re.MULTILINE)
@@ -87,10 +87,8 @@ def _of_a_process(pid: int, name: str, state: str, processors: int) -> str | Non
         return re.sub(r"Cpus_allowed:\t.*\n.*", allowed, re.sub(r"State:\t[^Z].*", f"State:\t{state}", text))
     head, _, tail = text.rpartition(") ")
     fields = tail.split()
-    fields[0], fields[6:17] = (
-        "Z" if fields[0] == "Z" else state,
-        ["0"] * 9 + ["20", "0"],
-    )  # flags, faults, times, priority
+    fields[0] = "Z" if fields[0] == "Z" else state
+    fields[6:17] = ["0"] * 9 + ["20", "0"]  # flags, faults, times, priority
     fields[19:22] = [str(BOOT_NS // 10**7 + pid), str(100 << 20), "6400"]  # start time, virtual and resident size
     fields[32] = fields[36] = fields[39] = "0"  # wait channel, processor, I/O delay
     return f"{head}) {' '.join(fields)}\n"

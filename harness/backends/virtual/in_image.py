@@ -21,7 +21,7 @@ def fill_volumes(root: Root, disk: Disk) -> None:
 
 
 def below_folder(root: Root, folder: Path, directory: bytes) -> bytes:
-    """Another path to a directory of the disk. The disk's model knows it only below ``folder``, and not on a volume."""
+    """Translate a directory on one of the image's volumes to its path below ``folder``, where the disk model knows it."""
     fd = os.open(directory, os.O_PATH)
     seen = Path(f"/proc/self/fd/{fd}").readlink()
     os.close(fd)

@@ -10,7 +10,7 @@ import struct
 from harness.backends.virtual.x86_64 import PAGE
 
 CODE = 0x7FFF_F810_0000
-"""Between the libraries and the stack, where the sanitizers accept program memory."""
+"""The address of the first page: between the libraries and the stack, where the sanitizers accept program memory."""
 DATA, SHORTCUTS = CODE + PAGE, CODE + 2 * PAGE
 NOW, MONOTONIC_OFFSET, WALL_OFFSET, SLICE_END, DEFERRED_BYTES, DEFERRABLE_CALLS = range(6)
 """Indexes of the 64-bit words in the shared page."""
@@ -22,7 +22,7 @@ DIRECT_READ, DEFERRED_WRITE = 1, 2
 """The bits in the table of shortcuts, which has a byte for each of the first ``DESCRIPTORS`` descriptors."""
 DESCRIPTORS = 0xFE0
 LIBC_FUNCTIONS = ("recv", "send", "poll")
-"""The table ends with their original addresses."""
+"""The libc functions that have shortcuts. Their original addresses are stored at the end of the table."""
 READ_NS = 100
 """The cost of reading the clock. A frozen clock would hang every loop that waits for time to pass."""
 

@@ -1,4 +1,4 @@
-"""What ``torture replay --trace`` and ``--stop-at`` ask of the backend."""
+"""The options ``torture replay --trace`` and ``--stop-at``, as the backend receives them."""
 
 from __future__ import annotations
 
@@ -38,15 +38,17 @@ def inspecting(inspection: Inspection) -> Iterator[None]:
 
 
 def describe_frozen(tracer: int, processes: dict[str, list[int]], now_ns: int) -> str:
-    """``processes``: of each node, by their ids in the tracer's namespace."""
-    outside = {}
+    """``processes``: node -> the ids of its processes in the tracer's namespace."""
+    by_inner_pid = {}
     for process in psutil.Process(tracer).children(recursive=True):
         ids = Path(f"/proc/{process.pid}/status").read_text().partition("NSpid:")[2].partition("\n")[0].split()
-        outside[int(ids[-1])] = process
+        by_inner_pid[int(ids[-1])] = process
     lines = [
         f"The cluster is frozen at {now_ns / 1e9:.6f} s. Use gdb -p PID, dlv attach PID or py-spy dump --nonblocking -p PID."
     ]
     for name, pids in processes.items():
-        lines += [f"  {name}  {outside[pid].pid:>7}  {shlex.join(outside[pid].cmdline())[:100]}" for pid in pids]
+        lines += [
+            f"  {name}  {by_inner_pid[pid].pid:>7}  {shlex.join(by_inner_pid[pid].cmdline())[:100]}" for pid in pids
+        ]
         lines += [] if pids else [f"  {name}  is down"]
     return "\n".join(lines)

@@ -1,4 +1,4 @@
-"""Instructions that would show a program the real time or the real processor. They raise SIGSEGV, and the tracer answers."""
+"""Emulates rdtsc and cpuid, which would reveal the real time and processor. They are trapped, and raise SIGSEGV."""
 
 from __future__ import annotations
 
@@ -39,12 +39,12 @@ class Instructions:
         self._answers: dict[tuple[int, int], tuple[int, ...]] = {}
 
     def forbid(self) -> None:
-        """For this process and its descendants. It must already read the virtual clock."""
+        """Trap the instructions in this process and its descendants. The process must already use the virtual clock."""
         libc.prctl(_SET_TSC, _RAISE_SIGSEGV, 0, 0, 0)
         libc.syscall(_ARCH_PRCTL, x86_64.ARCH_SET_CPUID, 0)
 
     def emulate(self, thread: Thread) -> bool:
-        """Whether the thread's SIGSEGV came from one of these instructions, which it has then executed."""
+        """If one of these instructions caused the thread's SIGSEGV, emulate it and return True."""
         thread.load_registers()
         registers, machine = thread.registers, thread.machine
         try:

@@ -20,16 +20,17 @@ from typing import Any
 from harness.backends.contract import BackendError, CannotRun
 from harness.backends.python_command import ROOT
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Setup
+from harness.backends.virtual.messages import BOOT_NS, Binary, Descriptor, Failure, Points, Reply, Request, Setup
+from harness.backends.virtual.remote import remote_simulation
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
-LAUNCH_S, GONE_S = 60, 2.0
+LAUNCH_S, EXIT_S = 60, 2.0
 LAUNCHERS_MAX = 4
 _WITHOUT_RANDOM_ADDRESSES = (
     "import ctypes, os, sys; ctypes.CDLL(None).personality(0x40000); os.execv(sys.argv[1], sys.argv[1:])"
 )
 _LAUNCH = (
-    "import os, socket, sys, time; began_s = time.time(); sys.path[:] = {places!r}; "
+    "import os, socket, sys, time; began_s = time.time(); sys.path[:] = {paths!r}; "
     "from harness.backends.virtual.tracer import launch_tracers; "
     "launch_tracers(socket.socket(fileno=os.dup(0)), {packages!r}, began_s)"
 )
@@ -38,9 +39,9 @@ _lock = threading.Lock()
 
 
 def _launcher(packages: tuple[str, ...]) -> socket.socket:
-    places = [os.path.abspath(place) for place in sys.path if place and Path(place).exists()]  # noqa: PTH100
+    paths = [os.path.abspath(path) for path in sys.path if path and Path(path).exists()]  # noqa: PTH100
     preloaded = [name for name in packages if name != "antithesis"]  # it chooses its output file when it is imported
-    code = _LAUNCH.format(places=places if str(ROOT) in places else [*places, str(ROOT)], packages=preloaded)
+    code = _LAUNCH.format(paths=paths if str(ROOT) in paths else [*paths, str(ROOT)], packages=preloaded)
     key = (os.getpid(), code)
     with _lock:
         if key in _launchers and _launchers[key][0].poll() is not None:
@@ -66,9 +67,9 @@ def _launcher(packages: tuple[str, ...]) -> socket.socket:
 
 @atexit.register
 def stop_launchers(keep: int = 0) -> None:
-    """The oldest ones of this process, and with them their tracers."""
-    ours = [key for key in _launchers if key[0] == os.getpid()]
-    for key in ours[: max(0, len(ours) - keep)]:
+    """Stop this process's launchers and their tracers, except for the newest ``keep``."""
+    keys = [key for key in _launchers if key[0] == os.getpid()]
+    for key in keys[: max(0, len(keys) - keep)]:
         process, requests = _launchers.pop(key)
         requests.close()
         process.kill()
@@ -76,23 +77,25 @@ def stop_launchers(keep: int = 0) -> None:
 
 
 class Tracer:
-    """``packages``: what the clients import."""
+    """Call ``begin`` once, and then the methods of ``simulation``. ``packages``: the modules that the clients import."""
 
     def __init__(self, packages: tuple[str, ...]) -> None:
         self._socket, far = socket.socketpair()
-        self._line = Connection(os.dup(self._socket.fileno()))
-        self._beats, beating = os.pipe()
-        self._process = -1
+        self._connection = Connection(os.dup(self._socket.fileno()))
+        self._heartbeat_pipe, heartbeat_writer = os.pipe()
+        self._pidfd = -1
+        self.simulation = remote_simulation(self.call)
+        self.reply = Reply(None, BOOT_NS, [], [])
+        """The reply to the latest call."""
         self.answer: Callable[[Binary, Path], Points | None] = lambda binary, tracer_root: None
         self.heartbeats = 0
-        """Grows while the tracer is busy with a call and gets on with it."""
+        """Increases while the tracer makes progress in a long call."""
         try:
-            socket.send_fds(
-                _launcher(packages), [b"!"], [far.fileno(), beating, sys.__stdout__.fileno() if sys.__stdout__ else 2]
-            )
+            output = sys.__stdout__.fileno() if sys.__stdout__ else 2
+            socket.send_fds(_launcher(packages), [b"!"], [far.fileno(), heartbeat_writer, output])
         finally:
             far.close()
-            os.close(beating)
+            os.close(heartbeat_writer)
 
     def begin(self, setup: Setup) -> None:
         """Raises CannotRun or BackendError, as all calls do."""
@@ -102,19 +105,21 @@ class Tracer:
             self.heartbeats += 1
         if self._socket.recv(1, socket.MSG_PEEK) != b"!":
             self._receive()
-        self._process = socket.recv_fds(self._socket, 1, 1)[1][0]
-        self._line.send(setup)
+        self._pidfd = socket.recv_fds(self._socket, 1, 1)[1][0]
+        self._connection.send(setup)
 
-    def call(self, name: str, *arguments: Any, descriptor: int | None = None) -> Reply:
-        with suppress(OSError):  # if it has ended, its last message says why
-            self._line.send_bytes(pickle.dumps((name, arguments)))
-            if descriptor is not None:
-                socket.send_fds(self._socket, [b"!"], [descriptor])
-        return self._receive()
+    def call(self, request: Request) -> Any:
+        with suppress(OSError):  # if the tracer has ended, its last message says why
+            self._connection.send_bytes(pickle.dumps(request))
+            for argument in request[1]:
+                if type(argument) is Descriptor:
+                    socket.send_fds(self._socket, [b"!"], [argument])
+        self.reply = self._receive()
+        return self.reply.result
 
     def _receive(self) -> Reply:
         while isinstance(reply := self._next_message(), Binary):
-            self._line.send(self.answer(reply, Path(f"/proc/{self.pid}/root")))
+            self._connection.send(self.answer(reply, Path(f"/proc/{self.pid}/root")))
         if isinstance(reply, Reply):
             return reply
         if reply.over_limit:
@@ -126,33 +131,33 @@ class Tracer:
     def _next_message(self) -> Reply | Failure | Binary:
         poll = select.poll()
         poll.register(self._socket, select.POLLIN)
-        poll.register(self._beats, select.POLLIN)
-        while all(fd == self._beats for fd, _ in poll.poll()) and os.read(self._beats, 4096):
+        poll.register(self._heartbeat_pipe, select.POLLIN)
+        while all(fd == self._heartbeat_pipe for fd, _ in poll.poll()) and os.read(self._heartbeat_pipe, 4096):
             self.heartbeats += 1
         try:
-            message: Reply | Failure | Binary = pickle.loads(self._line.recv_bytes())
+            message: Reply | Failure | Binary = pickle.loads(self._connection.recv_bytes())
         except (EOFError, OSError):
             raise BackendError("the tracer has died without a message") from None
         return message
 
     @property
     def pid(self) -> int:
-        with open(f"/proc/self/fdinfo/{self._process}") as info:  # noqa: PTH123
+        with open(f"/proc/self/fdinfo/{self._pidfd}") as info:  # noqa: PTH123
             return int(info.read().partition("Pid:")[2].split()[0])
 
     def kill(self) -> None:
-        """The kernel then kills every process in its namespace."""
+        """Kill the tracer. The kernel then kills every process in its namespace."""
         with suppress(OSError):
-            signal.pidfd_send_signal(self._process, signal.SIGKILL)
+            signal.pidfd_send_signal(self._pidfd, signal.SIGKILL)
 
     def close(self) -> None:
         self.kill()
-        self._line.close()
+        self._connection.close()
         self._socket.close()
-        os.close(self._beats)
-        if self._process >= 0:
+        os.close(self._heartbeat_pipe)
+        if self._pidfd >= 0:
             gone = select.poll()
-            gone.register(self._process, select.POLLIN)
-            gone.poll(GONE_S * 1000)
-            os.close(self._process)
-            self._process = -1
+            gone.register(self._pidfd, select.POLLIN)
+            gone.poll(EXIT_S * 1000)
+            os.close(self._pidfd)
+            self._pidfd = -1

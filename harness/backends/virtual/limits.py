@@ -17,10 +17,10 @@ _KILOBYTES = re.compile(rb"^[RP]ss_?(Anon|Shmem):\s*(\d+)", re.MULTILINE)
 
 
 class LimitExceeded(Exception):
-    """It is the user's to decide whether the limit is too low or the program uses too much."""
+    """A node has exceeded a limit. Only the user can decide whether the limit is too low or the program uses too much."""
 
 
-def advice(machine: str, what: str, size: int) -> str:
+def limit_message(machine: str, what: str, size: int) -> str:
     return (
         f"{machine} has used up its {size >> 20:,} MB of {what}, which is a limit of the simulation. The run has no verdict. "
         f"If the system needs more, raise `{what}_mb` in its class, or `virtual.{what}_mb` in a stored plan."
@@ -33,10 +33,12 @@ def check_limits(machine: Machine) -> None:
         return
     size, on_disk = machine.virtual.memory_mb << 20, disk.space.occupied()
     if disk.mappings.copies and on_disk > disk.space.size and on_disk - disk.space.reclaimable(set) > disk.space.size:
-        raise LimitExceeded(advice(machine.name, "disk", disk.space.size))  # through a mapping; Linux would send SIGBUS
+        raise LimitExceeded(
+            limit_message(machine.name, "disk", disk.space.size)
+        )  # through a mapping; Linux would send SIGBUS
     # The first sum is cheap, but counts a page for each process that shares it.
     if all(_memory(machine, file, on_disk) > size for file in ("status", "smaps_rollup")):
-        raise LimitExceeded(advice(machine.name, "memory", size))
+        raise LimitExceeded(limit_message(machine.name, "memory", size))
 
 
 def _memory(machine: Machine, file: str, on_disk: int) -> int:

@@ -22,11 +22,11 @@ if TYPE_CHECKING:
     from harness.images.root import Root
 
 TIME_SLICE_NS = 3_000_000
-"""What a busy loop that shares the node's core runs for, before the node's turn."""
+"""The time slice of a busy loop that shares the node's core (the fault ``hog``)."""
 
 
 class Machine:
-    """``number``: of the node, or ``CLIENTS``."""
+    """``number``: the node's number, or ``CLIENTS``."""
 
     def __init__(
         self, number: int, name: str, address: str, supervisor: Supervisor, network: Network, virtual: Virtual
@@ -65,7 +65,7 @@ class Machine:
         self.stable_numbers: dict[tuple[int, int], int] = {}
         """Device and inode of a socket or pipe -> the number that the programs see instead."""
         self.devices: dict[int, int] = {}
-        """The same for device numbers."""
+        """Real device number -> the number that the programs see instead."""
         self.refused: dict[str, int] = {}
         """Name of a refused call -> ``quiet_calls`` when the node last tried it."""
         self.prints = 0
@@ -73,7 +73,7 @@ class Machine:
         self.processor_s = 0.0
         """The real processor time of its processes that have ended."""
 
-        self.hindered = False
+        self.may_hold_threads = False
         """Whether any fault may keep a runnable thread from running."""
         self.pauses = 0
         self.hogs = 0
@@ -100,7 +100,7 @@ class Machine:
         return self.stable_numbers.setdefault((device, inode), len(self.stable_numbers) + 1)
 
     def change_flags(self, *, may_block: bool) -> None:
-        """The flags of an open file change, which any of the node's processes may share."""
+        """Note that the flags of an open file are about to change. Any of the node's processes may share that file."""
         self.flags_changed += 1
         for process in self.processes if may_block else ():
             for fd in list(process.shortcuts):
@@ -119,7 +119,7 @@ class Machine:
             watcher()
 
     def holds_back(self, thread: Thread, new_turn: bool = True) -> bool:
-        """Whether the thread must not run now. If so, it is parked until ``hindrance_changed``."""
+        """Whether the thread must not run now. If so, it is parked until ``holds_changed``."""
         now_ns = self.scheduler.now
         if self.hogs and new_turn and now_ns >= self._slice_ends_ns:
             wait_ns = int(self.draw() * self.hogs * TIME_SLICE_NS)
@@ -132,15 +132,15 @@ class Machine:
 
     def pause(self, change: int) -> None:
         self.pauses += change
-        self.hindrance_changed()
+        self.holds_changed()
 
     def pause_for(self, duration_ns: int) -> None:
         self.pause(1)
         self.scheduler.at(self.scheduler.now + duration_ns, self.pause, -1)
 
-    def hindrance_changed(self) -> None:
+    def holds_changed(self) -> None:
         held = any(thread.held or thread.process.stopped for thread in self.threads())
-        self.hindered = bool(self.pauses or self.hogs or held)
+        self.may_hold_threads = bool(self.pauses or self.hogs or held)
         if not self.pauses:
             self.scheduler.runnable += self._parked
             self._parked.clear()

@@ -75,7 +75,7 @@ class Mappings:
 
     @contextmanager
     def changing(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> Iterator[None]:
-        """Use it around every change that the model makes to these bytes, or to the size of the file."""
+        """Wrap every change that the model makes to these bytes, or to the size of the file."""
         self.collect(inode, start, end)
         try:
             yield
@@ -84,7 +84,7 @@ class Mappings:
                 self._copy(inode, start, end)
 
     def clear(self) -> None:
-        """Call it when no program runs."""
+        """Collect all writes and drop the copies. No program may be running."""
         self.collect_all()
         while self.copies:
             os.close(self.copies.popitem()[1])
@@ -98,7 +98,7 @@ class Mappings:
             os.pwrite(copy, data, at)
 
     def _chunks(self, inode: Inode, start: int, end: int) -> Iterator[tuple[int, bytes]]:
-        """The offsets and bytes of these pages, without large holes. Nothing for a file that is gone for good."""
+        """The offsets and bytes of these pages, without large holes. Yields nothing for a file that is permanently deleted."""
         start, end = start - start % PAGE, min(end + -end % PAGE, inode.size)
         if inode.links or inode.held:
             for low, high in [(start, end)] if end - start <= CHUNK else self._volume.written(inode, start, end):

@@ -1,4 +1,4 @@
-"""What the harness and the tracer say to each other."""
+"""The messages between the harness and the tracer process."""
 
 from __future__ import annotations
 
@@ -11,8 +11,14 @@ from nemesis.plan_data import Virtual
 BOOT_NS = 1000 * 10**9
 """The monotonic clock at the start of a run."""
 FOLDERS = Path("/run/torture")
-"""The nodes' folders are directly below it, in every run."""
+"""The parent of the nodes' folders, in every run."""
 SCRATCH = FOLDERS / ".scratch"
+Request = tuple[str, tuple[object, ...], dict[str, object]]
+"""A call of the tracer's ``Simulation``: the method's dotted path, its arguments and its keyword arguments."""
+
+
+class Descriptor(int):
+    """A file descriptor as a positional argument of a request. The tracer receives a duplicate, and must close it."""
 
 
 class Setup(NamedTuple):
@@ -20,17 +26,17 @@ class Setup(NamedTuple):
     directory: str
     working_directory: str
     nodes: tuple[tuple[str, str], ...]
-    """Name and address of each."""
+    """(name, address) pairs."""
     log_events: dict[str, str]
     environment: dict[str, str]
     trace: tuple[str, ...]
     """Machines whose system calls are printed."""
     virtual: Virtual = Virtual(split_share=0.05)
-    """The plan's. The default is for programs that run without a plan."""
+    """The plan's settings. The default is for programs that run without a plan."""
     roots: dict[str, Root] = {}  # noqa: RUF012
-    """By name, for the nodes that run in an image."""
+    """Node name -> its root directory, for the nodes that run in an image."""
     hostnames: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
-    """Further names of nodes."""
+    """Node name -> its other host names."""
 
 
 class Program(NamedTuple):
@@ -44,7 +50,7 @@ class Program(NamedTuple):
 
 
 class Ended(NamedTuple):
-    """The first process of a program has ended, or its last one, or one without a parent has crashed."""
+    """Reports that a program's first or last process has ended, or that one of its daemon processes has crashed."""
 
     node: int
     program: str
@@ -64,14 +70,14 @@ class Reply(NamedTuple):
 
 
 class Binary(NamedTuple):
-    """The tracer's question during a call, when a node has mapped a new program or library. The answer is ``Points | None``."""
+    """Sent by the tracer when a node has mapped a new program or library. The harness answers with ``Points | None``."""
 
     file: str
     root: str
-    """The file and the node's root directory, as the tracer can reach them."""
+    """``file`` and ``root`` (the node's root directory) are paths as the tracer sees them."""
     path: str
     program: str
-    """The file and the program of the process, as the node names them."""
+    """``path`` (the same file) and ``program`` (the process's executable) are paths as the node sees them."""
     size: int
     changed_ns: int
 

@@ -29,11 +29,11 @@ MAPPED = "::ffff:"
 FIRST_PORT, PORTS = 32768, 28232
 LEAST_LATENCY_NS = 100_000
 MEAN_JITTERS_NS = (100_000, 300_000, 300_000, 2_000_000)
-"""Each run has one of these."""
+"""Each run picks one of these."""
 SEGMENT_BYTES, LONG_SPLIT_SHARE = 1448, 0.4
-"""A longer message takes several packets, and so often the receiver wakes up before the last has arrived."""
+"""A message longer than a segment takes several packets. In this share of cases, the receiver wakes before the last arrives."""
 SHORTEST_GAP_NS, LONGEST_GAP_NS = 50_000, 500_000
-"""Between the pieces of a message."""
+"""The range of the delay between the two pieces of a message."""
 ESTABLISHED, SYN_SENT, SYN_RECEIVED, FIN_WAIT_2, CLOSE, CLOSE_WAIT, LISTEN = 1, 2, 3, 5, 7, 8, 10
 """Linux's numbers for the states of a socket."""
 _FREE_BIND = 15
@@ -47,11 +47,11 @@ class Network:
         self.scheduler = scheduler
         self.links = Links(scheduler.seed)
         self.machines: dict[str, Machine] = {}
-        """By address."""
+        """Address -> machine."""
         self.bound: dict[tuple[Machine, int, int], list[InetSocket]] = {}
-        """By machine, socket type and port."""
+        """(machine, socket type, port) -> the sockets bound there."""
         self.sockets: dict[InetSocket, None] = {}
-        """All that are open, the oldest first."""
+        """All open sockets, the oldest first."""
         self.messages = self.bytes = 0
         self.split_share, self.buffer_bytes = 0.0, 0
         self._draw_split = scheduler.stream("splits").random
@@ -106,7 +106,7 @@ class Network:
                 return port
 
     def find(self, machine: Machine, kind: int, address: Address) -> list[InetSocket]:
-        """The sockets that receive what is sent there; those bound to that very address come first."""
+        """The sockets that receive what is sent there; those bound to exactly that address come first."""
         found = [one for one in self.bound.get((machine, kind, address[1]), ()) if one.covers(address[0])]
         return sorted(found, key=lambda one: one.local[0] in WILDCARDS)
 
@@ -146,7 +146,7 @@ class InetSocket(Queue):
         self.local: Address = (WILDCARDS[family == socket.AF_INET6], 0)
         self.remote: Address | None = None
         self.requested: Address = self.local
-        """What the program has bound it to, which it keeps after a disconnect."""
+        """The address that the program passed to bind. It survives a disconnect."""
         self.options = Options(family, self.kind)
         self.network.sockets[self] = None
 
@@ -155,9 +155,9 @@ class InetSocket(Queue):
         return default if value is None else int.from_bytes(value[:4], "little", signed=True)
 
     def option_changed(self, key: Key | None = None) -> None:
-        """The program has set that option. Without a key: any of them may matter now."""
+        """Called when the program has set an option. Without a key, apply all options again."""
 
-    def timeout_ns(self, ours: int, option: int) -> int | None:
+    def timeout_ns(self, own_fd: int, option: int) -> int | None:
         value = self.options.values.get((socket.SOL_SOCKET, option))
         return None if value is None else timeval_ns(value)
 
@@ -244,7 +244,7 @@ class InetSocket(Queue):
         self.unbind()
 
     def read_address(self, thread: Thread, address: int, size: int) -> Address:
-        """A struct sockaddr. Raises OSError."""
+        """Read a struct sockaddr. Raises OSError."""
         data = thread.read(address, min(max(size, 0), 28)).ljust(28, b"\0")
         family, port = int.from_bytes(data[:2], "little"), int.from_bytes(data[2:4])
         takes_ipv4 = self.family == socket.AF_INET or self.kind == socket.SOCK_DGRAM

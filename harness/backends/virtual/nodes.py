@@ -1,13 +1,12 @@
-"""The life of the nodes in virtual time, as the harness sees it: which programs run, and why one has ended."""
+"""The harness's view of a node in virtual time: it starts and stops the node's programs, and explains why one has ended."""
 
 from __future__ import annotations
 
 import os
 import re
 import shutil
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -15,7 +14,7 @@ from harness.backends.contract import CannotRun, Note
 from harness.backends.exits import BUG_LINES, exit_evidence
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.launcher import USE_BOXES
-from harness.backends.virtual.limits import advice
+from harness.backends.virtual.limits import limit_message
 from harness.backends.virtual.messages import FOLDERS, Ended, Program
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
@@ -23,15 +22,19 @@ from harness.record.log_lines import last_lines
 from harness.systems.container import Container
 from harness.systems.incarnation import Incarnation, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
-from nemesis.faults.disks import Conditions
+from nemesis.faults import DISK_COUNTERS, Parameter, steps_as
+from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.port import Evidence
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.simulation import Simulation
 
 INHERITED = re.compile(
     r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|M)SAN_OPTIONS"
 )
 """The harness's variables that nodes get. Every other one would make a replay depend on the shell that it runs in."""
 FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", "LSAN_OPTIONS": "detect_leaks=0", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
-"""LeakSanitizer needs ptrace for itself."""
+"""Variables that every node gets. LeakSanitizer is off because it needs ptrace for itself."""
 FOR_CLIENTS = {"PYTHONDONTWRITEBYTECODE": "1", "JAVA_TOOL_OPTIONS": "-XX:+PerfDisableSharedMem"}
 """Client programs can write to the host's files. What these runtimes leave there would change the next run."""
 PATH_STEP = 1024
@@ -44,7 +47,7 @@ def inherited_environment() -> dict[str, str]:
 
 
 def padded(path: str) -> str:
-    """A longer PATH would move a program's memory, which can change the run. A directory that does not exist fills it up."""
+    """Pad PATH to a fixed length with a missing directory. Its length affects a program's memory layout, and so the run."""
     return f"{path}:/nonexistent".ljust((len(path) // PATH_STEP + 1) * PATH_STEP + 16, "/")
 
 
@@ -55,23 +58,21 @@ class Part:
         self.starts = 0
         self.alive = self.expected_to_die = False
         self.kept_down = False
-        """A fault has stopped it, and has not ended."""
+        """An active fault has stopped the program."""
         self.exit_code: int | None = None
 
 
 class VirtualNode:
-    """``call``: calls a method of the tracer's ``Simulation``."""
-
-    def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, call: Callable[..., Any]) -> None:
+    def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, tracer: Simulation) -> None:
         self.node, self.name, self.number = node, node.name, node.number
-        self._system, self._cluster, self._directory, self._call = system, cluster, directory, call
+        self._system, self._cluster, self._directory, self._tracer = system, cluster, directory, tracer
         self.container: Container | None = None
         self.parts: dict[str, Part] = {}
         self.incarnations = 0
         self.wiped = self.stopping = False
         self.conditions = Conditions()
         self.named_files: dict[str, None] = {}
-        """Files that its commands name, such as scripts."""
+        """Files that the node's commands name, such as scripts."""
 
     @property
     def up(self) -> bool:
@@ -81,7 +82,10 @@ class VirtualNode:
     def selected(self, process: str) -> list[Part]:
         return [part for name, part in self.parts.items() if process in ("", name)]
 
-    def _described(self, empty_disk: bool) -> Incarnation:
+    def runs(self, process: str) -> bool:
+        return any(part.alive for part in self.selected(process))
+
+    def _incarnation(self, empty_disk: bool) -> Incarnation:
         inherited = FIXED if self.container else inherited_environment()
         return incarnation(
             self._system, self.node, self._cluster, empty_disk=empty_disk, inherited=inherited, container=self.container
@@ -90,28 +94,27 @@ class VirtualNode:
     def start(self) -> Evidence:
         self.incarnations += 1
         self.node = replace(self.node, incarnation=self.incarnations)
-        described = self._described(empty_disk := self.wiped or self.incarnations == 1)
-        if empty_disk and self.container:
-            self._call("fill_volumes", self.number)
+        described = self._incarnation(empty_disk := self.wiped or self.incarnations == 1)
+
         self.wiped = self.stopping = False
-        self._call("change_disk", self.number, "put_files", described.files)
+        self._tracer.prepare_disk(self.number, described.files, empty_disk)
         self.parts = {process.name: self.parts.get(process.name) or Part() for process in described.processes}
         return {"incarnation": self.incarnations} | self._start_parts(described, list(self.parts))
 
     def revive(self) -> Evidence:
         """Start the named processes that are down, except those that a fault keeps down."""
         down = [name for name, part in self.parts.items() if not part.alive and not part.kept_down]
-        return {"started": down} | self._start_parts(self._described(False), down) if down else {}
+        return {"started": down} | self._start_parts(self._incarnation(False), down) if down else {}
 
     def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
         for process in (one for one in described.processes if one.name in names):
-            first = process.command[0]
+            name, first = process.name, process.command[0]
             on_host = (
                 not self.container and ("/" not in first or first[0] == "/") and not first.startswith(str(FOLDERS))
             )
             if on_host and not shutil.which(first, path=process.environment["PATH"]):
                 return {"error": f"the program {first!r} was not found"}
-            part, source = self.parts[process.name], source_name(self.name, process.name)
+            part, source = self.parts[name], source_name(self.name, name)
             part.starts += 1
             part.alive, part.expected_to_die, part.kept_down, part.exit_code = True, False, False, None
             file = Path(assertions.environment(self._directory, source, part.starts)[assertions.VARIABLE])
@@ -120,46 +123,69 @@ class VirtualNode:
             log = f"{source}.{part.starts}.log"
             if not self.container:
                 self.named_files |= dict.fromkeys(part for word in process.command for part in re.split("[=:]", word))
-            self._call(
-                "start",
-                self.number,
-                Program(
-                    process.name, process.command, environment, log, described.user, described.group, process.terminal
-                ),
-            )
+            user = described.user, described.group
+            self._tracer.start(self.number, Program(name, process.command, environment, log, *user, process.terminal))
         return {}
 
     def kill(self, process: str = "") -> None:
         self.expect_end(process)
-        self._call("kill", self.number, process or None)
+        self._tracer.kill(self.number, process or None)
+
+    def terminate(self, process: str, upgrade: bool) -> bool:
+        """Send SIGTERM. Returns whether anything was running."""
+        self.node = replace(self.node, upgrades=self.node.upgrades + upgrade)
+        self.expect_end(process)
+        if running := self.runs(process):
+            self._tracer.terminate(self.number, process or None)
+        return running
+
+    def cut_power(self, unsynced: str, seed: int) -> Evidence:
+        self.expect_end("")
+        return {"state": "gone"} | self._tracer.cut_power(self.number, unsynced, f"{seed}/{self.name}")
+
+    def disk_fault(self, fault: int, kind: str, params: dict[str, Parameter], seed: int) -> Evidence:
+        steps = steps_as(kind, DiskSteps)
+        if isinstance(steps, DiskCondition):
+            self.conditions.add(fault, steps, params)
+            self._tracer.set_disk_condition(self.number, steps.operation, self.conditions.total(steps.operation))
+            return {"armed": kind, "so_far": self._tracer.disk_counts(self.number)[steps.counter]}
+        self.wiped |= steps.operation == "wipe"
+        newest = params.get("record") == "newest"
+        return self._tracer.damage_disk(self.number, steps.operation, f"{seed}/{self.name}", newest)
+
+    def heal_disk(self, fault: int) -> Evidence:
+        if operation := self.conditions.remove(fault):
+            self._tracer.set_disk_condition(self.number, operation, self.conditions.total(operation))
+        counts = self._tracer.disk_counts(self.number)
+        return {name: counts[name] for name in DISK_COUNTERS if name in counts}
 
     def expect_end(self, process: str) -> None:
         self.stopping |= not process
         for part in self.selected(process):
             part.expected_to_die, part.kept_down = True, bool(process)
 
-    def hear(self, ended: Ended, note: Note) -> None:
+    def on_process_end(self, ended: Ended, note: Note) -> None:
         """Raises CannotRun if the program has probably ended because a call was refused, or its disk is too small."""
         part = self.parts[ended.program]
         part.alive = bool(ended.left)
         part.exit_code = part.exit_code or ended.code
         if part.expected_to_die:
             if ended.left:
-                self._call("terminate", self.number, ended.program)
+                self._tracer.terminate(self.number, ended.program)
             return
         source = source_name(self.name, ended.program)
         lines = last_lines(self._directory / "logs" / f"{source}.{part.starts}.log", REASON_LINES)
         if ended.refused and (ended.code or not ended.left):
-            said = f" It printed: {reason(lines)!r:.300}." if lines else ""
+            printed = f" It printed: {reason(lines)!r:.300}." if lines else ""
             raise CannotRun(
                 f"this program cannot run in virtual time: {source} exited with code {part.exit_code} right after it called "
-                f"{' and '.join(ended.refused)}, which is not simulated.{said} {USE_BOXES}"
+                f"{' and '.join(ended.refused)}, which is not simulated.{printed} {USE_BOXES}"
             )
-        if (ended.code or not ended.left) and (size := self._call("change_disk", self.number, "exhausted_size")):
-            raise CannotRun(advice(self.name, "disk", size))
+        if (ended.code or not ended.left) and (size := self._tracer.exhausted_disk_size(self.number)):
+            raise CannotRun(limit_message(self.name, "disk", size))
         seen = exit_evidence(part.exit_code, lines[-BUG_LINES:], self._system.bug_line, ended.program)
         if ended.left and part.exit_code:
-            self._call("kill", self.number, ended.program)
+            self._tracer.kill(self.number, ended.program)
         elif ended.left:
             note("background", (self.name,), seen | {"processes_left": ended.left})
         else:

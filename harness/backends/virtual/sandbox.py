@@ -27,7 +27,8 @@ _NAMESPACES = {"net": Space.NETWORK, "uts": Space.HOST_NAME, "ipc": Space.IPC, "
 
 
 def prepare(directory: Path, processors: int) -> None:
-    """In the tracer, as the first process of its namespaces. ``directory``: the run's. Raises OSError."""
+    """Set up the tracer's mounts; it is the first process of its namespaces. ``directory``: the run directory. Raises
+    OSError."""
     mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
     socket.sethostname("clients")
     _replace_run(directory)
@@ -46,7 +47,7 @@ def prepare(directory: Path, processors: int) -> None:
 
 
 def _replace_run(directory: Path) -> None:
-    """/run gets the host's top directories and links, but none of its sockets and process ids."""
+    """Mount a new /run with the host's top-level directories and links, but without its sockets and pid files."""
     run = Path("/run")
     entries = {
         path: path.readlink() if path.is_symlink() else None
@@ -75,7 +76,7 @@ def make_disk(name: str) -> Path:
 
 
 def show_disk(name: str) -> None:
-    """To the tracer and the clients, at the same place as the node sees it."""
+    """Mount a node's disk for the tracer and the clients, at the path where the node sees it."""
     mount(str(_home(name) / "files"), FOLDERS / name, flags=Mount.BIND)
 
 
@@ -87,13 +88,13 @@ class Box:
     """The namespaces of one node. No packet passes its network interface, which only shows the node's address."""
 
     def __init__(self, name: str, address: str, image: Root | None = None) -> None:
-        """Call it after ``make_disk``, and before ``show_disk`` for any node."""
+        """Create the box after its ``make_disk``, and before ``show_disk`` for any node."""
         self.name, self._image = name, image
         self._namespaces = {"net": make_box(address)}
-        with _returning():
+        with _restoring_namespaces():
             enter(self._namespaces["net"], Space.NETWORK)
             self.interfaces = socket.socket(socket.AF_INET, socket.SOCK_DGRAM).detach()
-            _settle_interface(self.interfaces)
+            _wait_for_interface(self.interfaces)
             unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
             socket.sethostname(image.hostname if image else name)
             self._namespaces |= {kind: os.open(f"/proc/self/ns/{kind}", os.O_RDONLY) for kind in ("uts", "ipc", "mnt")}
@@ -101,14 +102,14 @@ class Box:
             shared = [FOLDERS / name, CLOCK.parent, ASSERTIONS]
             if image is None:
                 make_private(SCRATCH / name, shared, "", isolated=True)
-                _hide_leftovers()
+                _hide_host_jvms()
             else:  # the tracer supplies the text of /etc/hosts
                 enter_image(image, SCRATCH / name, {path: path for path in shared}, "", "127.0.0.1 localhost\n")
             self._root = os.open("/", os.O_PATH)
         self._at_boot = set(self._volatile_files())
 
     def _volatile_files(self) -> Iterator[str]:
-        """Those in a directory come before it."""
+        """The files that a reboot removes. A directory comes after its entries."""
         waiting = [f"/proc/self/fd/{self._root}{place}" for place in VOLATILE]
         found = []
         while waiting:
@@ -119,10 +120,10 @@ class Box:
         return reversed(found)
 
     def reboot(self) -> None:
-        """What the node has created in /run and /dev/shm is gone, and so is its System V memory."""
+        """Remove what the node has created in /run and /dev/shm, and its System V memory."""
         for path in map(Path, (one for one in self._volatile_files() if one not in self._at_boot)):
             path.rmdir() if path.is_dir() and not path.is_symlink() else path.unlink()
-        with _returning(("ipc",)):
+        with _restoring_namespaces(("ipc",)):
             unshare(Space.IPC)
             os.close(self._namespaces["ipc"])
             self._namespaces["ipc"] = os.open("/proc/self/ns/ipc", os.O_RDONLY)
@@ -136,25 +137,25 @@ class Box:
             mount_volumes(self._image, FOLDERS / self.name)
 
 
-def _settle_interface(any_socket: int) -> None:
+def _wait_for_interface(any_socket: int) -> None:
     """The kernel notices the link, and then adds an IPv6 address, a moment later. No program may see that happen."""
     with suppress(FileNotFoundError):
         Path(f"/proc/sys/net/ipv6/conf/{DEVICE}/disable_ipv6").write_text("1")
-    question = DEVICE.encode().ljust(40, b"\0")
-    while not fcntl.ioctl(any_socket, _GET_FLAGS, question)[16] & _RUNNING:
+    request = DEVICE.encode().ljust(40, b"\0")
+    while not fcntl.ioctl(any_socket, _GET_FLAGS, request)[16] & _RUNNING:
         time.sleep(0.001)
 
 
-def _hide_leftovers() -> None:
-    """Every JVM lists this directory, which holds files of the host's JVMs."""
+def _hide_host_jvms() -> None:
+    """Remove the hsperfdata files of the host's JVMs, because every JVM lists them."""
     for user in {"root", "nobody", os.environ.get("USER", "root")}:
         with suppress(OSError):
             shutil.rmtree(f"/tmp/hsperfdata_{user}")
 
 
 @contextmanager
-def _returning(kinds: Iterable[str] = _NAMESPACES) -> Iterator[None]:
-    """Afterwards this process is in its present namespaces and directory again."""
+def _restoring_namespaces(kinds: Iterable[str] = _NAMESPACES) -> Iterator[None]:
+    """Restore this process's namespaces and working directory after the block."""
     here = {_NAMESPACES[kind]: os.open(f"/proc/self/ns/{kind}", os.O_RDONLY) for kind in kinds}
     directory = os.open(".", os.O_PATH)
     try:

@@ -25,7 +25,7 @@ YIELD_NS, LONGEST_YIELD_NS = 2_000, 2_000_000
 STALE_TIMERS_MAX = 20_000
 _NANOSLEEP = NUMBERS["nanosleep"]
 _IDLE_CALLS = frozenset({NUMBERS["futex"], NUMBERS["epoll_pwait"], _NANOSLEEP})
-"""The Go runtime's idle threads wait in these. Their handlers rouse its monitor if other code calls them."""
+"""The Go runtime's idle threads wait in these. Their handlers wake its monitor if other code calls them."""
 
 
 class Scheduler:
@@ -44,9 +44,10 @@ class Scheduler:
         """For each node and watched kind, the thread that caused the latest event."""
         self.ready = select.epoll()
         self.on_ready: dict[int, Callable[[int], None]] = {}
-        """Descriptor of ours -> what to do with its epoll events."""
+        """Descriptor of the tracer -> the handler of its epoll events."""
         self._timers: list[tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]] = []
-        """Time, serial number, action and arguments. The timeout of a wait has no action, but the thread and its turn."""
+        """(time, serial number, action, arguments). The timeout of a wait has no action, but a thread and its
+        ``wait_count``."""
         self._serial = 0
         self._sweep_at = STALE_TIMERS_MAX
         self._draw = self.stream("threads").random
@@ -64,7 +65,7 @@ class Scheduler:
             self.causes[node, kind] = self.running
 
     def run(self, until_ns: int) -> None:
-        """Until that time, or until there are events."""
+        """Run threads and timers until that time, or until there is a watched event."""
         timers, runnable, events, draw = self._timers, self.runnable, self.events, self._draw
         poll, on_ready, pop = self.ready.poll, self.on_ready, heapq.heappop
         if len(timers) > self._sweep_at:
@@ -72,7 +73,7 @@ class Scheduler:
         if self.suspended is not None:
             thread, self.suspended = self.suspended, None
             if thread.alive and not thread.machine.holds_back(thread, new_turn=False):
-                next(thread.life, None)
+                next(thread.coroutine, None)
         quiet = False  # no descriptor can have become ready since the last poll
         while not events and self.now < until_ns:
             if found := () if quiet else poll(0, 256):
@@ -84,8 +85,8 @@ class Scheduler:
             quiet = False
             if runnable and not (timers and timers[0][0] <= self.now):
                 thread = self.running = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
-                if thread.alive and not (thread.machine.hindered and thread.machine.holds_back(thread)):
-                    next(thread.life, None)
+                if thread.alive and not (thread.machine.may_hold_threads and thread.machine.holds_back(thread)):
+                    next(thread.coroutine, None)
             elif timers and timers[0][0] < until_ns:
                 time_ns, _, action, arguments = pop(timers)
                 if time_ns > self.now:
@@ -93,8 +94,8 @@ class Scheduler:
                 if action is not None:
                     action(*arguments)
                     continue
-                thread, turn = arguments
-                if thread.turn == turn:
+                thread, wait_count = arguments
+                if thread.wait_count == wait_count:
                     self.wake(thread)
                 quiet = not found
             else:
@@ -102,27 +103,27 @@ class Scheduler:
 
     def _sweep(self) -> None:
         """Drop the timers of waits that have ended, which long timeouts would otherwise pile up."""
-        self._timers[:] = [one for one in self._timers if one[2] is not None or one[3][0].turn == one[3][1]]
+        self._timers[:] = [one for one in self._timers if one[2] is not None or one[3][0].wait_count == one[3][1]]
         heapq.heapify(self._timers)
         self._sweep_at = 2 * len(self._timers) + STALE_TIMERS_MAX
 
     # -- waiting
 
     def block(self, thread: Thread, deadline: int | None, wall: bool = False) -> None:
-        """The caller yields next. The thread runs again after ``wake``, or when its node's clock shows the deadline."""
+        """Block the thread until ``wake``, or until its node's clock reaches the deadline. The caller must yield next."""
         thread.waits = True
         thread.deadline, thread.deadline_is_wall = deadline, wall
-        thread.turn += 1
+        thread.wait_count += 1
         if deadline is not None and (time_ns := thread.machine.clock.reaches(deadline, wall)) < FOREVER_NS:
             self._serial += 1
-            heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.turn)))
+            heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.wait_count)))
         if thread.number not in _IDLE_CALLS:
-            self.rouse_monitor(thread.process)
+            self.wake_monitor(thread.process)
 
-    def rouse_monitor(self, process: Process) -> None:
-        """A thread is about to block while it may hold one of the Go runtime's processors."""
+    def wake_monitor(self, process: Process) -> None:
+        """Wake the Go runtime's monitor, because a thread is about to block and may hold one of the runtime's processors."""
         if (monitor := process.monitor) is not None:
-            monitor.naps = 0
+            monitor.short_sleeps = 0
             if monitor.number == _NANOSLEEP:
                 self.wake(monitor)
 
@@ -135,15 +136,15 @@ class Scheduler:
         """Let time pass. Signals do not end this wait."""
         deadline = thread.machine.monotonic() + duration_ns
         if duration_ns and thread is not thread.process.monitor:
-            self.rouse_monitor(thread.process)
+            self.wake_monitor(thread.process)
         while thread.machine.monotonic() < deadline:
             self.block(thread, deadline)
             yield
 
-    def give_way(self, thread: Thread) -> Waiting:
-        """For a thread that spins: the longer it does so, the more time passes for each of its rounds."""
-        thread.streak += 1
-        return self.delay(thread, min(YIELD_NS << min(thread.streak, 20), LONGEST_YIELD_NS))
+    def back_off(self, thread: Thread) -> Waiting:
+        """Delay a spinning thread, exponentially longer for each round."""
+        thread.yield_streak += 1
+        return self.delay(thread, min(YIELD_NS << min(thread.yield_streak, 20), LONGEST_YIELD_NS))
 
     def watch_descriptor(self, fd: int, events: int, action: Callable[[int], None]) -> None:
         self.ready.register(fd, events)

@@ -86,7 +86,7 @@ def prefer_same_core(listener: int) -> None:
 
 
 def add_descriptor(listener: int, notification: int, fd: int, close_on_exec: bool, replacing: int | None) -> int:
-    """Give the waiting thread a copy of our descriptor; returns its number there, or a negative errno."""
+    """Give the waiting thread a copy of ``fd``; returns its number there, or a negative errno."""
     request = struct.pack(
         "Q4I", notification, replacing is not None, fd, replacing or 0, os.O_CLOEXEC if close_on_exec else 0
     )

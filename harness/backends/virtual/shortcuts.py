@@ -63,7 +63,7 @@ def _offering_shortcuts(handler: Handler) -> Handler:
 SHORTCUT_HANDLERS = HANDLERS | {
     NUMBERS[name]: _offering_shortcuts(HANDLERS[NUMBERS[name]]) for name in ("read", "write", "recvfrom", "sendto")
 }
-"""For processes that have a table of shortcuts."""
+"""The system call handlers for processes that have a table of shortcuts."""
 
 
 def complete_deferred(thread: Thread) -> int:
@@ -84,10 +84,10 @@ def complete_deferred(thread: Thread) -> int:
             if type(found := files.get(target)) is TcpSocket:
                 found.queue(thread, target, data)
             else:  # a child between vfork and exec has used its parent's table
-                with thread.process.borrowed(target) as ours:
-                    os.write(ours, data)
-        if supervisor.tracer is not None:
-            supervisor.tracer(thread, arguments, result)
+                with thread.process.borrowed(target) as own_fd:
+                    os.write(own_fd, data)
+        if supervisor.print_call is not None:
+            supervisor.print_call(thread, arguments, result)
         scheduler.now += CALL_NS
         supervisor.log.rows.append((scheduler.now, machine.number, thread.tid, thread.number, result))
         count += 1

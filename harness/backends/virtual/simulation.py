@@ -1,4 +1,4 @@
-"""The tracer's side of a run: the operations that ``backend.py`` calls. Nothing happens between two calls."""
+"""The tracer's side of a run. The harness calls its methods through ``remote.py``; nothing happens between two calls."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from harness.backends.virtual.in_image import fill_volumes
 from harness.backends.virtual.instructions import Instructions
 from harness.backends.virtual.limits import CHECK_EVERY_NS, check_limits
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.messages import FOLDERS, Ended, Program, Setup
+from harness.backends.virtual.messages import FOLDERS, Descriptor, Ended, Program, Setup
 from harness.backends.virtual.network import Address, Network
 from harness.backends.virtual.scheduler import Scheduler
 from harness.backends.virtual.supervisor import Supervisor, become_tracee, processor_s
@@ -37,9 +37,9 @@ from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
 
 CALLS_PER_TURN = (10**9, 10**9, 40, 5)
-"""Each run has one of these: threads run until they wait, or are preempted after so many calls on average."""
+"""Each run picks one: a thread is preempted after this many calls on average, or in effect runs until it waits."""
 RECENT_CALLS = 300
-"""A program that ends within so many calls of a refused one has probably ended because of it. Printing does not count."""
+"""A program that ends within this many calls of a refused one has probably ended because of it. Printing does not count."""
 FLUSH_ROWS = 20_000
 
 
@@ -63,7 +63,8 @@ class Simulation:
         homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
         self._boxes = [sandbox.Box(name, address, setup.roots.get(name)) for name, address in setup.nodes]
         self._logs: dict[tuple[Machine, str], tuple[OutputLog, dict[int, int], int]] = {}
-        """Of each running program: its log, our ends of its streams (by their inode numbers), and its first process."""
+        """For each running program: its log, the tracer's ends of its streams by inode number, and the id of its first
+        process."""
         self._closed_logs: list[OutputLog] = []
         self._started_ns: int | None = None
         self._undo: dict[int, list[faults.Undo]] = {}
@@ -74,7 +75,7 @@ class Simulation:
             machine.disk = Disk(machine, home, FOLDERS / machine.name)
             machine.interfaces, machine.calls_per_turn = box.interfaces, calls_per_turn
         if setup.trace:
-            self.supervisor.tracer = CallPrinter(setup.trace, lambda: self._started_ns)
+            self.supervisor.print_call = CallPrinter(setup.trace, lambda: self._started_ns)
         pages.adopt(shared=False)
         instructions.forbid()
 
@@ -115,9 +116,11 @@ class Simulation:
 
     # -- programs
 
-    def fill_volumes(self, node: int) -> None:
-        if (image := self.nodes[node].image) is not None:
+    def prepare_disk(self, node: int, files: Mapping[str, str], empty: bool) -> None:
+        """Write the system's own files, and fill the volumes of an empty disk from the node's image."""
+        if empty and (image := self.nodes[node].image) is not None:
             fill_volumes(image, self.disk(node))
+        self.disk(node).put_files(files)
 
     def start(self, node: int, program: Program) -> int:
         """Returns the process id, or 0 if it has ended at once."""
@@ -139,19 +142,19 @@ class Simulation:
 
         return self._spawn(machine, program.name, program.log, fork, program.terminal)
 
-    def start_helper(self, name: str, call: bytes, line: int) -> int:
-        """A process on the clients' machine that calls the pickled function with the queue ``line``."""
+    def start_helper(self, name: str, call: bytes, queue: Descriptor) -> int:
+        """Start a process on the clients' machine that calls the pickled function with ``queue``. Returns its id."""
         environment = self.setup.environment | {assertions.VARIABLE: str(sandbox.ASSERTIONS / f"{name}.1.jsonl")}
-        fork = partial(self._starter.start, self.supervisor.pages, environment, call, line, self.directory)
+        fork = partial(self._starter.start, self.supervisor.pages, environment, call, queue, self.directory)
         try:
             return self._spawn(self.clients, name, f"{name}.log", fork, terminal=False)
         finally:
-            os.close(line)
+            os.close(queue)
 
     def _spawn(
         self, machine: Machine, name: str, log_name: str, fork: Callable[[Sequence[int]], int], terminal: bool
     ) -> int:
-        ours, theirs = open_streams(terminal)
+        tracer_ends, program_ends = open_streams(terminal)
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
         events = self.setup.log_events if machine.number >= 0 else {}
         log = OutputLog(self.directory / "logs" / log_name, events, started_ns, lambda: self.scheduler.now, decimals=6)
@@ -168,15 +171,15 @@ class Simulation:
                 self.scheduler.report(machine.number, f"said:{event}")
 
         if terminal:
-            self.supervisor.terminals = os.fstat(theirs[1]).st_dev
-        streams = {os.fstat(far).st_ino: near for near, far in zip(ours, theirs[1:], strict=False)}
+            self.supervisor.terminals = os.fstat(program_ends[1]).st_dev
+        streams = {os.fstat(far).st_ino: near for near, far in zip(tracer_ends, program_ends[1:], strict=False)}
         machine.known_files.update({inode: Output(partial(take, inode)) for inode in streams})
-        process = self.supervisor.spawn(machine, name, lambda wait_for_tracer: fork([wait_for_tracer, *theirs]))
-        for fd in theirs:
+        process = self.supervisor.spawn(machine, name, lambda wait_for_tracer: fork([wait_for_tracer, *program_ends]))
+        for fd in program_ends:
             os.close(fd)
         if process is None:
             raise OSError(
-                f"a process for {machine.name} cannot be set up: {os.read(ours[-1], 4096).decode(errors='replace')}"
+                f"a process for {machine.name} cannot be set up: {os.read(tracer_ends[-1], 4096).decode(errors='replace')}"
             )
         self._logs[machine, name] = (log, streams, process.pid)
         return process.pid
@@ -203,13 +206,13 @@ class Simulation:
         return [process for process in machine.processes if name in (None, process.program)]
 
     def kill(self, node: int, name: str | None = None) -> None:
-        """All processes of that program, or of the node."""
+        """Kill all processes of the named program, or of the whole node."""
         machine = self.nodes[node]
         while processes := self._processes(machine, name):
             self.supervisor.kill(processes[-1])
         if name is None:
             self.pause(node, None, False)
-        machine.hindrance_changed()
+        machine.holds_changed()
 
     def terminate(self, node: int, name: str | None) -> None:
         self.pause(node, name, False)
@@ -224,7 +227,7 @@ class Simulation:
             machine.pause(1 if on else -1)
         for process in self._processes(machine, name) if name is not None or not on else ():
             process.stopped = on
-        machine.hindrance_changed()
+        machine.holds_changed()
 
     # -- faults
 
@@ -234,7 +237,7 @@ class Simulation:
         self.disk(node).evict_closed_files()
         self.kill(node)
         self._reboot(node)
-        return self.disk(node).treat(lambda volume: volume.cut_power(unsynced, stream(seed)))
+        return self.disk(node).rebuild_after(lambda volume: volume.cut_power(unsynced, stream(seed)))
 
     def _reboot(self, node: int) -> None:
         self.nodes[node].boots += 1
@@ -245,10 +248,15 @@ class Simulation:
             disk.mappings.collect_all()
             disk.volume.all_synced()
 
-    def change_disk(self, node: int, operation: str, *arguments: Any) -> Any:
+    def set_disk_condition(self, node: int, operation: str, amount: int) -> None:
+        """``operation``: the method of ``Disk`` that a ``DiskCondition`` names."""
+        getattr(self.disk(node), operation)(amount)
+
+    def damage_disk(self, node: int, operation: str, seed: str, newest: bool) -> Evidence:
+        """``operation``: the method of ``Disk`` that a ``DiskDamage`` names."""
         if operation == "wipe":
             self._reboot(node)
-        return getattr(self.disk(node), operation)(*arguments)
+        return dict(getattr(self.disk(node), operation)(seed, newest))
 
     def inject(
         self, fault: int, operation: str, nodes: list[int], params: Mapping[str, Parameter], seed: int
@@ -265,7 +273,15 @@ class Simulation:
         for undo in self._undo.pop(fault, ()):
             undo()
 
-    # -- questions
+    # -- queries
+
+    def disk_counts(self, node: int) -> dict[str, int]:
+        return self.disk(node).count()
+
+    def exhausted_disk_size(self, node: int) -> int:
+        """The size of the node's disk if it was too small for a call, and otherwise 0."""
+        space = self.disk(node).space
+        return space.size if space.ran_out else 0
 
     def listening(self, node: int) -> list[Address]:
         return [one.local for one in self.network.sockets if one.machine is self.nodes[node] and one.is_listening()]
@@ -286,6 +302,7 @@ class Simulation:
         for machine in (*self.nodes, self.clients):
             while machine.processes:
                 self.supervisor.kill(machine.processes[-1])
+        self.ended.clear()  # these exits are not the programs' fault
         for node, machine in enumerate(self.nodes):
             self.disk(node).copy_to(Path(data, machine.name))
         return {

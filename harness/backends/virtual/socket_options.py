@@ -32,7 +32,7 @@ _UNCHECKED = {(SOL_SOCKET, name) for name in (25, 26, 50, 51, 52, 62)} | {
     (IPPROTO_IP, 50),
     (IPPROTO_IPV6, 17),
 }
-"""They name an interface, a packet filter or a descriptor of the node, which the tracer's socket does not know."""
+"""Options that name an interface, a packet filter or a descriptor of the node. The tracer's socket cannot validate them."""
 _FIRST_FIREWALL_OPTION = 64
 
 

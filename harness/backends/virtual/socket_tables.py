@@ -28,9 +28,8 @@ class Diagnostics(KernelSocket):
 
 def table(family: int, kind: int, thread: Thread) -> str:
     machine, lines = thread.machine, [_HEADING.format("rem" if family == socket.AF_INET else "remote")]
-    for one in [
-        one for one in machine.network.sockets if (one.machine, one.family, one.kind) == (machine, family, kind)
-    ]:
+    sockets = [one for one in machine.network.sockets if one.machine is machine]
+    for one in (one for one in sockets if (one.family, one.kind) == (family, kind)):
         one.notice_close()
         state, (unsent, unread) = one.linux_state(), one.queued()
         if one in machine.network.sockets and one.local[1] and (state != CLOSE or kind == socket.SOCK_DGRAM):

@@ -10,15 +10,15 @@ from harness.backends.boxes.disk.volume import PAGE, Inode, Volume, gaps
 
 
 class Space:
-    """``inodes``: returns all that the disk knows."""
+    """``inodes`` returns all inodes of the disk."""
 
     def __init__(self, volume: Volume, size: int, inodes: Callable[[], Iterable[Inode]]) -> None:
         self._volume, self._inodes = volume, inodes
         self.size = size
         self.credit = 0
-        """So many bytes can surely be written before the space has to be counted again."""
+        """This many bytes can certainly be written before the space has to be counted again."""
         self.ran_out = False
-        """Whether a call has failed because of ``size``, and not because of a fault. Ample space resets it."""
+        """Whether a call has failed because of ``size``, and not because of a fault. Reset when half of the disk is free."""
 
     def occupied(self) -> int:
         """Removed files count until their removal is durable."""

@@ -1,8 +1,7 @@
 """Recognizes a thread that spins on memory, as in a spin lock, so that the thread it waits for can run.
 
-When the tracer notices a spin depends on real time. That does no harm: a loop only counts as a spin if two rounds have the very
-same registers at every instruction, and if the thread has long made no call. Then it does not matter
-how often it went round.
+When the tracer notices a spin depends on real time. That is harmless: a loop counts as a spin only if the thread has made no
+call for a long time, and two rounds have identical registers at every instruction. The number of rounds then has no effect.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from harness.backends.virtual.tracee import ALL_CHILDREN, INTERRUPT, INTERRUPTED
 from harness.backends.virtual.x86_64 import CALL_NUMBER, INSTRUCTION
 
 SPINS = -1
-"""In place of the status of a ptrace stop."""
+"""Returned instead of the status of a ptrace stop when the thread spins."""
 HARMLESS_STOP = (INTERRUPTED << 8 | signal.SIGTRAP) << 8 | 0x7F
 _GETFPREGS = 14
 
@@ -26,7 +25,7 @@ class _Stopped(Exception):
 
 
 def examine(thread: Thread, longest: int) -> int:
-    """Stop a running thread and look for a loop of at most so many instructions.
+    """Stop a running thread and look for a loop of at most ``longest`` instructions.
 
     Returns SPINS and sets ``thread.loop`` to its length, or else returns the status of the thread's ptrace stop."""
     ptrace(INTERRUPT, thread.tid, None, None)

@@ -22,7 +22,7 @@ from harness.backends.virtual.calls.futexes import wake_all_shared
 from harness.backends.virtual.calls.processes import notify_family
 from harness.backends.virtual.calls.signals import report_state
 from harness.backends.virtual.clock import ClockPages
-from harness.backends.virtual.descriptors import UNSEEN, Description, describe
+from harness.backends.virtual.descriptors import UNLOGGED, Description, describe
 from harness.backends.virtual.injected_code import (
     DEFERRABLE_CALLS,
     DEFERRED_BYTES,
@@ -42,17 +42,18 @@ from harness.backends.virtual.waiting import IGNORED_BY_DEFAULT
 from harness.backends.virtual.watchdog import Watchdog
 
 SLICE_NS = 100_000
-"""A thread that only reads the clock for so long is made to yield."""
+"""A thread that only reads the clock for this long is made to yield."""
 LONG_SPIN, SLICE_LENGTHS = 16, 61
-"""After so many yields in a row, a thread's slices take this many different lengths in turn."""
-CALLS_BEFORE_YIELD, UNSEEN_BEFORE_YIELD = 500, 50_000
+"""After ``LONG_SPIN`` yields in a row, a thread's slices cycle through ``SLICE_LENGTHS`` different lengths."""
+CALLS_BEFORE_YIELD, UNLOGGED_BEFORE_YIELD = 500, 50_000
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 SPIN_NS, LONGEST_SPIN_NS, SPINS_MAX = 10_000, 10**10, 25
-"""A thread that spins waits so long for each instruction of its loop, and twice as long each time."""
+"""A thread that spins waits ``SPIN_NS`` for each instruction of its loop, and twice as long each time."""
 FIRST_EXAMINED_S = 0.5
-"""A loop that counts in memory looks like a spin, but it ends by itself. Stopping it would make the run depend on real time."""
+"""A thread is examined for a spin only after computing this long. A loop that counts in memory looks like a spin but ends by
+itself, and stopping it would make the run depend on real time."""
 EXAMINED_PER_S = 4000
-"""The longer a thread computes, the longer the loops that are looked for."""
+"""The length of the loops that are looked for, in instructions for each second that the thread has computed."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
 CANNOT_RUN = 127
 OPEN_FILES, MOST_OPEN_FILES = 16_384, 65_536
@@ -65,7 +66,7 @@ def processor_s(who: int) -> float:
 
 
 def become_tracee(fds: Sequence[int], prepare: Callable[[], None], run: Callable[[], object]) -> NoReturn:
-    """In a new process: call ``prepare`` freely, and then ``run`` under the filter.
+    """In a new process: call ``prepare`` untraced, and then ``run`` under the filter.
 
     ``fds``: the pipe on which to wait for the tracer, and standard input, output and error."""
     code = CANNOT_RUN
@@ -98,7 +99,7 @@ def become_tracee(fds: Sequence[int], prepare: Callable[[], None], run: Callable
 
 def _varied_slice_ns(thread: Thread) -> int:
     """Equal slices would always stop a loop at the same point. If it holds a lock there, the lock's waiters starve."""
-    return SLICE_NS + thread.streak % SLICE_LENGTHS * READ_NS
+    return SLICE_NS + thread.yield_streak % SLICE_LENGTHS * READ_NS
 
 
 class Supervisor:
@@ -118,7 +119,7 @@ class Supervisor:
         self.owners: dict[int, Machine] = {}
         """The machine of every process id that has been used."""
         self.on_end: Callable[[Process, int], None] = lambda process, code: None
-        self.tracer: Callable[[Thread, tuple[int, ...], Any], None] | None = None
+        self.print_call: Callable[[Thread, tuple[int, ...], Any], None] | None = None
         self._clock_of: Machine | None = None
         self._response, self._received = bytearray(RESPONSE.size), bytearray(NOTIFICATION.size)
 
@@ -150,7 +151,7 @@ class Supervisor:
 
     def _adopt(self, tid: int, process: Process) -> Thread:
         thread = Thread(tid, process)
-        thread.life = self._life(thread)
+        thread.coroutine = self._run_thread(thread)
         self.scheduler.runnable.append(thread)
         return thread
 
@@ -161,7 +162,7 @@ class Supervisor:
             self.reap(process)
 
     def reap(self, process: Process) -> None:
-        """The process is dying: wait until it is gone, and tell those whom it concerns."""
+        """The process is dying: wait until it is gone, and notify its parent, its children and the harness."""
         machine, status, before_s = process.machine, 0, processor_s(resource.RUSAGE_CHILDREN)
         threads, process.threads = process.threads, []
         for tid in [thread.tid for thread in threads if thread.tid != process.pid] + [process.pid]:
@@ -193,8 +194,8 @@ class Supervisor:
 
     def _forget(self, thread: Thread) -> None:
         thread.alive = False
-        if not thread.life.gi_running:  # type: ignore[attr-defined]
-            thread.life.close()
+        if not thread.coroutine.gi_running:  # type: ignore[attr-defined]
+            thread.coroutine.close()
 
     def _release_vfork_parent(self, process: Process) -> None:
         if process.vfork_parent is not None:
@@ -202,7 +203,7 @@ class Supervisor:
             process.vfork_parent = None
 
     def end_thread(self, thread: Thread) -> None:
-        """It has called exit, and other threads of its process go on."""
+        """End a thread that has called exit, while other threads of its process go on."""
         process = thread.process
         thread.respond(None)
         if thread.tid == process.pid:  # the kernel reports the main thread's end only with the last thread's
@@ -221,7 +222,7 @@ class Supervisor:
         wake_all_shared(thread.machine)
 
     def execute(self, thread: Thread) -> bool:
-        """It has called exec. Returns whether that succeeded."""
+        """Carry out the thread's exec call. Returns whether it succeeded."""
         process = thread.process
         thread.interrupt()
         thread.respond(None)
@@ -248,11 +249,11 @@ class Supervisor:
         return True
 
     def before_death(self, process: Process) -> None:
-        """Remember which programs and libraries it has loaded. If it has threads, keep its files open until ``reap``: the
+        """Record the binaries that the process has loaded. If it has threads, keep its files open until ``reap``: the
         kernel ends threads in any order, so an epoll would see the files close before the process ends, or after."""
         if len(process.threads) > 1:
             fds = sorted(map(int, os.listdir(f"/proc/{process.threads[0].tid}/fd")))  # noqa: PTH208
-            process.last_files = [ours for fd in fds if (ours := process.borrow(fd)) >= 0]
+            process.last_files = [own_fd for fd in fds if (own_fd := process.borrow(fd)) >= 0]
         if not process.machine.image and (process.machine.number >= 0 or process.parent is not None):
             for line in Path(f"/proc/{process.threads[0].tid}/maps").read_bytes().splitlines():
                 if b" r-xp " in line and b"/" in line:
@@ -268,23 +269,23 @@ class Supervisor:
 
     # -- running a thread
 
-    def _life(self, thread: Thread) -> Waiting:
-        """The hot path: everything that it needs is in local variables."""
+    def _run_thread(self, thread: Thread) -> Waiting:
+        """The thread's coroutine: resume it, handle its next call or stop, and repeat. This hot path uses local variables."""
         machine, scheduler, watchdog, listener = thread.machine, self.scheduler, self.watchdog, thread.process.listener
         words, events, log, clock = self.pages.words, scheduler.events, self.log.rows.append, machine.clock
         pack_response, unpack, ioctl = RESPONSE.pack_into, NOTIFICATION.unpack, fcntl.ioctl
         response, received, process = self._response, self._received, thread.process
         result: Any = None
-        seen = unseen = 0
-        preempt_at = self._next_preemption(machine, seen)
+        logged = unlogged = 0
+        preempt_at = self._next_preemption(machine, logged)
         same_slice = False
         while True:
             if not same_slice:
                 words[NOW] = now = scheduler.now
-                words[SLICE_END] = now + (SLICE_NS if thread.streak < LONG_SPIN else _varied_slice_ns(thread))
-                words[DEFERRABLE_CALLS] = 0 if "sent" in scheduler.watched else preempt_at - seen
+                words[SLICE_END] = now + (SLICE_NS if thread.yield_streak < LONG_SPIN else _varied_slice_ns(thread))
+                words[DEFERRABLE_CALLS] = 0 if "sent" in scheduler.watched else preempt_at - logged
                 if self._clock_of is not machine:
-                    self._show_clock(machine)
+                    self._publish_clock(machine)
             same_slice = False
             watchdog.running = thread
             if thread.notification is None:
@@ -308,14 +309,11 @@ class Supervisor:
                 thread.notification = None
                 before = (scheduler.now, self._clock_of)
                 if stop == TRAPPED:
-                    stop = yield from self.breakpoints.pass_trap(thread, complete_deferred)
-                if stop in (
-                    0,
-                    spinning.HARMLESS_STOP,
-                ):  # neither a breakpoint nor a look at the thread may change the run
+                    stop = yield from self.breakpoints.on_trap(thread, complete_deferred)
+                if stop in (0, spinning.HARMLESS_STOP):  # a breakpoint or a check for a spin must not change the run
                     same_slice = before == (scheduler.now, self._clock_of)
                     continue
-                seen += complete_deferred(thread)
+                logged += complete_deferred(thread)
                 yield from self._on_stop(thread, stop)
                 if not thread.alive:
                     return
@@ -323,34 +321,34 @@ class Supervisor:
 
             thread.notification, number, a, b, c, d, e, f = unpack(received)
             if words[DEFERRED_BYTES]:
-                seen += complete_deferred(thread)
+                logged += complete_deferred(thread)
             thread.number, thread.spins = number, 0
             thread.calls += 1
-            if seen >= preempt_at or unseen >= UNSEEN_BEFORE_YIELD:
-                yield from self._preempt(thread, seen >= CALLS_BEFORE_YIELD or unseen >= UNSEEN_BEFORE_YIELD)
-                seen, unseen = seen % CALLS_BEFORE_YIELD, 0
-                preempt_at = self._next_preemption(machine, seen)
+            if logged >= preempt_at or unlogged >= UNLOGGED_BEFORE_YIELD:
+                yield from self._preempt(thread, logged >= CALLS_BEFORE_YIELD or unlogged >= UNLOGGED_BEFORE_YIELD)
+                logged, unlogged = logged % CALLS_BEFORE_YIELD, 0
+                preempt_at = self._next_preemption(machine, logged)
             try:
                 result = process.handlers.get(number, refuse)(thread, a, b, c, d, e, f)
                 if type(result) is GeneratorType:
-                    turn = thread.turn
+                    wait_count = thread.wait_count
                     result = yield from result
-                    if thread.turn != turn:
-                        preempt_at, seen, unseen = max(1, preempt_at - seen), 0, 0
+                    if thread.wait_count != wait_count:
+                        preempt_at, logged, unlogged = max(1, preempt_at - logged), 0, 0
             except OSError as error:
                 result = self._error_result(thread, error)
             if not thread.alive:
                 return
-            if self.tracer is not None:
-                self.tracer(thread, (a, b, c, d, e, f), result)
-            if result is UNSEEN:
+            if self.print_call is not None:
+                self.print_call(thread, (a, b, c, d, e, f), result)
+            if result is UNLOGGED:
                 result = None
-                unseen += 1
+                unlogged += 1
                 continue
             scheduler.now = now = scheduler.now + CALL_NS
             log((now, machine.number, thread.tid, number, NO_RESULT if result is None else result))
             machine.calls += 1
-            seen += 1
+            logged += 1
             if events:
                 scheduler.suspended = thread
                 yield
@@ -363,17 +361,17 @@ class Supervisor:
         return -error.errno
 
     @staticmethod
-    def _next_preemption(machine: Machine, seen: int) -> int:
-        return min(CALLS_BEFORE_YIELD, seen + 1 + int(2 * machine.calls_per_turn * machine.draw()))
+    def _next_preemption(machine: Machine, logged: int) -> int:
+        return min(CALLS_BEFORE_YIELD, logged + 1 + int(2 * machine.calls_per_turn * machine.draw()))
 
     def _preempt(self, thread: Thread, spins: bool) -> Waiting:
         if spins:
-            yield from self.scheduler.give_way(thread)
+            yield from self.scheduler.back_off(thread)
         else:
             self.scheduler.runnable.append(thread)
             yield
 
-    def _show_clock(self, machine: Machine) -> None:
+    def _publish_clock(self, machine: Machine) -> None:
         words, clock = self.pages.words, machine.clock
         self._clock_of = machine if clock.rate == 1.0 else None
         words[MONOTONIC_OFFSET] = clock.ahead_ns if self._clock_of else machine.monotonic() - self.scheduler.now
@@ -418,11 +416,11 @@ class Supervisor:
         elif not os.WIFSTOPPED(status):
             self.watchdog.give_up(thread, KILLED)
         elif event in (tracee.FORKED, tracee.VFORKED, tracee.CLONED):
-            yield from self._on_birth(thread, event)
+            yield from self._on_clone(thread, event)
         elif not event and not (number == signal.SIGSEGV and self.instructions.emulate(thread)):
             yield from self._on_signal(thread, number)
 
-    def _on_birth(self, thread: Thread, event: int) -> Waiting:
+    def _on_clone(self, thread: Thread, event: int) -> Waiting:
         tid, process = thread.event_message(), thread.process
         os.waitpid(tid, ALL_CHILDREN)
         if not os.access(f"/proc/{process.pid}/task/{tid}", os.F_OK):
@@ -445,7 +443,7 @@ class Supervisor:
         elif number in STOPPING:
             thread.process.stopped = True
             report_state(thread.process, os.WUNTRACED, number)
-            machine.hindrance_changed()
+            machine.holds_changed()
             self.scheduler.runnable.append(thread)
             yield
         else:

@@ -19,7 +19,7 @@ OLDEST_KERNEL = (5, 19)
 
 @cache
 def why_not() -> str:
-    """Empty if it can; otherwise what is missing, and what would help."""
+    """Return what this machine lacks and how to fix that, or "" if it is supported."""
     if sys.platform != "linux" or platform.machine() != x86_64.MACHINE:
         return f"virtual time needs Linux on x86-64, and this is {platform.system()} on {platform.machine()}"
     if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) < OLDEST_KERNEL:

@@ -6,7 +6,7 @@ control, Nagle's algorithm and TIME_WAIT.
 
 The tracer takes what a program sends from its memory, and writes it into the receiver's socket pair on arrival. Two properties
 of Unix sockets give the program TCP's poll events. A socket whose sent bytes lie unread is not writable, so the tracer *plugs*
-it with junk. And closing an end with unread bytes gives the other end ECONNRESET, so one byte always lies unread in ours.
+it with junk. Closing an end with unread bytes gives the other end ECONNRESET, so the tracer always leaves one byte unread.
 """
 
 from __future__ import annotations
@@ -68,16 +68,16 @@ class TcpSocket(InetSocket):
         super().__init__(machine, family)
         self.state = NEW
         self.error = 0
-        """For SO_ERROR."""
+        """The pending error, which SO_ERROR returns."""
         self.peer: TcpSocket | None = None
         self.target = machine
         self.held = 0
-        """Faults that keep its segments from leaving."""
+        """The number of active faults that keep its segments from leaving."""
         self.last_sent_ns = 0
         self._listener: TcpSocket | None = None
         self._unsent: deque[tuple[int, Segment]] = deque()
         self._unread: deque[Segment] = deque()
-        """Arrived, and waiting for room in the receive buffer or for accept."""
+        """Segments that have arrived, and wait for room in the receive buffer or for accept."""
         self._in_flight_bytes = self._delivered_bytes = self._doublings = self._backlog = 0
         self._window_bytes, self._capacity_bytes, self._low_water_bytes = WINDOW_BYTES, RECEIVE_BUFFER_BYTES, 0
         self._last_arrival_ns = 0
@@ -88,15 +88,14 @@ class TcpSocket(InetSocket):
         self._keepalive_due_ns = self._probe_answered_ns = 0
         self._lost = False
         """The connection has failed, or its machine has lost power."""
-        self._dead = False
-        """Its machine lost power."""
+        self._powered_off = False
 
-    def prepare(self, ours: RawSocket, theirs: RawSocket) -> None:
-        ours.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._capacity_bytes)
-        theirs.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, PLUG_BYTES)
+    def prepare(self, tracer_end: RawSocket, program_end: RawSocket) -> None:
+        tracer_end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._capacity_bytes)
+        program_end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, PLUG_BYTES)
         if _INLINE in self.options.values:
-            theirs.setsockopt(*_INLINE, self.option(*_INLINE))
-        theirs.send(b"!")
+            program_end.setsockopt(*_INLINE, self.option(*_INLINE))
+        program_end.send(b"!")
 
     def option_changed(self, key: Key | None = None) -> None:
         if key in (None, SEND_BUFFER, RECEIVE_BUFFER):
@@ -198,20 +197,20 @@ class TcpSocket(InetSocket):
     def take_error(self, thread: Thread, fd: int) -> int:
         error, self.error = self.error, 0
         if error and thread.process.files.get(signed(fd)) is self:
-            with thread.process.borrowed(fd) as ours:
-                kernel_option(ours, socket.SO_ERROR)  # clears POLLERR
+            with thread.process.borrowed(fd) as own_fd:
+                kernel_option(own_fd, socket.SO_ERROR)  # clears POLLERR
         return error
 
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if self.state in (NEW, LISTENING) or self._connect_failed:
             return -errno.ENOTCONN
         if (self.error or self._unread) and not self.blocks(thread, fd, flags):
-            with thread.process.borrowed(fd) as ours:
-                return self.answer_read(thread, ours, spans, flags)
+            with thread.process.borrowed(fd) as own_fd:
+                return self.answer_read(thread, own_fd, spans, flags)
         return Stream.read(self, thread, fd, spans, flags)
 
     def offer_shortcuts(self, thread: Thread, fd: int) -> int:
-        """The shortcuts that are correct now. A direct read stays so, because it leaves errors to the tracer."""
+        """The shortcuts that are valid now. A direct read stays valid, because it leaves errors to the tracer."""
         if self.state != OPEN:
             return 0
         reads = not self._unread and self._low_water_bytes <= 1 and not self.blocks(thread, fd, 0)
@@ -225,9 +224,9 @@ class TcpSocket(InetSocket):
                 for fd in [fd for fd in process.shortcuts if process.files.get(fd) is self]:
                     process.set_shortcuts(fd, 0)
 
-    def answer_read(self, thread: Thread, ours: int, spans: Spans, flags: int) -> int | None:
+    def answer_read(self, thread: Thread, own_fd: int, spans: Spans, flags: int) -> int | None:
         """After the bytes in the socket pair come those that SHUT_RD or SO_RCVLOWAT has kept out of it, and then the error."""
-        if not (self.error or self._unread) or flags & _URGENT or queued_bytes(ours):
+        if not (self.error or self._unread) or flags & _URGENT or queued_bytes(own_fd):
             return None
         if self._unread and isinstance(data := self._unread[0], bytes):
             done = thread.scatter(spans, data)
@@ -235,7 +234,7 @@ class TcpSocket(InetSocket):
                 self._consume(data, done)
                 self._fill_buffer()
             return done
-        kernel_option(ours, socket.SO_ERROR)  # the socket pair would report every error as a reset
+        kernel_option(own_fd, socket.SO_ERROR)  # the socket pair would report every error as a reset
         if self._received_fin:
             return None
         error, self.error = self.error, 0
@@ -243,7 +242,7 @@ class TcpSocket(InetSocket):
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if len(spans) == 1 and spans[0][1] > self._window_bytes and not self.blocks(thread, fd, flags):
-            spans = [(spans[0][0], self._window_bytes)]  # the rest would only be copied in vain
+            spans = [(spans[0][0], self._window_bytes)]  # do not copy what cannot be sent
         return self.send(thread, fd, thread.gather(spans), flags)
 
     def room_bytes(self) -> int:
@@ -353,7 +352,7 @@ class TcpSocket(InetSocket):
             self.items.popleft().abort()
 
     def _drain(self) -> None:
-        """Without unread bytes, closing our end is no reset."""
+        """Read the leftover bytes, so that closing the tracer's end does not look like a reset."""
         if self.end is not None:
             with suppress(OSError):
                 self.end.recv(2 * PLUG_BYTES, DONT_WAIT)
@@ -376,7 +375,7 @@ class TcpSocket(InetSocket):
 
     def lose_power(self) -> None:
         for one in (self, *self.items):
-            one._dead, one._lost, one.state = True, True, CLOSED
+            one._powered_off, one._lost, one.state = True, True, CLOSED
             one._unsent.clear()
             one.unbind()
 
@@ -427,7 +426,7 @@ class TcpSocket(InetSocket):
     # -- segments
 
     def _send(self, segment: Segment) -> None:
-        if self._dead:
+        if self._powered_off:
             return
         if self.target is self.machine:  # as on Linux, it has arrived when the call returns
             if type(segment) is bytes:
@@ -464,14 +463,14 @@ class TcpSocket(InetSocket):
         scheduler = self.machine.scheduler
         if isinstance(segment, bytes):
             self.network.record_message(scheduler.now, None, self.machine, self.target, segment)
-        if scheduler.now - sent_ns >= self._patience_ns():
+        if scheduler.now - sent_ns >= self._give_up_after_ns():
             self.fail(errno.ETIMEDOUT)
             return
         self._stalled = True
         scheduler.at(scheduler.now + self._retry_ns, self._transmit)
         self._retry_ns = min(2 * self._retry_ns, LONGEST_RETRY_NS)
 
-    def _patience_ns(self) -> int:
+    def _give_up_after_ns(self) -> int:
         if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
             return limit_ms * 10**6
         return GIVE_UP_CONNECTING_NS if self.state == CONNECTING else GIVE_UP_NS
@@ -483,7 +482,7 @@ class TcpSocket(InetSocket):
             if self.state != CLOSED:
                 self._send(SYN if segment == SYN else PROBE)
         elif segment == SYN:
-            self._meet_listener()
+            self._on_syn()
         elif peer is not None and peer.state != CLOSED:
             peer._receive(segment)
         elif segment not in (FIN, RESET):
@@ -491,13 +490,13 @@ class TcpSocket(InetSocket):
 
     def _answer_with_reset(self) -> None:
         """The other machine's kernel does not know this connection."""
-        if self.peer is None or self.peer._dead:
+        if self.peer is None or self.peer._powered_off:
             self.peer = TcpSocket(self.target, self.family)
             self.peer.peer, self.peer.target, self.peer.state, self.peer._lost = self, self.machine, CLOSED, True
             self.peer.unbind()
         self.peer._send(RESET)
 
-    def _meet_listener(self) -> None:
+    def _on_syn(self) -> None:
         if self.state != CONNECTING or self.remote is None:
             return
         listeners = [one for one in self.network.find(self.target, self.kind, self.remote) if one.is_listening()]
@@ -519,7 +518,7 @@ class TcpSocket(InetSocket):
         peer._send(SYN_ACK)
 
     def _repeat_syn(self) -> None:
-        if self.state == CONNECTING and self.machine.scheduler.now - self.last_sent_ns >= self._patience_ns():
+        if self.state == CONNECTING and self.machine.scheduler.now - self.last_sent_ns >= self._give_up_after_ns():
             self.fail(errno.ETIMEDOUT)
         elif self.state == CONNECTING:
             self._send(SYN)
@@ -576,7 +575,7 @@ class TcpSocket(InetSocket):
         return not in_pair and sum(len(one) for one in self._unread if isinstance(one, bytes)) < self._low_water_bytes
 
     def _consume(self, segment: bytes, count: int) -> None:
-        """The first bytes of ``_unread`` have left it, which gives the sender room."""
+        """Remove the first ``count`` bytes from ``_unread``, which gives the sender room."""
         if count < len(segment):
             self._unread[0] = segment[count:]
         else:
@@ -588,9 +587,9 @@ class TcpSocket(InetSocket):
                 peer._unplug()
 
     def _plug(self, thread: Thread, fd: int) -> None:
-        with thread.process.borrowed(fd) as ours:
-            os.write(ours, bytes(PLUG_BYTES // 2))
-            os.write(ours, b"!")
+        with thread.process.borrowed(fd) as own_fd:
+            os.write(own_fd, bytes(PLUG_BYTES // 2))
+            os.write(own_fd, b"!")
         self._plugged = True
         self._withdraw_shortcuts()
 

@@ -2,7 +2,7 @@
 
 A thread that is not running is parked in one of two ways. It waits for the answer to a seccomp notification
 (``notification`` is its id), or it is in a ptrace stop. Notifications are the fast path; ptrace is needed for registers,
-signals, and the birth and death of threads.
+signals, and the creation and exit of threads.
 """
 
 from __future__ import annotations
@@ -85,13 +85,13 @@ class Process:
         self.files: dict[int, Description] = {}
         """Descriptors that it has used since they were opened."""
         self.last_files: list[int] = []
-        """Our copies of its descriptors while it dies."""
+        """The tracer's copies of its descriptors while it dies."""
         self.futexes: dict[int, list[Thread]] = {}
         self.signal_files: list[Any] = []
         self.timers: dict[int, Any] = {}
         self.aio_contexts: dict[int, Any] = {}
         self.stopped = False
-        """By SIGSTOP from another process of the node."""
+        """Whether it is stopped, by a fault or by SIGSTOP from another process of the node."""
         self.unreported = (0, 0)
         """WUNTRACED or WCONTINUED and the signal, until the parent has waited for that change."""
         self.nice: int = 0 if parent is None else parent.nice
@@ -101,22 +101,22 @@ class Process:
         self.monitor: Thread | None = None
         """The Go runtime's monitor thread."""
         self.shortcuts: dict[int, int] = {}
-        """Our copy of its table of shortcuts, without the zeros; see ``shortcuts.py``."""
+        """The tracer's copy of its table of shortcuts, without the zeros; see ``shortcuts.py``."""
 
     def borrow(self, fd: int) -> int:
-        """The same open file as a descriptor of ours; negative if there is none."""
-        ours: int = libc.syscall(_PIDFD_GETFD, self.handle, signed(fd), 0)
-        return ours
+        """Duplicate one of the process's descriptors into the tracer. Returns a negative number if it is not open."""
+        own_fd: int = libc.syscall(_PIDFD_GETFD, self.handle, signed(fd), 0)
+        return own_fd
 
     @contextmanager
     def borrowed(self, fd: int) -> Iterator[int]:
         """``borrow`` for the length of a block. Raises OSError (EBADF)."""
-        if (ours := self.borrow(fd)) < 0:
+        if (own_fd := self.borrow(fd)) < 0:
             raise OSError(errno.EBADF, "bad descriptor")
         try:
-            yield ours
+            yield own_fd
         finally:
-            os.close(ours)
+            os.close(own_fd)
 
     def forget_descriptors(self, fds: Iterable[int]) -> None:
         for fd in fds:
@@ -133,8 +133,9 @@ class Process:
 
 class Thread:
     __slots__ = (
-        "alive", "calls", "deadline", "deadline_is_wall", "futex", "held", "life", "loop", "machine", "naps", "notification",
-        "number", "process", "registers", "retry_until", "signal", "signalled", "spins", "streak", "tid", "turn", "waits",
+        "alive", "calls", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "loop", "machine", "notification",
+        "number", "process", "registers", "retry_until", "short_sleeps", "signal", "signalled", "spins", "tid", "wait_count",
+        "waits", "yield_streak",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -142,19 +143,19 @@ class Thread:
         self.process = process
         self.machine = process.machine
         self.registers = (ctypes.c_long * x86_64.REGISTER_COUNT)()
-        self.life: Waiting
+        self.coroutine: Waiting
         self.alive = True
         self.notification: int | None = None
         self.calls = self.spins = 0
-        """How often it has come to the tracer, and how often in a row that was because it spins."""
+        """How often it has stopped for the tracer, and how many of the latest stops were spins."""
         self.loop = 0
-        """The instructions in the loop in which it has last spun."""
+        """The length, in instructions, of the loop in which it last spun."""
         self.number = -1
         """The number of the system call in progress."""
         self.signal = 0
-        """To be delivered when it leaves its ptrace stop."""
+        """The signal to deliver when it leaves its ptrace stop."""
         self.waits = False
-        self.turn = 0
+        self.wait_count = 0
         """Counts its waits, so that the timer of an earlier wait cannot end a later one."""
         self.deadline: int | None = None
         self.deadline_is_wall = False
@@ -164,12 +165,12 @@ class Thread:
         """Deadline of a call that the kernel restarts again and again."""
         self.signalled = False
         """A signal may be pending for it."""
-        self.streak = 0
+        self.yield_streak = 0
         """How often it has yielded since it last had a reason to wait."""
-        self.naps = 0
+        self.short_sleeps = 0
         """How many short sleeps it has asked for in a row."""
         self.held = 0
-        """Faults that starve or stall it."""
+        """The number of active faults that starve or stall it."""
         process.threads.append(self)
 
     # -- memory
@@ -230,7 +231,7 @@ class Thread:
         return done
 
     def give(self, fd: int, close_on_exec: bool, replacing: int | None = None) -> int:
-        """Install a copy of our descriptor; returns its number there, or a negative errno."""
+        """Install a copy of the tracer's ``fd`` in the process. Returns its number there, or a negative errno."""
         assert self.notification is not None
         return seccomp.add_descriptor(self.process.listener, self.notification, fd, close_on_exec, replacing)
 
@@ -243,7 +244,7 @@ class Thread:
         fcntl.ioctl(self.process.listener, SEND, answer)
 
     def interrupt(self) -> None:
-        """Make it enter a ptrace stop, and look for signals, when its call returns."""
+        """Make the thread enter a ptrace stop, and check for signals, when its call returns."""
         ptrace(INTERRUPT, self.tid, None, None)
         self.settle()
 

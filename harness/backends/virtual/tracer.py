@@ -27,7 +27,7 @@ from typing import NoReturn
 from harness.backends.boxes.namespaces import die_with_parent, set_process_name, unshare_all
 from harness.backends.virtual.client_starter import ClientStarter
 from harness.backends.virtual.limits import LimitExceeded
-from harness.backends.virtual.messages import Binary, Failure, Points, Reply, Setup
+from harness.backends.virtual.messages import Binary, Descriptor, Failure, Points, Reply, Setup
 from harness.backends.virtual.simulation import Simulation
 from harness.backends.virtual.watchdog import Unsupported
 
@@ -37,7 +37,8 @@ STACK_BYTES = 8 << 20
 
 
 def launch_tracers(requests: socket.socket, packages: list[str], began_s: float) -> None:
-    """Until the harness is gone. A request is three descriptors: for calls, for heartbeats, and for traced calls."""
+    """Fork a tracer for each request, until the harness exits. A request is three descriptors: for remote calls, for
+    heartbeats, and for the output of ``--trace``."""
     set_process_name("torture-launch")
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the clients' process reports it
@@ -51,19 +52,19 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
     gc.collect()
     gc.freeze()
     gc.disable()
-    taken, tell = os.pipe()
-    os.write(tell, b"!")
-    while os.read(taken, 1) == b"!":  # the child reads the request, because that would change this process's memory
+    done_reader, done_writer = os.pipe()
+    os.write(done_writer, b"!")
+    while os.read(done_reader, 1) == b"!":  # the child reads the request, so that this memory stays unchanged
         if os.fork() == 0:
             die_with_parent()
             fds = socket.recv_fds(requests, 1, 3)[1]
-            os.write(tell, b"!" if fds else b".")
+            os.write(done_writer, b"!" if fds else b".")
             requests.close()
             _enter_namespaces(*fds) if fds else os._exit(0)
 
 
 def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
-    line = Connection(calls)
+    connection = Connection(calls)
     try:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         os.dup2(output, 1)
@@ -72,28 +73,29 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
         die_with_parent()
         if (pid := os.fork()) == 0:
             die_with_parent()
-            _serve(line, heartbeats, claim)
+            _serve(connection, heartbeats, claim)
         else:
             os.close(calls)
             os.waitpid(pid, 0)
     except LimitExceeded as error:
-        line.send(Failure(str(error), unsupported=False, over_limit=True))
+        connection.send(Failure(str(error), unsupported=False, over_limit=True))
     except Unsupported as error:
-        line.send(Failure(str(error), unsupported=True))
+        connection.send(Failure(str(error), unsupported=True))
     except (EOFError, ConnectionError):
         pass
     except BaseException:
-        line.send(Failure(traceback.format_exc(), unsupported=False))
+        connection.send(Failure(traceback.format_exc(), unsupported=False))
     finally:
         os._exit(0)
 
 
-def _take_a_core(claim: socket.socket, starter: int) -> None:
-    """The tracer and its tracees take turns, which is fastest on one core. A bound name tells other runs that it is taken."""
+def _pin_to_core(claim: socket.socket, starter: int) -> None:
+    """Pin the tracer to one core, which is fastest because it takes turns with its tracees. Binding ``claim`` to a name tells
+    other runs that the core is in use."""
     cores = sorted(os.sched_getaffinity(0))
     with open("/proc/self/stat", "rb") as status:  # noqa: PTH123
-        present = int(status.read().rpartition(b")")[2].split()[36])
-    cores.sort(key=lambda core: core != present)
+        current = int(status.read().rpartition(b")")[2].split()[36])
+    cores.sort(key=lambda core: core != current)
     for sharers, core in ((sharers, core) for sharers in range(SHARERS_MAX) for core in cores):
         with suppress(OSError):
             claim.bind(f"\0paxos-torture/core/{core}/{sharers}")
@@ -101,50 +103,48 @@ def _take_a_core(claim: socket.socket, starter: int) -> None:
     for pid in (0, starter):
         os.sched_setaffinity(pid, {core})
         with suppress(OSError):
-            os.sched_setscheduler(
-                pid, os.SCHED_BATCH, os.sched_param(0)
-            )  # a woken process waits until its waker sleeps
+            # A woken process then waits until its waker sleeps.
+            os.sched_setscheduler(pid, os.SCHED_BATCH, os.sched_param(0))
 
 
-def _serve(line: Connection, heartbeats: int, claim: socket.socket) -> None:
+def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> None:
     set_process_name("torture-tracer")
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     with suppress(ValueError):
         resource.setrlimit(resource.RLIMIT_STACK, (STACK_BYTES, resource.getrlimit(resource.RLIMIT_STACK)[1]))
     gc.set_threshold(20_000, 20, 100)
     starter = ClientStarter()
-    _take_a_core(claim, starter.pid)
-    _send_descriptor(line, os.pidfd_open(os.getpid()))
-    setup: Setup = line.recv()
+    _pin_to_core(claim, starter.pid)
+    _send_descriptor(connection, os.pidfd_open(os.getpid()))
+    setup: Setup = connection.recv()
     os.chdir(setup.working_directory)
     simulation = Simulation(setup, starter)
     scheduler = simulation.scheduler
     simulation.supervisor.watchdog.start(heartbeats, lambda: scheduler.now)
-    simulation.breakpoints.ask = partial(_ask, line)
+    simulation.breakpoints.request_points = partial(_request_breakpoints, connection)
     gc.enable()
     while True:
-        name, arguments = pickle.loads(line.recv_bytes())
-        if name == "start_helper":
-            arguments += (_receive_descriptor(line),)
-        result = attrgetter(name)(simulation)(*arguments)
+        method, sent, keywords = pickle.loads(connection.recv_bytes())
+        arguments = [_receive_descriptor(connection) if type(one) is Descriptor else one for one in sent]
+        result = attrgetter(method)(simulation)(*arguments, **keywords)
         sys.stdout.flush()
-        line.send_bytes(pickle.dumps(Reply(result, scheduler.now, scheduler.events, simulation.ended)))
+        connection.send_bytes(pickle.dumps(Reply(result, scheduler.now, scheduler.events, simulation.ended)))
         scheduler.events.clear()
         simulation.ended.clear()
 
 
-def _ask(line: Connection, binary: Binary) -> Points | None:
-    line.send(binary)
-    points: Points | None = line.recv()
+def _request_breakpoints(connection: Connection, binary: Binary) -> Points | None:
+    connection.send(binary)
+    points: Points | None = connection.recv()
     return points
 
 
-def _send_descriptor(line: Connection, fd: int) -> None:
-    with socket.socket(fileno=os.dup(line.fileno())) as end:
+def _send_descriptor(connection: Connection, fd: int) -> None:
+    with socket.socket(fileno=os.dup(connection.fileno())) as end:
         socket.send_fds(end, [b"!"], [fd])
 
 
-def _receive_descriptor(line: Connection) -> int:
-    with socket.socket(fileno=os.dup(line.fileno())) as end:
+def _receive_descriptor(connection: Connection) -> int:
+    with socket.socket(fileno=os.dup(connection.fileno())) as end:
         return socket.recv_fds(end, 1, 1)[1][0]

@@ -1,4 +1,4 @@
-"""UDP in virtual time. Each datagram meets the link faults by itself, so it can be lost, duplicated or overtaken.
+"""UDP in virtual time. Link faults apply to each datagram separately, so it can be lost, duplicated or reordered.
 
 Not modelled: broadcast, multicast, and ancillary data on a send.
 """
@@ -18,7 +18,7 @@ from harness.backends.virtual.network import Address, InetSocket, destination
 from harness.backends.virtual.socket_options import RECEIVE_BUFFER
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 
-LONGEST = 65507
+DATAGRAM_BYTES_MAX = 65507
 BUFFER_BYTES, OVERHEAD_BYTES = 212_992, 832
 """Linux's default receive buffer, and what each datagram takes of it besides its data."""
 _PACKET_INFO, _RECEIVE_TTL, _TIMESTAMP, _TIMESTAMP_NS, _HOPS = 8, 12, 29, 35, 64
@@ -56,10 +56,10 @@ class UdpSocket(InetSocket):
         self.local, self.remote = self.requested, None
 
     def shutdown(self, thread: Thread, fd: int, how: int) -> Result:
-        """It wakes the readers even if it fails."""
+        """As on Linux, this wakes the readers even if it fails."""
         self._writes &= how == socket.SHUT_RD
-        with thread.process.borrowed(fd) as ours, as_socket(ours) as theirs:
-            theirs.shutdown(how)
+        with thread.process.borrowed(fd) as own_fd, as_socket(own_fd) as program_end:
+            program_end.shutdown(how)
         return -errno.ENOTCONN if self.remote is None else 0
 
     def take_error(self, thread: Thread, fd: int) -> int:
@@ -76,7 +76,7 @@ class UdpSocket(InetSocket):
         address = self.remote if address is None else destination(address)
         if address is None or not address[1]:
             return -errno.EDESTADDRREQ if address is None else -errno.EINVAL
-        if len(data) > LONGEST:
+        if len(data) > DATAGRAM_BYTES_MAX:
             return -errno.EMSGSIZE
         if error := self.take_error(thread, fd) or (0 if self._writes else errno.EPIPE):
             return -error
@@ -93,7 +93,7 @@ class UdpSocket(InetSocket):
         return len(data)
 
     def _after(self, delay_ns: int, action: Callable[..., None], *arguments: object) -> None:
-        """Within a machine there is no delay, and as on Linux it happens before the call returns."""
+        """Schedule the action. Within a machine there is no delay, so as on Linux it happens before the call returns."""
         if delay_ns:
             self.machine.scheduler.at(self.machine.scheduler.now + delay_ns, action, *arguments)
         else:
@@ -120,7 +120,7 @@ class UdpSocket(InetSocket):
     def receive(
         self, thread: Thread, fd: int, spans: Spans, flags: int, name: int, size_at: int, header: int = 0
     ) -> Waiting:
-        """``name`` and ``size_at``: where the sender's address and its size go. ``header``: the struct msghdr. Or 0."""
+        """``name``, ``size_at``: where the sender's address and its size go. ``header``: the struct msghdr. Each may be 0."""
         if flags & socket.MSG_ERRQUEUE:
             return -errno.EAGAIN
         if (error := (yield from self.until_item(thread, fd, flags))) is not None:
@@ -146,12 +146,10 @@ class UdpSocket(InetSocket):
         return len(datagram.data) if flags & socket.MSG_TRUNC else size
 
     def _control_messages(self, datagram: Datagram) -> list[tuple[int, int, bytes]]:
-        """Level, type and data of those that the program has asked for."""
+        """The level, type and data of the control messages that the program has asked for."""
         ip, sent_with, integer = datagram.destination_ip, datagram.sender.option, struct.Struct("i").pack
-        interface, (seconds, nanoseconds) = (
-            integer(2 if ip == self.machine.address else 1),
-            divmod(datagram.arrived_ns, 10**9),
-        )
+        interface = integer(2 if ip == self.machine.address else 1)
+        seconds, nanoseconds = divmod(datagram.arrived_ns, 10**9)
         offers = [  # level, the option that asks for it, type, data
             (SOL_SOCKET, _TIMESTAMP, _TIMESTAMP, struct.pack("qq", seconds, nanoseconds // 1000)),
             (SOL_SOCKET, _TIMESTAMP_NS, _TIMESTAMP_NS, struct.pack("qq", seconds, nanoseconds)),
@@ -162,11 +160,8 @@ class UdpSocket(InetSocket):
             offers.append((IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT, socket.IPV6_HOPLIMIT, integer(_HOPS)))
             offers.append((IPPROTO_IPV6, socket.IPV6_RECVTCLASS, socket.IPV6_TCLASS, traffic_class))
         else:
+            ttl, tos = sent_with(IPPROTO_IP, socket.IP_TTL, _HOPS), sent_with(IPPROTO_IP, socket.IP_TOS)
             offers.append((IPPROTO_IP, _PACKET_INFO, _PACKET_INFO, interface + 2 * socket.inet_aton(ip)))
-            offers.append(
-                (IPPROTO_IP, _RECEIVE_TTL, socket.IP_TTL, integer(sent_with(IPPROTO_IP, socket.IP_TTL, _HOPS)))
-            )
-            offers.append(
-                (IPPROTO_IP, socket.IP_RECVTOS, socket.IP_TOS, integer(sent_with(IPPROTO_IP, socket.IP_TOS))[:1])
-            )
+            offers.append((IPPROTO_IP, _RECEIVE_TTL, socket.IP_TTL, integer(ttl)))
+            offers.append((IPPROTO_IP, socket.IP_RECVTOS, socket.IP_TOS, integer(tos)[:1]))
         return [(level, kind, data) for level, option, kind, data in offers if self.option(level, option)]

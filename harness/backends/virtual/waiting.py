@@ -43,7 +43,7 @@ def raise_sigpipe(thread: Thread, flags: int) -> None:
 
 
 def takes_signal(thread: Thread, mask: int | None = None) -> bool:
-    """Whether a signal ends the thread's wait. If so, it is delivered when the call returns. ``mask``: of this call."""
+    """Whether a signal ends the thread's wait. If so, it is delivered when the call returns. ``mask``: the call's own."""
     state = thread.signal_state()
     thread.signalled = bool(state.pending)
     ignored = state.ignored | (IGNORED_BY_DEFAULT & ~state.caught)
@@ -54,19 +54,19 @@ def takes_signal(thread: Thread, mask: int | None = None) -> bool:
     return True
 
 
-def end_naps(process: Process) -> None:
-    """One of its threads is about to wait for the disk. A thread that polls with short sleeps may be watching for just that, as
-    Go's monitor does to let other goroutines run."""
+def end_short_sleeps(process: Process) -> None:
+    """Wake the threads that poll with short sleeps, because a thread of the process is about to wait for the disk. They may
+    be watching for that, as Go's monitor does to let other goroutines run."""
     for thread in process.threads:
-        if thread.naps and thread.number in _SLEEPS:
+        if thread.short_sleeps and thread.number in _SLEEPS:
             process.machine.scheduler.wake(thread)
-        thread.naps = 0
+        thread.short_sleeps = 0
 
 
 def sleep_until(thread: Thread, deadline: int | None, wall: bool = False, mask: int | None = None) -> Waiting:
     """Returns TIMED_OUT or SIGNALLED."""
     machine = thread.machine
-    thread.streak = 0
+    thread.yield_streak = 0
     while not (thread.signalled and takes_signal(thread, mask)):
         if deadline is not None and (machine.wall() if wall else machine.monotonic()) >= deadline:
             return TIMED_OUT
@@ -84,13 +84,13 @@ def until_ready(
     borrowed: dict[int, int] = {}
     try:
         for fd, events in wanted.items():
-            if (ours := thread.process.borrow(fd)) < 0:
+            if (own_fd := thread.process.borrow(fd)) < 0:
                 return BAD_DESCRIPTOR
-            borrowed[ours] = events
+            borrowed[own_fd] = events
         return (yield from until_events(thread, borrowed, timeout_ns, mask, hang_ups))
     finally:
-        for ours in borrowed:
-            os.close(ours)
+        for own_fd in borrowed:
+            os.close(own_fd)
 
 
 def until_events(
@@ -99,8 +99,8 @@ def until_events(
     """``until_ready`` for descriptors of the tracer."""
     machine, scheduler = thread.machine, thread.machine.scheduler
     poll, watching = select.poll(), False
-    for ours, events in borrowed.items():
-        poll.register(ours, events)
+    for own_fd, events in borrowed.items():
+        poll.register(own_fd, events)
     deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
     try:
         while not (found := poll.poll(0)) or not (hang_ups or any(_selects(borrowed[fd], what) for fd, what in found)):
@@ -109,16 +109,16 @@ def until_events(
             if deadline is not None and machine.monotonic() >= deadline:
                 return TIMED_OUT
             if not watching:
-                watching, thread.streak = True, 0
-                for ours, events in borrowed.items():
+                watching, thread.yield_streak = True, 0
+                for own_fd, events in borrowed.items():
                     with suppress(PermissionError):  # a regular file, which has no events
-                        scheduler.watch_descriptor(ours, events | select.EPOLLET, lambda _: scheduler.wake(thread))
+                        scheduler.watch_descriptor(own_fd, events | select.EPOLLET, lambda _: scheduler.wake(thread))
             scheduler.block(thread, deadline)
             yield
         return READY
     finally:
-        for ours in borrowed:
-            scheduler.unwatch_descriptor(ours)
+        for own_fd in borrowed:
+            scheduler.unwatch_descriptor(own_fd)
 
 
 def _selects(wanted: int, events: int) -> bool:
@@ -133,7 +133,7 @@ def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: i
     deadline, thread.retry_until = thread.retry_until, None
     result = thread.perform()
     if result not in WOULD_BLOCK:
-        thread.streak = 0 if result > 0 else thread.streak
+        thread.yield_streak = 0 if result > 0 else thread.yield_streak
         return result
     now_ns = machine.monotonic()
     if deadline is None and timeout_ns is not None:
@@ -144,8 +144,8 @@ def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: i
     if result == -errno.EINTR:
         thread.set_result(RESTART_UNLESS_HANDLED)
     if not (thread.signalled and takes_signal(thread)):
-        thread.streak += 1
-        again_ns = now_ns + RETRY_NS * min(thread.streak, 20)
+        thread.yield_streak += 1
+        again_ns = now_ns + RETRY_NS * min(thread.yield_streak, 20)
         machine.scheduler.block(thread, again_ns if deadline is None else min(deadline, again_ns))
         yield
         if not (thread.signalled and takes_signal(thread)):

@@ -21,9 +21,9 @@ TICK_S = 0.02
 SPIN_S = 5.0
 """Processor time that a thread may use between two system calls."""
 SPINS_MAX, SPINS_WITHIN_NS = 60, 10**9
-"""Recognizing a spin takes tens of milliseconds. A thread that spins this often makes a run hopelessly slow."""
+"""Recognizing a spin takes tens of milliseconds, so a thread that spins more often makes a run too slow."""
 GROWTH_PAGES = 65_536
-"""A thread gets ``SPIN_S`` again whenever its process has grown by so much."""
+"""A thread gets ``SPIN_S`` again whenever its process has grown by this many pages."""
 STUCK_S = 3.0
 """How long a thread may sleep in the kernel. No call that the tracer lets through should sleep."""
 
@@ -61,8 +61,8 @@ class Watchdog:
                 os.write(self._heartbeats, b"!")
 
     def check(self, thread: Thread) -> float:
-        """Called whenever a wait for the thread is interrupted. Now and then returns for how many seconds it has been
-        computing, and otherwise 0. Raises Unsupported if that lasts too long."""
+        """Call this whenever a wait for the thread is interrupted. At doubling intervals it returns the seconds for which the
+        thread has been computing, and otherwise 0. Raises Unsupported if the thread is stuck."""
         if self._checked_at == self._ticks:
             return 0
         self._checked_at = self._ticks
@@ -89,7 +89,7 @@ class Watchdog:
         return used_s - self._used_before_s
 
     def count_spin(self, thread: Thread, now_ns: int) -> None:
-        """Raises Unsupported if the thread does little else."""
+        """Raises Unsupported if the thread spins too often."""
         times_ns = self._spins[thread]
         times_ns.append(now_ns)
         if len(times_ns) == SPINS_MAX and now_ns - times_ns[0] < SPINS_WITHIN_NS:

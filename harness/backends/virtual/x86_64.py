@@ -64,7 +64,7 @@ ARCH_SET_CPUID = 0x1012
 
 STAT_SIZE, STAT_TIMES = 144, 72
 STAT_HEAD = struct.Struct("QQQI")
-"""Of struct stat: device, inode, links and mode."""
+"""The first fields of struct stat: device, inode, links and mode."""
 
 
 def general_registers(registers: Any) -> list[int]:
@@ -110,7 +110,7 @@ CPUID_SUBLEAVES = frozenset(
 )
 """Leaves whose answer depends on ecx."""
 HIDE_RDRAND_FROM_OPENSSL = {"OPENSSL_ia32cap": "~0x4000000000000000:~0x40000"}
-"""For processors that cannot trap cpuid."""
+"""An environment that disables rdrand and rdseed, for processors that cannot trap cpuid."""
 
 
 def censor_cpuid(leaf: int, subleaf: int, result: tuple[int, ...]) -> tuple[int, ...]:

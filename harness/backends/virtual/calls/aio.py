@@ -2,7 +2,7 @@
 
 A request with O_DIRECT takes a random time, so requests complete in any order, and a sync does not cover a write that is still
 in flight. A completed write is durable only with O_DSYNC or RWF_DSYNC, or after a later sync. As on Linux, buffered requests
-are executed within ``io_submit``, but here their sync is not.
+are executed within ``io_submit``. Their sync, if they have one, completes later.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from harness.backends.virtual.waiting import takes_signal
 
 READ, WRITE, SYNC, SYNC_DATA, READ_VECTOR, WRITE_VECTOR = 0, 1, 2, 3, 7, 8
 REQUESTS_MAX = 65_536
-"""As /proc/sys/fs/aio-max-nr."""
+"""The value of /proc/sys/fs/aio-max-nr."""
 TRANSFER_NS = 200_000
 """The longest time that a direct read or write takes."""
 _NOTIFY_EVENTFD = 1
 _REQUEST, _EVENT = struct.Struct("Q4xIH2xiqqq8xIi"), struct.Struct("QQq8x")
 
 Steps = Generator[int, None, int]
-"""Yields the times that it takes, and returns the request's result."""
+"""A request in progress. It yields each delay in nanoseconds, and returns the request's result."""
 
 
 class Request(NamedTuple):
@@ -66,8 +66,8 @@ def _context(thread: Thread, number: int) -> Context:
 
 @handles("io_setup")
 def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
-    """Libraries take a context for the address of the kernel's ring of events, and make a system call if they do not find
-    its magic number there. So any readable address will do."""
+    """Libraries treat the context id as the address of the kernel's event ring, and fall back to a system call if its magic
+    number is missing. So any readable address works as an id."""
     if signed(capacity) <= 0 or any(thread.read(address, 8)):
         return -errno.EINVAL
     if signed(capacity) > REQUESTS_MAX:
@@ -124,9 +124,9 @@ def _start(thread: Thread, context: Context, address: int) -> None:
     if request.flags & _NOTIFY_EVENTFD:
         describe(thread, request.eventfd)
     # The program may close its descriptors before the request completes.
-    ours = thread.process.borrow(request.fd)
+    own_fd = thread.process.borrow(request.fd)
     eventfds = [thread.process.borrow(request.eventfd)] if request.flags & _NOTIFY_EVENTFD else []
-    steps = _execute(thread, request, file if isinstance(file, DiskFile) else None, ours)
+    steps = _execute(thread, request, file if isinstance(file, DiskFile) else None, own_fd)
     context.in_flight += 1
 
     def advance() -> None:
@@ -143,7 +143,7 @@ def _start(thread: Thread, context: Context, address: int) -> None:
         context.events.append(_EVENT.pack(request.data, address, result))
         for waiter in context.waiters:
             machine.scheduler.wake(waiter)
-        os.close(ours)
+        os.close(own_fd)
         for fd in eventfds:
             os.eventfd_write(fd, 1)
             os.close(fd)
@@ -151,22 +151,22 @@ def _start(thread: Thread, context: Context, address: int) -> None:
     advance()
 
 
-def _execute(thread: Thread, request: Request, file: DiskFile | None, ours: int) -> Steps:
+def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: int) -> Steps:
     if request.operation in (SYNC, SYNC_DATA):
         return 0 if file is None else (yield from _sync(file, request.operation == SYNC_DATA))
     vector, reads = request.operation in (READ_VECTOR, WRITE_VECTOR), request.operation in (READ, READ_VECTOR)
     spans = thread.read_spans(request.buffer, request.length) if vector else [(request.buffer, request.length)]
-    flags, size = fcntl.fcntl(ours, fcntl.F_GETFL) | sync_flags(request.rw_flags), sum(size for _, size in spans)
+    flags, size = fcntl.fcntl(own_fd, fcntl.F_GETFL) | sync_flags(request.rw_flags), sum(size for _, size in spans)
     data = b"" if reads else thread.gather(spans)
     if flags & os.O_DIRECT:
         check_alignment(request.offset, size)
         yield 1 + int(TRANSFER_NS * thread.machine.draw())
     if reads:
-        return thread.scatter(spans, os.pread(ours, size, request.offset)) if thread.process.threads else 0
+        return thread.scatter(spans, os.pread(own_fd, size, request.offset)) if thread.process.threads else 0
     if file is None or not data:
-        return os.pwrite(ours, data, request.offset)
-    at = os.fstat(ours).st_size if flags & os.O_APPEND else request.offset
-    written = file.store(thread, ours, at, data)
+        return os.pwrite(own_fd, data, request.offset)
+    at = os.fstat(own_fd).st_size if flags & os.O_APPEND else request.offset
+    written = file.store(thread, own_fd, at, data)
     if flags & os.O_DSYNC:
         return (yield from _sync(file, flags & os.O_SYNC != os.O_SYNC, at, at + written)) or written
     return written
@@ -192,7 +192,7 @@ def get_events(thread: Thread, number: int, least: int, most: int, address: int,
             if not context.events:
                 return -errno.EINTR
             break
-        thread.streak = 0
+        thread.yield_streak = 0
         context.waiters.append(thread)
         machine.scheduler.block(thread, deadline)
         yield

@@ -41,8 +41,8 @@ def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int,
     origin, target = describe(thread, signed(source)), describe(thread, signed(fd))
     if isinstance(origin, UdpSocket) or isinstance(target, UdpSocket):
         return -errno.EINVAL  # programs fall back to read and write
-    with thread.process.borrowed(source) as ours:
-        from_pipe = stat.S_ISFIFO(os.fstat(ours).st_mode)
+    with thread.process.borrowed(source) as own_fd:
+        from_pipe = stat.S_ISFIFO(os.fstat(own_fd).st_mode)
         ends: list[tuple[Description, int, int]] = [(origin, source, select.POLLIN), (target, fd, select.POLLOUT)]
         for end, number, event in ends if size else ():
             if isinstance(end, Stream) and (yield from until_ready(thread, {number: event}, 0)) == TIMED_OUT:
@@ -57,7 +57,7 @@ def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int,
         if (yield from until_ready(thread, {source: select.POLLIN}, 0)) == TIMED_OUT:
             return -errno.EAGAIN  # another thread has emptied the pipe
         room = max(target.room_bytes(), 1) if isinstance(target, TcpSocket) else WINDOW_BYTES
-        return (yield from _write(thread, fd, target_at, os.read(ours, min(size, room))))
+        return (yield from _write(thread, fd, target_at, os.read(own_fd, min(size, room))))
 
 
 def _in_kernel(thread: Thread, target: Description, fd: int) -> Waiting:
@@ -69,12 +69,12 @@ def _in_kernel(thread: Thread, target: Description, fd: int) -> Waiting:
 def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int) -> Waiting:
     target = describe(thread, signed(fd))
     most = max(target.room_bytes(), 1 << 16) if isinstance(target, TcpSocket) else 64 << 20
-    with thread.process.borrowed(source) as ours:
-        if not stat.S_ISREG(os.fstat(ours).st_mode):
+    with thread.process.borrowed(source) as own_fd:
+        if not stat.S_ISREG(os.fstat(own_fd).st_mode):
             return -errno.EINVAL
-        position = _offset(thread, offset_at) if offset_at else os.lseek(ours, 0, os.SEEK_CUR)
-        size, done = min(size & 2**63 - 1, max(0, os.fstat(ours).st_size - position) or 1 << 16), 0
-        while done < size and (data := os.pread(ours, min(size - done, most), position + done)):
+        position = _offset(thread, offset_at) if offset_at else os.lseek(own_fd, 0, os.SEEK_CUR)
+        size, done = min(size & 2**63 - 1, max(0, os.fstat(own_fd).st_size - position) or 1 << 16), 0
+        while done < size and (data := os.pread(own_fd, min(size - done, most), position + done)):
             if (count := (yield from _write(thread, fd, target_at, data))) <= 0 and not done:
                 return count
             done += max(count, 0)
@@ -83,7 +83,7 @@ def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target
         if offset_at:
             thread.write(offset_at, struct.pack("q", position + done))
         else:
-            os.lseek(ours, position + done, os.SEEK_SET)
+            os.lseek(own_fd, position + done, os.SEEK_SET)
         return done
 
 

@@ -1,4 +1,4 @@
-"""Syncs, sizes, mappings and the status of files. Real times and the kernel's changing numbers never reach a program."""
+"""System calls that sync, resize, map and stat files. Real times and the kernel's varying numbers are hidden from programs."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from contextlib import suppress
 
 from harness.backends.boxes.disk.volume import PAGE
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.calls.names import AT_CWD, locate, reach, truncate
+from harness.backends.virtual.calls.names import AT_CWD, locate, tracer_path, truncate
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNSEEN, Result, describe
+from harness.backends.virtual.descriptors import UNLOGGED, Result, describe
 from harness.backends.virtual.devices import CHANGING, stable_device
 from harness.backends.virtual.disk import Disk, DiskFile
 from harness.backends.virtual.machine import Machine
@@ -36,7 +36,9 @@ _STATX_SIZE, _STATX_LINKS, _STATX_INODE, _STATX_TIMES, _STATX_DEVICE = 152, 16, 
 @handles("fsync", "fdatasync")
 def sync_file(thread: Thread, fd: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
-    return file.disk.sync(thread, file, thread.number == NUMBERS["fdatasync"]) if isinstance(file, DiskFile) else UNSEEN
+    return (
+        file.disk.sync(thread, file, thread.number == NUMBERS["fdatasync"]) if isinstance(file, DiskFile) else UNLOGGED
+    )
 
 
 @handles("sync")
@@ -55,7 +57,7 @@ def sync_file_system(thread: Thread, fd: int, *_: int) -> Result:
 def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
     if not isinstance(file, DiskFile) or size < 0 or (inode := file.writable_inode(thread, fd)) is None:
-        return UNSEEN
+        return UNLOGGED
     file.disk.resize(inode, size)
     return None  # the kernel only tells inotify
 
@@ -65,7 +67,7 @@ def resize_by_name(thread: Thread, address: int, size: int, *_: int) -> Result:
     place, disk = locate(thread, AT_CWD, thread.read_path(address), follow=True), thread.machine.disk
     inode = place and place.folder.entries.get(place.name)
     if not inode or disk is None or size < 0 or not stat.S_ISREG(inode.mode):
-        return UNSEEN
+        return UNLOGGED
     return truncate(thread, disk, inode, size)
 
 
@@ -73,7 +75,7 @@ def resize_by_name(thread: Thread, address: int, size: int, *_: int) -> Result:
 def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
     if not isinstance(file, DiskFile) or offset < 0 or length <= 0 or not file.flags(thread, fd) & os.O_ACCMODE:
-        return UNSEEN
+        return UNLOGGED
     disk, inode = file.disk, file.disk.inode(file.number)
     disk.volume.check_io()
     if not mode & _PUNCH_HOLE and disk.space.take(inode, offset, length) < length:
@@ -92,7 +94,7 @@ def map_shared(thread: Thread, address: int, size: int, protection: int, flags: 
             file.disk.mappings.track(inode)
         else:
             file.disk.mappings.may_become_writable = True
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("mprotect", "pkey_mprotect", when=When(2, mask=mmap.PROT_WRITE))
@@ -101,15 +103,15 @@ def make_writable(thread: Thread, address: int, length: int, *_: int) -> Result:
         for region in shared_regions(thread, disk.device, address, length):
             if inode := disk.inode(region.number):
                 disk.mappings.track(inode)
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("msync", when=When(2, mask=_SYNCHRONOUSLY))
 def sync_mapping(thread: Thread, address: int, length: int, *_: int) -> Result:
     if (disk := thread.machine.disk) is None or address % PAGE:
-        return UNSEEN
+        return UNLOGGED
     regions = shared_regions(thread, disk.device, address, length)
-    return _sync_regions(thread, disk, regions) if regions else UNSEEN
+    return _sync_regions(thread, disk, regions) if regions else UNLOGGED
 
 
 def _sync_regions(thread: Thread, disk: Disk, regions: list[Region]) -> Waiting:
@@ -123,16 +125,16 @@ def _sync_regions(thread: Thread, disk: Disk, regions: list[Region]) -> Waiting:
 def set_times(thread: Thread, directory: int, address: int, times: int, flags: int, *_: int) -> Result:
     seconds, part = struct.unpack("qq", thread.read(times + 16, 16)) if times else (0, _NOW)
     if part != _OMIT:
-        path = reach(thread, directory, thread.read_path(address) if address else b"")
+        path = tracer_path(thread, directory, thread.read_path(address) if address else b"")
         _set_modified(thread, path, None if part == _NOW else seconds * 10**9 + part, not flags & _NO_FOLLOW)
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("futimesat")
 def set_times_in_microseconds(thread: Thread, directory: int, address: int, times: int, *_: int) -> Result:
-    path = reach(thread, directory, thread.read_path(address) if address else b"")
+    path = tracer_path(thread, directory, thread.read_path(address) if address else b"")
     _set_modified(thread, path, thread.read_ns(times + 16, 1000) if times else None)
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("utimes")
@@ -143,8 +145,8 @@ def set_times_by_name(thread: Thread, address: int, times: int, *_: int) -> Resu
 @handles("utime")
 def set_times_in_seconds(thread: Thread, address: int, times: int, *_: int) -> Result:
     time_ns = struct.unpack("q", thread.read(times + 8, 8))[0] * 10**9 if times else None
-    _set_modified(thread, reach(thread, AT_CWD, thread.read_path(address)), time_ns)
-    return UNSEEN
+    _set_modified(thread, tracer_path(thread, AT_CWD, thread.read_path(address)), time_ns)
+    return UNLOGGED
 
 
 def _set_modified(thread: Thread, path: bytes, time_ns: int | None, follow: bool = True) -> None:
@@ -169,10 +171,10 @@ def _may_change(thread: Thread, directory: int, address: int) -> bool:
     return not path.startswith(b"/") or path.startswith(CHANGING)
 
 
-def _stable(
+def _deterministic_status(
     thread: Thread, directory: int, address: int, device: int, number: int, mode: int, links: int, times: list[int]
 ) -> tuple[int, ...]:
-    """Device, inode, links, and the times of modification and of change, as the program is to see them."""
+    """Device, inode, links, and the times of modification and of change, as the program should see them."""
     machine, epoch_ns = thread.machine, thread.machine.clock.epoch_ns
     if machine.disk is not None and device == machine.disk.device:
         inode = machine.disk.inode(number)
@@ -185,9 +187,13 @@ def _stable(
         return 1, machine.stable_number(device, number), links, epoch_ns, epoch_ns
     if device == machine.supervisor.proc_device:  # its root has a link for each process of the host
         number, links = (1, 2) if number == 1 else (1 + machine.stable_number(device, number), links)
-    path = b"" if device in machine.devices else reach(thread, directory, thread.read_path(address) if address else b"")
+    path = (
+        b""
+        if device in machine.devices
+        else tracer_path(thread, directory, thread.read_path(address) if address else b"")
+    )
     device = stable_device(machine, device, path)
-    if machine.image:  # the time of change tells when the image was unpacked
+    if machine.image:  # the time of change would reveal when the image was unpacked
         times = [times[0]] * 2
     if stat.S_ISDIR(mode):
         return device, number, links, modified_ns, modified_ns
@@ -200,14 +206,14 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int
         data = bytearray(thread.read(buffer, x86_64.STAT_SIZE))
         device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
         times = [_read_time(data, x86_64.STAT_TIMES + 16 * place) for place in (1, 2)]
-        device, number, links, modified_ns, changed_ns = _stable(
+        device, number, links, modified_ns, changed_ns = _deterministic_status(
             thread, directory, address, device, number, mode, links, times
         )
         x86_64.STAT_HEAD.pack_into(data, 0, device, number, links, mode)
         _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, device, number)
         _write_times(data, x86_64.STAT_TIMES, (modified_ns, modified_ns, changed_ns))
         thread.write(buffer, bytes(data))
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("stat", "lstat")
@@ -227,7 +233,7 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
         device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))
         times = [_read_time(data, _STATX_TIMES + 16 * place) for place in (3, 2)]
-        device, number, links, modified_ns, changed_ns = _stable(
+        device, number, links, modified_ns, changed_ns = _deterministic_status(
             thread, directory, address, device, number, mode, links, times
         )
         _add_reserved_blocks(thread.machine, data, _STATX_BLOCKS, device, number)
@@ -238,7 +244,7 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
             data, _STATX_TIMES, (modified_ns, min(modified_ns, thread.machine.clock.epoch_ns), changed_ns, modified_ns)
         )
         thread.write(buffer, bytes(data))
-    return UNSEEN
+    return UNLOGGED
 
 
 def _add_reserved_blocks(machine: Machine, data: bytearray, offset: int, device: int, number: int) -> None:
@@ -261,9 +267,9 @@ def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
 def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
     """The node's disk is ext4, and shows its true size. Every other file system is half empty."""
     path = (
-        reach(thread, AT_CWD, thread.read_path(which))
+        tracer_path(thread, AT_CWD, thread.read_path(which))
         if thread.number == NUMBERS["statfs"]
-        else reach(thread, which, b"")
+        else tracer_path(thread, which, b"")
     )
     if thread.perform() == 0:
         kind, disk, blocks, free = thread.read(buffer, 8), thread.machine.disk, DISK_BLOCKS, DISK_BLOCKS // 2
@@ -272,7 +278,7 @@ def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Resu
                 kind, blocks, free = struct.pack("q", EXT4), disk.space.size // PAGE, _free_blocks(disk)
         files = blocks * PAGE // BYTES_PER_INODE
         thread.write(buffer, kind + struct.pack("7q", PAGE, blocks, free, free, files, files // 2, 0))
-    return UNSEEN
+    return UNLOGGED
 
 
 def _free_blocks(disk: Disk) -> int:

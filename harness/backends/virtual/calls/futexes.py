@@ -40,7 +40,7 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
         if thread.read_int(address) != signed(value):
             return -errno.EAGAIN
         if kind or value & ANY_BIT:  # not how Go parks an idle thread
-            thread.machine.scheduler.rouse_monitor(thread.process)
+            thread.machine.scheduler.wake_monitor(thread.process)
         deadline = thread.read_ns(timeout) + (0 if kind else thread.machine.monotonic()) if timeout else None
         return _wait(thread, address, private, deadline, bool(kind and operation & REALTIME))
     if kind == WAKE_BITSET:
@@ -85,7 +85,7 @@ def wake_waiters(thread: Thread, address: int, private: int, most: int) -> int:
 
 
 def wake_all_shared(machine: Machine) -> None:
-    """A thread has ended, so the kernel may have changed futexes: that for pthread_join, and those of its robust locks."""
+    """Call this when a thread has ended: the kernel may have changed its pthread_join futex and its robust locks."""
     for thread in [one for queue in machine.shared_futexes.values() for one in queue]:
         _dequeue(thread)
         machine.scheduler.wake(thread)
@@ -108,7 +108,7 @@ def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall
     machine = thread.machine
     queues, key = (thread.process.futexes, address) if private else (machine.shared_futexes, address & 0xFFF)
     _enqueue(thread, queues, key)
-    thread.streak = 0
+    thread.yield_streak = 0
     try:
         while True:
             if thread.signalled and takes_signal(thread):
@@ -124,7 +124,7 @@ def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall
 
 
 def _lock(thread: Thread, address: int, private: int, deadline: int | None, wall: bool) -> Waiting:
-    """With priority inheritance. All threads have one priority, so it is a plain lock."""
+    """Take a priority-inheritance lock. All threads have the same priority, so it acts as a plain lock."""
     while owner := (word := thread.read_int(address)) & OWNER:
         if owner == thread.tid:
             return -errno.EDEADLK

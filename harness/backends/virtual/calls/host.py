@@ -18,7 +18,7 @@ def random_bytes(thread: Thread, address: int, size: int, *_: int) -> Result:
 
 
 @handles("sched_getaffinity")
-def tell_processors(thread: Thread, pid: int, size: int, address: int, *_: int) -> Result:
+def get_affinity(thread: Thread, pid: int, size: int, address: int, *_: int) -> Result:
     if size & 0xFFFFFFFF < 8:
         return -errno.EINVAL
     thread.write(address, struct.pack("Q", 2**thread.machine.virtual.processors - 1))
@@ -26,7 +26,7 @@ def tell_processors(thread: Thread, pid: int, size: int, address: int, *_: int) 
 
 
 @handles("getcpu")
-def tell_processor(thread: Thread, processor: int, node: int, *_: int) -> Result:
+def get_processor(thread: Thread, processor: int, node: int, *_: int) -> Result:
     for address in filter(None, (processor, node)):
         thread.write_int(address, 0)
     return 0
@@ -48,7 +48,7 @@ def get_times(thread: Thread, address: int, *_: int) -> Result:
 
 
 @handles("sysinfo")
-def tell_system(thread: Thread, address: int, *_: int) -> Result:
+def get_system_info(thread: Thread, address: int, *_: int) -> Result:
     uptime_s, memory = thread.machine.monotonic() // 10**9, thread.machine.virtual.memory_mb << 20
     thread.write(address, struct.pack("10qH6x2qI4x", uptime_s, 0, 0, 0, memory, memory // 2, *[0] * 4, 1, 0, 0, 1))
     return 0

@@ -1,4 +1,4 @@
-"""Reading, writing and closing descriptors of any kind. What that means is up to the descriptor (``descriptors.py``)."""
+"""Reading, writing and closing descriptors of any kind. Each kind implements these calls in ``descriptors.py``."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import termios
 
 from harness.backends.boxes.network import DEVICE
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNSEEN, Result, describe, total
+from harness.backends.virtual.descriptors import UNLOGGED, Result, describe, total
 from harness.backends.virtual.disk import DiskFile, sync_flags
 from harness.backends.virtual.network import InetSocket
 from harness.backends.virtual.seccomp import When
@@ -28,19 +28,19 @@ _CLOSE_ON_EXEC_ONLY = 4
 @handles("read")
 def read(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
     if not size:  # unlike recv, it never waits
-        return UNSEEN
+        return UNLOGGED
     return (thread.process.files.get(fd) or describe(thread, signed(fd))).read(thread, fd, [(address, size)], 0)
 
 
 @handles("readv")
 def read_vector(thread: Thread, fd: int, vector: int, count: int, *_: int) -> Result:
     spans = thread.read_spans(vector, signed(count))
-    return describe(thread, signed(fd)).read(thread, fd, spans, 0) if total(spans) else UNSEEN
+    return describe(thread, signed(fd)).read(thread, fd, spans, 0) if total(spans) else UNLOGGED
 
 
 @handles("preadv2", when=When(3, (0xFFFFFFFF,)))
 def read_vector_at_position(thread: Thread, fd: int, vector: int, count: int, offset: int, *_: int) -> Result:
-    return read_vector(thread, fd, vector, count) if offset == -1 else UNSEEN
+    return read_vector(thread, fd, vector, count) if offset == -1 else UNLOGGED
 
 
 @handles("write")
@@ -56,7 +56,7 @@ def write_vector(thread: Thread, fd: int, vector: int, count: int, *_: int) -> R
 @handles("pwrite64")
 def write_at(thread: Thread, fd: int, address: int, size: int, offset: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
-    return file.write_at(thread, fd, thread.read(address, size), offset) if isinstance(file, DiskFile) else UNSEEN
+    return file.write_at(thread, fd, thread.read(address, size), offset) if isinstance(file, DiskFile) else UNLOGGED
 
 
 @handles("pwritev")
@@ -70,7 +70,7 @@ def write_vector_with_flags(
 ) -> Result:
     file, spans = describe(thread, signed(fd)), thread.read_spans(vector, signed(count))
     if not isinstance(file, DiskFile):
-        return file.write(thread, fd, spans, 0) if offset == -1 else UNSEEN
+        return file.write(thread, fd, spans, 0) if offset == -1 else UNLOGGED
     return file.write_at(thread, fd, thread.gather(spans), None if offset == -1 else offset, sync_flags(flags))
 
 
@@ -82,12 +82,12 @@ def close(thread: Thread, fd: int, *_: int) -> Result:
         if isinstance(found, InetSocket) and found.is_local() and thread.number == NUMBERS["close"]:
             thread.perform()
             found.notice_close()
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("dup2", "dup3")
 def duplicate_onto(thread: Thread, old: int, new: int, *_: int) -> Result:
-    return UNSEEN if signed(old) == signed(new) else close(thread, new)
+    return UNLOGGED if signed(old) == signed(new) else close(thread, new)
 
 
 @handles("close_range")
@@ -95,7 +95,7 @@ def close_range(thread: Thread, first: int, last: int, flags: int, *_: int) -> R
     if not flags & _CLOSE_ON_EXEC_ONLY:
         process = thread.process
         process.forget_descriptors([fd for fd in process.files if first & 0xFFFFFFFF <= fd <= last & 0xFFFFFFFF])
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("fcntl", when=When(1, (fcntl.F_SETFL, fcntl.F_SETLKW, fcntl.F_OFD_SETLKW)))
@@ -103,7 +103,7 @@ def control(thread: Thread, fd: int, command: int, flags: int, *_: int) -> Resul
     if signed(command) != fcntl.F_SETFL:
         return retry_in_kernel(thread)
     thread.machine.change_flags(may_block=not flags & os.O_NONBLOCK)
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("ioctl", when=When(1, (termios.FIONBIO, termios.FIONREAD, *_ASK_UNSENT, _LIST_INTERFACES, *_ASK_INTERFACE)))
@@ -111,10 +111,10 @@ def control_device(thread: Thread, fd: int, request: int, address: int, *_: int)
     request = signed(request)
     if request == termios.FIONBIO:
         thread.machine.change_flags(may_block=True)
-        return UNSEEN
+        return UNLOGGED
     found = describe(thread, signed(fd))
     if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):
-        return UNSEEN
+        return UNLOGGED
     if request in _ASK_UNSENT:
         thread.write_int(address, found.queued()[0])
     elif request == termios.FIONREAD:

@@ -1,4 +1,4 @@
-"""Calls that create, rename and remove names. The kernel executes them, and those on the node's disk enter its model."""
+"""Calls that create, rename and remove files. The kernel executes them; those on the node's disk also update the disk model."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from typing import NamedTuple
 from harness.backends.boxes.disk.volume import Inode
 from harness.backends.virtual import host_facts
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNSEEN, Result
+from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.devices import PRIVATE
 from harness.backends.virtual.disk import Disk
 from harness.backends.virtual.in_image import below_folder
@@ -32,15 +32,15 @@ _LINK_IN_PROC = re.compile(rb"(^|fd/)\d+$|ns/\w+$")
 _LINKS_MAX = 40
 
 
-class Place(NamedTuple):
+class Entry(NamedTuple):
     folder: Inode
     name: bytes
     path: bytes
-    """Leads to it from the tracer."""
+    """The entry's path as the tracer sees it."""
 
 
-def reach(thread: Thread, directory: int, path: bytes) -> bytes:
-    """The path by which the tracer finds what the thread means."""
+def tracer_path(thread: Thread, directory: int, path: bytes) -> bytes:
+    """Translate a path that the thread uses into one that the tracer can open."""
     if path.startswith(b"/"):
         return b"/proc/%d/root%s" % (thread.tid, path.replace(b"/proc/self/", b"/proc/%d/" % thread.process.pid))
     if signed(directory) == AT_CWD:
@@ -49,11 +49,11 @@ def reach(thread: Thread, directory: int, path: bytes) -> bytes:
 
 
 def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple[bytes, bytes]:
-    """The directory, as the tracer reaches it, and the name that a path means. ``follow``: also a link at its end.
+    """Split a path into its directory, as the tracer sees it, and its last name. ``follow``: resolve a final link too.
 
     The kernel cannot do this for the tracer: it would look for the target of an absolute link below the tracer's root."""
     root = b"/proc/%d/root" % thread.tid
-    here, parts = root if path.startswith(b"/") else reach(thread, directory, b""), path.split(b"/")[::-1]
+    here, parts = root if path.startswith(b"/") else tracer_path(thread, directory, b""), path.split(b"/")[::-1]
     links = 0
     while True:
         part = parts.pop()
@@ -72,8 +72,8 @@ def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple
             here += b"/" + part
 
 
-def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Place | None:
-    """None for a name outside the disk, whose directory then counts as modified."""
+def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Entry | None:
+    """Find a path's entry in the disk model. For a path outside the disk, mark its directory as modified and return None."""
     machine, (above, name) = thread.machine, _resolve(thread, directory, path.rstrip(b"/"), follow)
     try:
         status = os.stat(above)  # noqa: PTH116
@@ -85,13 +85,13 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
     folder = machine.disk.inode(status.st_ino)
     if machine.image is not None:
         above = below_folder(machine.image, machine.disk.folder, above)
-    return None if folder is None or name in (b"", b".", b"..") else Place(folder, name, above + b"/" + name)
+    return None if folder is None or name in (b"", b".", b"..") else Entry(folder, name, above + b"/" + name)
 
 
-def _create(thread: Thread, place: Place | None) -> Result:
+def _create(thread: Thread, place: Entry | None) -> Result:
     disk = thread.machine.disk
     if place is None or disk is None:
-        return UNSEEN
+        return UNLOGGED
     if place.name not in place.folder.entries:
         disk.volume.check_io()
     if disk.volume.full and place.name not in place.folder.entries:
@@ -106,7 +106,7 @@ def _create(thread: Thread, place: Place | None) -> Result:
 
 
 def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
-    """For calls that name the file, which the kernel may refuse."""
+    """Resize a file that a call names by its path, unless the kernel refuses the call."""
     results: list[int] = []
 
     def perform() -> bool:
@@ -132,18 +132,18 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
         disk.evict_closed_files()
     if disk is not None and _is_project_bytecode(path):
         return -errno.ENOENT
-    whole = path if path.startswith(b"/") or signed(directory) == AT_CWD else _below(thread, directory, path)
+    whole = path if path.startswith(b"/") or signed(directory) == AT_CWD else _absolute_path(thread, directory, path)
     if whole.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, whole)) is not None:
         return _open_text(thread, text, flags)
     if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL) and _is_named_pipe(thread, directory, path):
-        return _open_named_pipe(thread, reach(thread, directory, path), flags)
+        return _open_named_pipe(thread, tracer_path(thread, directory, path), flags)
     if path.startswith(_ASSERTIONS) and flags & os.O_CREAT and not flags & os.O_APPEND:
         assertions.move_aside(Path(os.fsdecode(path)))
     if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
-        return UNSEEN
+        return UNLOGGED
     place = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))
     if place is None or (inode := place.folder.entries.get(place.name)) is None:
-        return _create(thread, place) if flags & os.O_CREAT else UNSEEN
+        return _create(thread, place) if flags & os.O_CREAT else UNLOGGED
     if flags & os.O_TRUNC and not flags & os.O_PATH and inode.size:
         return truncate(thread, disk, inode, 0)
     return None
@@ -154,9 +154,9 @@ def _is_project_bytecode(path: bytes) -> bool:
     return path.endswith(b".pyc") and b"/__pycache__/" in path and b"/lib/python" not in path and b"/lib64/" not in path
 
 
-def _below(thread: Thread, directory: int, path: bytes) -> bytes:
+def _absolute_path(thread: Thread, directory: int, path: bytes) -> bytes:
     try:
-        return os.readlink(reach(thread, directory, b"")) + b"/" + path  # noqa: PTH115
+        return os.readlink(tracer_path(thread, directory, b"")) + b"/" + path  # noqa: PTH115
     except OSError:
         return path
 
@@ -165,7 +165,7 @@ def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
     if path.startswith(b"/") and not path.startswith(PRIVATE) and not thread.machine.image:
         return False
     try:
-        if not stat.S_ISFIFO(os.stat(reach(thread, directory, path)).st_mode):  # noqa: PTH116
+        if not stat.S_ISFIFO(os.stat(tracer_path(thread, directory, path)).st_mode):  # noqa: PTH116
             return False
         # A link to /dev/stdout has just led to the tracer's own descriptor.
         return stat.S_ISFIFO(os.lstat(b"/".join(_resolve(thread, directory, path, True))).st_mode)
@@ -214,11 +214,11 @@ def read_link_at(thread: Thread, directory: int, address: int, buffer: int, size
     count = thread.perform() if _LINK_IN_PROC.search(path) else 0
     if count > 0 and (match := re.fullmatch(rb"(\w+):\[\d+\]", thread.read(buffer, count))):
         with suppress(OSError):
-            status = os.stat(reach(thread, directory, path))  # noqa: PTH116
+            status = os.stat(tracer_path(thread, directory, path))  # noqa: PTH116
             target = b"%s:[%d]" % (match[1], thread.machine.stable_number(status.st_dev, status.st_ino))
             thread.write(buffer, bytes(count))
             thread.set_result(thread.scatter([(buffer, signed(size))], target))
-    return UNSEEN
+    return UNLOGGED
 
 
 @handles("readlink")
@@ -265,7 +265,7 @@ def symbolic_link_at(thread: Thread, target: int, directory: int, new: int, *_: 
 def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
     place, disk = locate(thread, directory, thread.read_path(address)), thread.machine.disk
     if place is None or disk is None or place.name not in place.folder.entries:
-        return UNSEEN
+        return UNLOGGED
     disk.volume.check_io()
     if (result := thread.perform()) == 0:
         disk.volume.remove(place.folder, place.name)
@@ -287,7 +287,7 @@ def rename_with_flags(
     )
     machine, disk = thread.machine, thread.machine.disk
     if source is None or target is None or disk is None or source.name not in source.folder.entries:
-        return UNSEEN
+        return UNLOGGED
     disk.volume.check_io()
     if disk.volume.full and target.name not in target.folder.entries:
         disk.volume.refused += 1

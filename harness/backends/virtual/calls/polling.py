@@ -1,4 +1,4 @@
-"""Waiting for descriptors. The tracer holds the thread until the kernel's own call will return at once."""
+"""epoll, poll and select. The tracer holds the thread until the kernel's own call would return at once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The end of threads and processes, exec, waiting for children, and blocking calls that only the kernel understands."""
+"""Exit, exec, waiting for children, scheduling, and blocking calls that are simply retried in the kernel."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import struct
 from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.signals import send_signal, signal_sent, wake_waiting_parents
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNSEEN, Result
+from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.injected_code import NOW, SLICE_END
 from harness.backends.virtual.limits import check_limits
 from harness.backends.virtual.scheduler import YIELD_NS
@@ -45,17 +45,17 @@ def end_thread(thread: Thread, *_: int) -> Result:
 
 @handles("execve", "execveat")
 def execute(thread: Thread, *_: int) -> Result:
-    """A failure leaves no trace, so that a run does not depend on how long the search of PATH is."""
+    """A failed exec is not logged, so that a run does not depend on how many directories PATH has."""
     if thread.machine.disk is not None:
         thread.machine.disk.allow_execution()
     if not thread.machine.supervisor.execute(thread):
-        return UNSEEN
+        return UNLOGGED
     thread.process.aio_contexts.clear()
     return 0
 
 
 def notify_family(process: Process) -> None:
-    """The process has ended: signal its parent, and follow its children to their new one."""
+    """The process has ended: signal its parent, and record the new parent of each child."""
     machine = process.machine
     if (parent := process.parent) is not None and parent.threads:
         signal_sent(parent, signal.SIGCHLD)
@@ -102,23 +102,23 @@ def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: in
     if result >= 0 and info:
         thread.write(info + _CHILD_TIMES_IN_SIGINFO, bytes(16))
     if result in WOULD_BLOCK and not (thread.signalled and takes_signal(thread)):
-        thread.streak = 0
+        thread.yield_streak = 0
         thread.machine.scheduler.block(thread, None)  # the end of a child wakes it, and the kernel restarts the call
         yield
     return result
 
 
 @handles("sched_yield")
-def give_way(thread: Thread, *_: int) -> Waiting:
+def yield_processor(thread: Thread, *_: int) -> Waiting:
     """Locks often yield a fixed number of times before they sleep. On Linux a thousand yields take a millisecond, so after
     the first few, which cover most waits cheaply, they must not take long here either. The clock's code calls this too, for a
     thread that waits for nothing but time."""
     machine, words = thread.machine, thread.machine.supervisor.pages.words
-    if FIRST_YIELDS <= thread.streak < BOUNDED_YIELDS and words[NOW] < words[SLICE_END]:
-        thread.streak += 1
-        yield from machine.scheduler.delay(thread, YIELD_NS * (1 + thread.streak // 1024))
+    if FIRST_YIELDS <= thread.yield_streak < BOUNDED_YIELDS and words[NOW] < words[SLICE_END]:
+        thread.yield_streak += 1
+        yield from machine.scheduler.delay(thread, YIELD_NS * (1 + thread.yield_streak // 1024))
     else:
-        yield from machine.scheduler.give_way(thread)
+        yield from machine.scheduler.back_off(thread)
     return 0
 
 
@@ -167,7 +167,7 @@ def get_priority(thread: Thread, *_: int) -> Result:
 
 @handles("setpriority")
 def set_priority(thread: Thread, which: int, who: int, nice: int, *_: int) -> Result:
-    """It is only remembered."""
+    """The value is stored for getpriority, and has no other effect."""
     if signed(who) in (0, thread.process.pid):
         thread.process.nice = min(max(signed(nice), -20), 19)
     return 0
@@ -175,5 +175,5 @@ def set_priority(thread: Thread, which: int, who: int, nice: int, *_: int) -> Re
 
 @handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr")
 def ignore(thread: Thread, *_: int) -> Result:
-    """The simulation has a scheduler of its own."""
+    """These calls have no effect, because the simulation has its own scheduler."""
     return 0

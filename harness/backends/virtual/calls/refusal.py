@@ -1,4 +1,4 @@
-"""Calls that virtual time cannot simulate. They fail, and the node remembers them in case its program then stops."""
+"""Calls that virtual time cannot simulate. They fail, and are recorded to explain it if the program then exits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Signals. The kernel queues and delivers them; the tracer wakes the thread that is to take one."""
+"""Signals. The kernel queues and delivers them; the tracer wakes the thread that should receive one."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class SignalFile(Queue):
 def signal_sent(process: Process, number: int, to: Thread | None = None) -> None:
     if number == signal.SIGCONT and process.stopped:
         process.stopped = False
-        process.machine.hindrance_changed()
+        process.machine.holds_changed()
         report_state(process, os.WCONTINUED, number)
     for file in process.signal_files:
         if file.mask & bit(number) & (to or process.threads[0]).signal_state().blocked:
@@ -101,7 +101,7 @@ def wake_waiting_parents(machine: Machine) -> None:
 
 
 def send_signal(process: Process, number: int) -> None:
-    """From the tracer."""
+    """Send a signal on behalf of the tracer."""
     if number == signal.SIGKILL:
         process.machine.supervisor.kill(process)
     elif process.threads:
@@ -110,7 +110,8 @@ def send_signal(process: Process, number: int) -> None:
 
 
 def send_timer_signal(process: Process, number: int, tid: int, timer: int, value: int) -> bool:
-    """From a POSIX timer, to one thread or with ``tid`` 0 to the process. Returns False if the last one is still pending."""
+    """Send a POSIX timer's signal to a thread, or to the process if ``tid`` is 0. Returns False if the previous one is still
+    pending."""
     target = next((thread for thread in process.threads if thread.tid == tid), None)
     if (tid and target is None) or (target or process.threads[0]).signal_state().pending & bit(number):
         return False
@@ -147,7 +148,7 @@ def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
         for process in others if signed(number) else ():
             send_signal(process, signed(number))
         return 0 if others else -errno.ESRCH
-    if pid == 1:  # the tracer plays init, which ignores signals
+    if pid == 1:  # the tracer acts as init, which ignores signals
         return 0
     if pid > 0:
         targets = [one for one in processes if one.pid == pid or any(other.tid == pid for other in one.threads)]

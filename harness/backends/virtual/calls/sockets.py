@@ -1,4 +1,4 @@
-"""The socket calls. Internet sockets are the tracer's (``tcp.py``, ``udp.py``); Unix and netlink sockets are the kernel's."""
+"""The socket calls. Internet sockets are simulated (``tcp.py``, ``udp.py``); Unix and netlink sockets are real."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from harness.backends.virtual.calls.refusal import refuse
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import (
     DONT_WAIT,
-    UNSEEN,
+    UNLOGGED,
     KernelSocket,
     Result,
     as_socket,
@@ -65,7 +65,7 @@ def bind(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
         return 0
     if not found.is_socket or signed(size) != 2 or thread.read(address, 2) != struct.pack("H", socket.AF_UNIX):
         return bind_to_path(thread, address, signed(size))
-    with thread.process.borrowed(fd) as ours, as_socket(ours) as unnamed:  # the kernel would choose a random name
+    with thread.process.borrowed(fd) as own_fd, as_socket(own_fd) as unnamed:  # the kernel would choose a random name
         number = thread.machine.calls
         while not unnamed.getsockname():
             number += 1
@@ -92,8 +92,8 @@ def accept(thread: Thread, fd: int, address: int, size_at: int, flags: int, *_: 
         return found.accept(thread, fd, address, size_at, flags if thread.number == NUMBERS["accept4"] else 0)
     if not isinstance(found, KernelSocket):
         return -errno.EOPNOTSUPP if found.is_socket else -errno.ENOTSOCK
-    with thread.process.borrowed(fd) as ours:
-        listens = any(kernel_option(ours, socket.SO_ACCEPTCONN))
+    with thread.process.borrowed(fd) as own_fd:
+        listens = any(kernel_option(own_fd, socket.SO_ACCEPTCONN))
     return found.wait(thread, fd, select.POLLIN) if listens and found.blocks(thread, fd, 0) else None
 
 
@@ -116,7 +116,7 @@ def shutdown(thread: Thread, fd: int, how: int, *_: int) -> Result:
 @handles("getsockname")
 def get_own_address(thread: Thread, fd: int, address: int, size_at: int, *_: int) -> Result:
     if not isinstance(found := describe(thread, signed(fd)), InetSocket):
-        return UNSEEN
+        return UNLOGGED
     found.write_address(thread, address, size_at, found.local)
     return 0
 
@@ -124,7 +124,7 @@ def get_own_address(thread: Thread, fd: int, address: int, size_at: int, *_: int
 @handles("getpeername")
 def get_peer_address(thread: Thread, fd: int, address: int, size_at: int, *_: int) -> Result:
     if not isinstance(found := describe(thread, signed(fd)), InetSocket):
-        return UNSEEN
+        return UNLOGGED
     if found.remote is None or found.linux_state() in (CLOSE, SYN_SENT):
         return -errno.ENOTCONN
     found.write_address(thread, address, size_at, found.remote)
@@ -135,7 +135,7 @@ def get_peer_address(thread: Thread, fd: int, address: int, size_at: int, *_: in
 def set_option(thread: Thread, fd: int, level: int, name: int, address: int, size: int, _: int) -> Result:
     found, key = describe(thread, signed(fd)), (signed(level), signed(name))
     if not isinstance(found, InetSocket):
-        return UNSEEN
+        return UNLOGGED
     if key in _MULTICAST:
         return refuse(thread, detail="multicast", error=errno.ENODEV)
     found.options.set(key, thread.read(address, min(signed(size), 1024)) if signed(size) > 0 else b"")
@@ -147,7 +147,7 @@ def set_option(thread: Thread, fd: int, level: int, name: int, address: int, siz
 def get_option(thread: Thread, fd: int, level: int, name: int, address: int, size_at: int, _: int) -> Result:
     found, key = describe(thread, signed(fd)), (signed(level), signed(name))
     if not isinstance(found, _Simulated):
-        return UNSEEN
+        return UNLOGGED
     if (size := thread.read_int(size_at)) < 0:
         return -errno.EINVAL
     number = _simulated_option(thread, fd, found, key)

@@ -20,7 +20,7 @@ from harness.backends.virtual.x86_64 import NUMBERS
 
 SLACK_NS, LONGEST_SLACK_NS = 50_000, 10_000_000
 """A sleep lasts longer than asked for: by Linux's timer slack, and by more for a thread that polls with short sleeps."""
-NAP_NS = 1_000_000
+SHORT_SLEEP_NS = 1_000_000
 SHORTEST_INTERVAL_NS = 50_000
 ABSOLUTE, _CANCEL_ON_SET = 1, 2
 _NOTIFY_NONE, _NOTIFY_THREAD = 1, 4
@@ -79,7 +79,7 @@ def set_clock(thread: Thread, *_: int) -> Result:
 
 @handles("adjtimex", "clock_adjtime")
 def adjust_clock(thread: Thread, first: int, second: int, *_: int) -> Result:
-    """Programs may only ask. The answer is that the clock is synchronized, without error."""
+    """Programs may only read the status, which is always "synchronized, without error"."""
     address = first if thread.number == NUMBERS["adjtimex"] else second
     if thread.read_int(address):
         return -errno.EPERM
@@ -90,10 +90,10 @@ def adjust_clock(thread: Thread, first: int, second: int, *_: int) -> Result:
 @handles("nanosleep")
 def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
     machine, duration_ns = thread.machine, thread.read_ns(duration)
-    thread.naps = thread.naps + 1 if duration_ns < NAP_NS else 0
+    thread.short_sleeps = thread.short_sleeps + 1 if duration_ns < SHORT_SLEEP_NS else 0
     deadline = machine.monotonic() + duration_ns
-    if thread.naps > 2 and not thread.signalled:  # ends early for a signal, or if ``end_naps`` wakes it
-        machine.scheduler.block(thread, deadline + min(SLACK_NS << min(thread.naps, 10), LONGEST_SLACK_NS))
+    if thread.short_sleeps > 2 and not thread.signalled:  # a signal or ``end_short_sleeps`` ends it early
+        machine.scheduler.block(thread, deadline + min(SLACK_NS << min(thread.short_sleeps, 10), LONGEST_SLACK_NS))
         yield
     if (yield from sleep_until(thread, deadline + SLACK_NS)) == TIMED_OUT:
         return 0
@@ -160,7 +160,7 @@ class Timer:
         return self.deadline and max(1000, self.deadline - self._now_ns())
 
     def exchange(self, thread: Thread, new: int, old: int, flags: int = 0, unit_ns: int = 1) -> int:
-        """Store the setting at ``old`` and take that at ``new``; either may be 0. Both are an interval and a value."""
+        """Write the current setting to the address ``old``, and apply the one at ``new``. Either address may be 0."""
         setting = (thread.read_ns(new + 16, unit_ns), thread.read_ns(new, unit_ns)) if new else None
         if old:
             thread.write_ns(old, self.interval_ns, unit_ns)

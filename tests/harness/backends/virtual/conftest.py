@@ -7,6 +7,7 @@ import pytest
 
 from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, Program, Setup
+from harness.backends.virtual.remote import remote_simulation
 from harness.backends.virtual.support import why_not
 from harness.record.log_lines import last_lines
 from nemesis.plan import Virtual
@@ -20,12 +21,13 @@ class Cluster:
         for name in ("logs", "assertions"):
             (directory / name).mkdir(parents=True)
         self.now_ns, self.exit_codes, self.events, self.refused, self.starts = BOOT_NS, {}, [], [], [0, 0]
-        self.tracer = Tracer(())
+        self.tracer, self.simulation = Tracer(()), remote_simulation(self._call)
         nodes = (("n1", "10.77.0.1"), ("n2", "10.77.0.2"))
         self.tracer.begin(Setup(seed, str(directory), "/", nodes, {}, {}, (), virtual=virtual))
 
-    def call(self, name, *arguments):
-        reply = self.tracer.call(name, *arguments)
+    def _call(self, request):
+        self.tracer.call(request)
+        reply = self.tracer.reply
         self.now_ns = reply.now_ns
         self.events += [event for event in reply.events if event[1]]
         self.exit_codes |= {ended.node: ended.code for ended in reply.ended if ended.first}
@@ -38,17 +40,17 @@ class Cluster:
     def start_command(self, node, command, **environment):
         self.starts[node] += 1
         self.exit_codes.pop(node, None)
-        self.call(
-            "start", node, Program("", command, {"PATH": "/usr/bin:/bin", **environment}, self._log(node).name, 0, 0)
+        self.simulation.start(
+            node, Program("", command, {"PATH": "/usr/bin:/bin", **environment}, self._log(node).name, 0, 0)
         )
 
     def advance(self, seconds, until=lambda: False, watched=()):
         end_ns = self.now_ns + int(seconds * 1e9)
         while self.now_ns < end_ns and not until():
-            self.call("run", end_ns, frozenset(watched))
+            self.simulation.run(end_ns, frozenset(watched))
 
     def finish(self, node):
-        """What the node's program printed; it must end well."""
+        """Wait for the node's program, which must exit with 0, and return what it printed."""
         self.advance(10_000, lambda: node in self.exit_codes)
         assert self.exit_codes.get(node) == 0, "\n".join(self.lines(node))
         return self.lines(node)

@@ -156,15 +156,15 @@ def test_lines_of_a_loaded_library_are_reached_in_forked_processes(cluster, tmp_
     (tmp_path / "vote.c").write_text("int votes;\nvoid vote(void) {\n    votes++;\n}\n")
     gcc("-g", tmp_path / "main.c", "-o", tmp_path / "main", "-ldl")
     gcc("-g", "-shared", "-fPIC", tmp_path / "vote.c", "-o", tmp_path / "libvote.so")
-    code = CodeSites(OwnCode(), cluster.call)
-    cluster.tracer.answer = code.answer
+    code = CodeSites(OwnCode(), cluster.simulation.breakpoints)
+    cluster.tracer.answer = code.points_for
     site = "line:vote.c:3"
     code.watch([site])
     code.survey(["line:vote.c:4"])
     for node in (0, 1):
         cluster.starts[node] = 1
         command = (str(tmp_path / "main"), str(tmp_path / "libvote.so"))
-        cluster.call("start", node, Program("", command, {}, f"n{node + 1}.1.log", 0, 0))
+        cluster.simulation.start(node, Program("", command, {}, f"n{node + 1}.1.log", 0, 0))
 
     def surveyed():
         return sorted((node, kind) for _, node, kind in code.hits() if re.match("line:vote.c:[34]", kind))

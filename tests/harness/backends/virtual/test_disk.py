@@ -20,16 +20,16 @@ def run(cluster, name):
     cluster.starts[0] += 1
     cluster.exit_codes.pop(0, None)
     command, log = (sys.executable, "-S", str(PROGRAMS), name), f"n1.{cluster.starts[0]}.log"
-    cluster.call("start", 0, Program("", command, {"PATH": "/usr/bin:/bin"}, log, 0, 0))
+    cluster.simulation.start(0, Program("", command, {"PATH": "/usr/bin:/bin"}, log, 0, 0))
     return cluster.finish(0)
 
 
 def test_a_power_cut_loses_exactly_what_no_sync_has_covered(cluster):
-    cluster.call("change_disk", 0, "slow_sync", 20_000_000)
+    cluster.simulation.set_disk_condition(0, "slow_sync", 20_000_000)
     run(cluster, "change_files")
     identity = "evaluate", "[(one.st_ino, one.st_mode) for one in map(os.stat, ['folder', 'folder/below', 'socket'])]"
     before = cluster.run(0, *identity)
-    cluster.call("cut_power", 0, "lost", "")
+    cluster.simulation.cut_power(0, "lost", "")
     assert cluster.run(0, *identity) == before
     files = ast.literal_eval(run(cluster, "show_files")[0])
     assert (files.pop("socket"), files.pop("folder")) == (True, False)
@@ -39,15 +39,15 @@ def test_a_power_cut_loses_exactly_what_no_sync_has_covered(cluster):
 
 def test_mapped_writes_mix_with_writes_truncations_and_syncs_as_in_a_page_cache(cluster):
     run(cluster, "mix_mapped_and_other_writes")
-    cluster.call("cut_power", 0, "lost", "")
+    cluster.simulation.cut_power(0, "lost", "")
     assert run(cluster, "show_wrong_files") == ["60 []"]
 
 
 def test_an_io_error_fails_so_many_changes_and_changes_nothing(cluster):
-    cluster.call("change_disk", 0, "put_files", {"file": "old"})
-    cluster.call("change_disk", 0, "fail_operations", 8)
+    cluster.simulation.prepare_disk(0, {"file": "old"}, empty=False)
+    cluster.simulation.set_disk_condition(0, "fail_operations", 8)
     assert run(cluster, "meet_io_errors") == [f"{[errno.EIO] * 8} old 0"]
-    assert cluster.call("change_disk", 0, "count")["operations_failed"] == 8
+    assert cluster.simulation.disk_counts(0)["operations_failed"] == 8
 
 
 @pytest.mark.parametrize("name", LIKE_LINUX)

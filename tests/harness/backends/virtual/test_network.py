@@ -91,7 +91,7 @@ def test_small_buffers_make_writes_short_and_lose_nothing(new_cluster):
 
 def test_small_buffers_do_not_cap_the_bandwidth(new_cluster):
     cluster = new_cluster(socket_buffer_bytes=4096)
-    cluster.call("network.links.add", [LinkRule(0, "delay", 1, 0, {"delay_ns": SECOND // 10, "jitter_ns": 0})])
+    cluster.simulation.network.links.add([LinkRule(0, "delay", 1, 0, {"delay_ns": SECOND // 10, "jitter_ns": 0})])
     cluster.start(1, "execute", CONNECT, "peer.sendall(bytes(2_000_000))")
     (virtual_s,) = cluster.run(
         0, "execute", LISTEN, "peer.recv(2_000_000, socket.MSG_WAITALL); print(time.monotonic() - 1000)"
@@ -106,9 +106,9 @@ def test_keepalive_ends_a_connection_only_if_every_probe_is_lost(cluster, partit
     cluster.start(0, "execute", LISTEN, "time.sleep(30)")
     cluster.start(1, "execute", CONNECT, "peer.setsockopt(1, socket.SO_KEEPALIVE, 1)", options, wait)
     cluster.advance(4)
-    cluster.call("network.links.add", [LinkRule(0, "partition", 0, 1, {})])
+    cluster.simulation.network.links.add([LinkRule(0, "partition", 0, 1, {})])
     cluster.advance(partition_s)
-    cluster.call("network.links.remove", 0)
+    cluster.simulation.network.links.remove(0)
     assert cluster.finish(1) == [outcome]
 
 
@@ -117,7 +117,7 @@ def test_keepalive_notices_a_node_that_has_rebooted(cluster):
     cluster.start(0, "execute", LISTEN, "time.sleep(99)")
     cluster.start(1, "execute", CONNECT, options, "print(errno.errorcode[error_of(peer.recv, 1)])")
     cluster.advance(1)
-    cluster.call("cut_power", 0, "lost", "")
+    cluster.simulation.cut_power(0, "lost", "")
     cluster.start(0, "serve")
     assert cluster.finish(1) == ["ECONNRESET"]
 
@@ -146,7 +146,7 @@ def test_an_absolute_timer_follows_a_jump_of_the_wall_clock(cluster):
     for node, flags in enumerate((1, 3)):  # TFD_TIMER_ABSTIME, and with TFD_TIMER_CANCEL_ON_SET
         cluster.start(node, "execute", arm.format(flags), wait)
     cluster.advance(1)
-    cluster.call("inject", 0, "clock_jump", [0, 1], {"offset_ns": 60 * SECOND}, 0)
+    cluster.simulation.inject(0, "clock_jump", [0, 1], {"offset_ns": 60 * SECOND}, 0)
     assert [cluster.finish(node) for node in (0, 1)] == [["0 40"], ["125 1"]]
 
 

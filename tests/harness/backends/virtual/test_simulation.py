@@ -16,7 +16,7 @@ LOSE_ALL = {"probability": 1.0, "limit": 0}
 
 
 def cut(cluster, *links):
-    cluster.call("network.links.add", [LinkRule(0, "drop", source, target, LOSE_ALL) for source, target in links])
+    cluster.simulation.network.links.add([LinkRule(0, "drop", source, target, LOSE_ALL) for source, target in links])
 
 
 def value(cluster, expression, node=0):
@@ -24,7 +24,7 @@ def value(cluster, expression, node=0):
 
 
 def digest(cluster):
-    return cluster.call("finish", str(cluster.directory / "data"))["digest"]
+    return cluster.simulation.finish(str(cluster.directory / "data"))["digest"]
 
 
 def test_no_call_is_in_two_classes():
@@ -88,7 +88,7 @@ def talking(cluster):
 def test_tcp_retransmits_after_a_partition(talking):
     cut(talking, (1, 0))
     talking.advance(3)
-    assert talking.call("network.links.remove", 0)["dropped"] > 1
+    assert talking.simulation.network.links.remove(0)["dropped"] > 1
     assert talking.finish(1) == ["a 0", "b 4", "c 5"]
 
 
@@ -99,12 +99,12 @@ def test_a_connect_hangs_during_a_partition_and_fails_late(cluster):
 
 
 def test_a_killed_node_closes_its_connections(talking):
-    talking.call("kill", 0)
+    talking.simulation.kill(0)
     assert talking.finish(1)[1:] == ["closed 1", "EPIPE"]
 
 
 def test_a_node_without_power_is_silent_until_it_is_back(talking):
-    talking.call("cut_power", 0, "lost", "")
+    talking.simulation.cut_power(0, "lost", "")
     talking.advance(20)
     assert talking.lines(1) == ["a 0"]
     talking.start(0, "serve")
@@ -115,16 +115,16 @@ def test_a_node_without_power_is_silent_until_it_is_back(talking):
     ("fault", "answers"), [("hold", ["b 5", "c 6"]), ("starve", ["b 5", "c 6"]), ("reset", ["ECONNRESET"])]
 )
 def test_faults_of_one_connection_or_thread(talking, fault, answers):
-    assert "n1" in talking.call("inject", 7, fault, [0], {}, 1)
+    assert "n1" in talking.simulation.inject(7, fault, [0], {}, 1)
     talking.advance(4.4)
-    talking.call("undo", 7)
+    talking.simulation.undo(7)
     assert talking.finish(1)[1:] == answers
 
 
 def test_a_jump_moves_only_the_wall_clock_of_its_node_and_drift_moves_both(cluster):
     clocks = "time.sleep(10) or (round(time.time() - 1767225600), round(time.monotonic() - 1000))"
-    cluster.call("inject", 0, "clock_jump", [0], {"offset_ns": -5 * 10**9}, 0)
-    cluster.call("inject", 1, "clock_drift", [0], {"rate": 2.0}, 0)
+    cluster.simulation.inject(0, "clock_jump", [0], {"offset_ns": -5 * 10**9}, 0)
+    cluster.simulation.inject(1, "clock_drift", [0], {"rate": 2.0}, 0)
     assert value(cluster, clocks) == (5, 10)
     assert value(cluster, clocks, node=1) == (15, 15)
 
@@ -133,7 +133,7 @@ def test_a_jump_moves_only_the_wall_clock_of_its_node_and_drift_moves_both(clust
 def test_a_power_cut_takes_back_what_no_sync_has_covered(cluster, unsynced):
     cluster.start(0, "write_then_wait")
     cluster.advance(1)
-    cluster.call("cut_power", 0, unsynced, "")
+    cluster.simulation.cut_power(0, unsynced, "")
     files, elsewhere = map(ast.literal_eval, cluster.run(0, "show_files"))
     lost = dict.fromkeys(("truncated", "renamed", "mapped", "overwritten"), "old")
     kept = {"truncated": "", "new name": "old", "mapped": "new", "overwritten": "new", "never synced": "old"}
@@ -142,15 +142,15 @@ def test_a_power_cut_takes_back_what_no_sync_has_covered(cluster, unsynced):
 
 
 def test_a_failed_sync_is_reported_once_to_each_descriptor_and_a_full_disk_refuses(cluster):
-    cluster.call("change_disk", 0, "sync_error", 1)
+    cluster.simulation.set_disk_condition(0, "sync_error", 1)
     opened = "[os.open('f', os.O_CREAT | os.O_RDWR) for _ in 'ab']"
     assert value(cluster, f"[os.write(fd, b'x') and error_of(os.fsync, fd) for fd in {opened} * 2]") == [5, 5, 0, 0]
-    cluster.call("change_disk", 0, "sync_error", 1)
+    cluster.simulation.set_disk_condition(0, "sync_error", 1)
     assert (
         value(cluster, "os.write(fd := os.open('g', os.O_CREAT | os.O_RDWR), b'lost') and error_of(os.fsync, fd)") == 5
     )
     assert value(cluster, "open('g', 'rb').read()") == b""
-    cluster.call("change_disk", 0, "set_full", 1)
+    cluster.simulation.set_disk_condition(0, "set_full", 1)
     assert value(cluster, "error_of(os.mkdir, 'd'), error_of(os.write, os.open('f', os.O_WRONLY), bytes(99))") == (
         28,
         28,
