@@ -226,7 +226,7 @@ class Acceptor(Grants):
 
     def chosen_in_log(self) -> int:
         """Every slot up to this is chosen and has its value in this log, so a restart can recover it locally."""
-        return self.local.chosen_in_log()
+        return self.context.local.chosen_in_log()
 
     # -- election and heartbeats --------------------------------------------------------------------------------------
 

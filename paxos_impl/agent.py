@@ -29,7 +29,7 @@ class ProtocolViolation(Exception):
 
 
 class Config(msgspec.Struct, frozen=True):
-    """What an agent knows of its cluster from the start. Agent ids are indexes into ``names``."""
+    """The settings of an agent and its cluster. Agent ids are indexes into ``names``."""
 
     node: int
     role: str
@@ -56,7 +56,7 @@ class Config(msgspec.Struct, frozen=True):
     epochs: bool = False
     """Each new leader begins a new epoch (``epochs.py``)."""
     by_decree: bool = False
-    """A node that lost its memory comes back as a new member, by decree (``members.py``). Collapsed deployment only."""
+    """Members can change by decree, and a node that lost its disk rejoins as a new one (``members.py``). Collapsed only."""
     reads: str = "log"
     """How reads are served (``reads.py``, ``leases.py``): log, index or lease. The last two need the collapsed deployment."""
     clock_drift: float = 0.1
@@ -154,15 +154,15 @@ class LocalRoles:
         """The acceptor of this process has promised a ballot of another node within the last election timeout."""
         return False
 
-    def ask_for_news(self) -> None:
+    def ask_for_missing_values(self) -> None:
         """Called when this node believes that it is not a member, and hears no leader."""
 
-    def news_ns(self) -> int:
-        """When the learner of this process last got something that it was missing, or began to ask for it."""
+    def last_progress_ns(self) -> int:
+        """When the learner of this process last received missing data, or began to request it."""
         return 0
 
     def members(self) -> Members:
-        """Who votes in which slot, as far as this process has applied the log. Collapsed deployment only."""
+        """The members by slot, as far as this process has applied the log. Collapsed deployment only."""
         raise NotImplementedError
 
     def incarnation_of(self, node: int) -> int:

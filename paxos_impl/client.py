@@ -19,7 +19,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from paxos_impl.epochs import ASKS_EPOCH, WHICH_EPOCH, bound_to, is_open
+from paxos_impl.epochs import EPOCH_QUERY_SEQ, WHICH_EPOCH, bound_to, needs_epoch
 from paxos_impl.messages import (
     BUSY,
     EXPIRED,
@@ -44,7 +44,7 @@ OutcomeType = Literal["ok", "fail", "info"]
 
 
 class ClientConfig(msgspec.Struct, frozen=True):
-    """Times in ns. ``servers``: the agents that take requests (replicas, or proposers)."""
+    """``servers`` are the agents that take requests (replicas, or proposers)."""
 
     servers: tuple[int, ...]
     readers: tuple[int, ...] = ()
@@ -75,17 +75,17 @@ class ClientSession:
         self.deadline_ns: int | None = None
         self.server = self._turn = config.servers[int(draw() * len(config.servers))]
         self.version = 0
-        """Highest slot that answered a local read: the next one must not be older."""
+        """The highest applied slot at which a local read was answered. The next read must not be older."""
         self.epoch: int | None = None
         """The latest epoch that a leader has reported (``epochs.py``)."""
         self._draw = draw
         self._operation: Command | None = None
-        self._is_open = False
+        self._needs_epoch = False
         """The operation must be bound to an epoch that is not known yet, so it has not been sent."""
         self._give_up_ns = 0
         self._unanswered = 0
         self._refused = 0
-        self._pointed = False
+        self._redirected = False
         """A refusal has named the next server, which has not been asked yet."""
 
     @property
@@ -97,7 +97,7 @@ class ClientSession:
         assert self._operation is None, "one operation in flight per client"
         self.seq = self.next_seq()
         self._operation = Command(self.client, self.seq, self.session, f, key, value, expected)
-        self._is_open = expected is not None and is_open(self._operation)
+        self._needs_epoch = expected is not None and needs_epoch(self._operation)
         self._give_up_ns = now_ns + self.config.timeout_ns
         self._unanswered = self._refused = 0
         self._attempt(now_ns)
@@ -116,15 +116,7 @@ class ClientSession:
             return None
         if reply.seq == 0 and self.session == 0 and reply.status == OK:
             self.session = reply.result
-            self._operation = Command(
-                operation.client,
-                operation.seq,
-                self.session,
-                operation.f,
-                operation.key,
-                operation.value,
-                operation.expected,
-            )
+            self._operation = msgspec.structs.replace(operation, session=self.session)
             self.server = source if source in self.config.servers else self.server
             self._unanswered = self._refused = 0
             self._attempt(now_ns)
@@ -133,7 +125,7 @@ class ClientSession:
             return None
         if reply.status == OK:
             self.server = source if source in self.config.servers else self.server
-            if reply.seq != ASKS_EPOCH:
+            if reply.seq != EPOCH_QUERY_SEQ:
                 return self._finish("ok", reply.result, source, None)
             self.epoch = reply.result
             self._unanswered = self._refused = 0
@@ -152,7 +144,7 @@ class ClientSession:
             hinted = reply.leader in self.config.servers and reply.status == NOT_LEADER
             if operation.f != LOCAL_READ:
                 self.server = reply.leader if hinted else self.next_in_turn(source)
-            self._pointed = True
+            self._redirected = True
             if self._unanswered > self._refused:
                 return None
             self.deadline_ns = now_ns + (0 if hinted and self._refused < 3 else self.config.pause_ns)
@@ -160,8 +152,8 @@ class ClientSession:
 
     def answers(self, reply: Reply, operation: Command) -> bool:
         """Whether the reply is for the current operation (or the opening of the session), not an earlier one."""
-        if self._is_open and self.session:
-            return reply.seq == ASKS_EPOCH
+        if self._needs_epoch and self.session:
+            return reply.seq == EPOCH_QUERY_SEQ
         return reply.seq == (operation.seq if self.session or operation.f == LOCAL_READ else 0)
 
     def on_local_value(self, source: int, message: LocalValue) -> Finished | None:
@@ -185,7 +177,7 @@ class ClientSession:
             if self.is_definite_failure():
                 return self._finish("fail", None, -1, "no leader took it")
             return self._finish("info", None, -1, "timeout")
-        if self.must_turn_away():
+        if self.must_try_next_server():
             self.server = self.next_in_turn(self.server)
         self._attempt(now_ns)
         return None
@@ -194,13 +186,13 @@ class ClientSession:
         """An earlier attempt may have been executed before the session expired, so the outcome is unknown."""
         return "info"
 
-    def must_turn_away(self) -> bool:
+    def must_try_next_server(self) -> bool:
         """If a server does not answer, the next one is asked. After a refusal it is the server that the refusal named."""
-        return self._unanswered > self._refused and not self._pointed
+        return self._unanswered > self._refused and not self._redirected
 
     def is_definite_failure(self) -> bool:
         """The operation itself was never sent, or every attempt was refused and none could be duplicated on its way."""
-        if self.session == 0 or self._operation is None or self._operation.f == LOCAL_READ or self._is_open:
+        if self.session == 0 or self._operation is None or self._operation.f == LOCAL_READ or self._needs_epoch:
             return True
         return self._unanswered == self._refused and not self.config.links_may_duplicate
 
@@ -232,17 +224,17 @@ class ClientSession:
             command = self._operation  # without a guard it is bound to no epoch
         else:
             command = self._operation = self.bind(self._operation)
-            self._is_open = is_open(command)
-            if self._is_open:
-                command = Command(self.client, ASKS_EPOCH, self.session, WHICH_EPOCH, "")
+            self._needs_epoch = needs_epoch(command)
+            if self._needs_epoch:
+                command = Command(self.client, EPOCH_QUERY_SEQ, self.session, WHICH_EPOCH, "")
         self._unanswered += 1
-        self._pointed = False
+        self._redirected = False
         self.outbox.append((self.server, Request(command)))
         self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)
 
     def bind(self, operation: Command) -> Command:
         """Bind the operation to the latest known epoch once, so that all attempts name the same (PML section 5.3)."""
-        return operation if self.epoch is None or not is_open(operation) else bound_to(operation, self.epoch)
+        return operation if self.epoch is None or not needs_epoch(operation) else bound_to(operation, self.epoch)
 
     def _ask_reader(self, operation: Command, now_ns: int) -> None:
         """A local read needs no session or leader. Each attempt goes to a random reader."""

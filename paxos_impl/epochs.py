@@ -5,9 +5,9 @@ Rules (Paxos Made Live, section 5.3)
   (``own_decrees.py``). Its number is the slot of that decree, so no two leaders share an epoch, and it only grows.
 * **Bound operations**: a MultiOp with the test ``["epoch", "", NUMBER]`` is executed only if that is the epoch *at its place
   in the log*, whatever the epoch was when a leader received it. Otherwise the client is told that a new epoch has begun.
-* **One epoch for all attempts**: a client that leaves the number open asks for it first, and then retries its operation
+* **One epoch for all attempts**: a client that does not know the epoch asks for it first, and then retries its operation
   unchanged. So a refusal proves that no attempt was executed and none will be: the session would know of an earlier one, and
-  the epoch never comes back.
+  an old epoch never returns.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ IN_EPOCH = "epoch"
 """The guard test that binds a command to an epoch."""
 WHICH_EPOCH = "which-epoch"
 """The function with which a client asks the leader for the epoch. It takes no slot."""
-ASKS_EPOCH = -1
+EPOCH_QUERY_SEQ = -1
 """The seq of that request, outside the session's numbering."""
 
 
@@ -35,7 +35,7 @@ def epoch_of(command: Command) -> int | None:
     return next((operand for _, operand in _tests(command)), None)
 
 
-def is_open(command: Command) -> bool:
+def needs_epoch(command: Command) -> bool:
     """Whether the command must be bound to an epoch that its client does not know yet."""
     return command.f == "multi" and any(operand is None for _, operand in _tests(command))
 
@@ -48,10 +48,8 @@ def bound_to(command: Command, epoch: int | None) -> Command:
 
 
 def writes_epoch(command: Command) -> bool:
-    operations = (
-        [part for part in command.value for part in part] if command.f == "multi" else [[command.f, command.key, None]]
-    )
-    return any(key == EPOCH_KEY and f != "read" for f, key, _ in operations)
+    lists = command.value if command.f == "multi" else [[[command.f, command.key, None]]]
+    return any(key == EPOCH_KEY and f != "read" for operations in lists for f, key, _ in operations)
 
 
 def _tests(command: Command) -> list[tuple[int, Any]]:

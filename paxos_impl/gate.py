@@ -36,7 +36,7 @@ class Gate:
             self.outbox.append((target, message))
 
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
-        """``offset``: end of the log records on which the message may rely."""
+        """A message may be sent once the log is durable up to ``offset``, where its records end. An Accept need not wait."""
         return offset <= self.durable_offset() or type(message) is Accept
 
     def durable_offset(self) -> int:

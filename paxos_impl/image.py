@@ -5,7 +5,7 @@ Rules
   changed in place, so it is enough to freeze the dictionary.
 * A piece takes about a millisecond, so that it does not delay heartbeats.
 
-Source: Paxos Made Live, section 5.5 (snapshots are taken while the replica goes on).
+Source: Paxos Made Live, section 5.5 (snapshots are taken while the replica keeps running).
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from typing import Any
 from paxos_impl.sessions import StateMachine
 
 PIECE_BYTES = 262_144
-MOST_KEYS = 4096
-"""The most keys encoded in one call."""
+MAX_KEYS = 4096
+"""The limit for keys encoded in one call."""
 
 
 class Pieces:
-    """A store's entries in batches, whose size follows that of earlier entries and grows slowly in case one is huge."""
+    """A store's entries in batches, sized after the earlier entries. Batches grow slowly, in case one entry is huge."""
 
     def __init__(self, entries: Mapping[str, Any]) -> None:
         self.left = len(entries)
@@ -37,7 +37,7 @@ class Pieces:
 
     def note(self, size_bytes: int) -> None:
         """Adapt the batch size to the encoded size of the last batch."""
-        self._keys = max(1, min(MOST_KEYS, 4 * self._keys, PIECE_BYTES // 4 * self._keys // size_bytes))
+        self._keys = max(1, min(MAX_KEYS, 4 * self._keys, PIECE_BYTES // 4 * self._keys // size_bytes))
 
 
 class ImageInPieces:
@@ -62,7 +62,7 @@ class ImageInPieces:
         """Shares the buffer. A copy would take as long as fifty pieces."""
         return self._content.getvalue()
 
-    def go_on(self) -> bool:
+    def step(self) -> bool:
         """Encode one more piece; returns whether it was the last one."""
         if not self._pieces.left:
             self._content.write(self._sessions + self._members)
@@ -70,7 +70,7 @@ class ImageInPieces:
             return True
         end = self._content.tell() + PIECE_BYTES
         while self._pieces.left and self._content.tell() < end:
-            some = dict(self._pieces.take())
-            without_head = memoryview(self._encode(some))[1 if len(some) < 16 else 3 :]
-            self._pieces.note(self._content.write(without_head))
+            batch = dict(self._pieces.take())
+            without_header = memoryview(self._encode(batch))[1 if len(batch) < 16 else 3 :]
+            self._pieces.note(self._content.write(without_header))
         return False

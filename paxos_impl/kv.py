@@ -104,7 +104,7 @@ class KeyValueStore(MultiOps):
         return self.add(key, value)
 
     def read(self, key: str) -> Any:
-        """A copy: an answer must not change when the store does."""
+        """Returns a copy, because an answer must not change when the store does."""
         found = self.data.get(key)
         return list(found) if isinstance(found, list) else found
 
@@ -141,7 +141,7 @@ class KeyValueStore(MultiOps):
 
     def freeze(self) -> dict[str, Any]:
         """The current entries, for incremental reading. Writes are kept separate until ``thaw``, because copying a million
-        keys takes 80 ms. Only a second reader gets a copy."""
+        keys takes 80 ms. They are copied only if they are frozen already."""
         if isinstance(self.data, ChainMap):
             written, before = self.data.maps
             entries = {**before, **written}

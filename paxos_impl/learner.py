@@ -127,7 +127,8 @@ class Learner(Agent):
             vote = chosen.votes.get(slot)
             if vote is not None and chosen.is_chosen_vote(vote, ballot):
                 self.learn(slot, ballot, vote[1])
-        self.catch_up.ask_soon()
+        if chosen.learned < self.catch_up.known_commit:
+            self.catch_up.ask_soon()
 
     def on_learn(self, source: int, message: Learn) -> None:
         before = self.chosen.learned

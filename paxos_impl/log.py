@@ -55,13 +55,13 @@ class RoundRecord(Record, frozen=True, tag=1):
 
 
 class PromiseRecord(Record, frozen=True, tag=2):
-    """nextBal."""
+    """The promised ballot (nextBal in The Part-Time Parliament)."""
 
     ballot: Ballot
 
 
 class VoteRecord(Record, frozen=True, tag=3):
-    """prevVote in ``slot``. Every slot <= ``commit`` is chosen, and the value this log holds for it is the chosen one."""
+    """A vote (prevVote). Every slot <= ``commit`` is chosen, and the value this log holds for it is the chosen one."""
 
     ballot: Ballot
     slot: int
@@ -77,7 +77,7 @@ class ChosenRecord(Record, frozen=True, tag=4):
 
 
 class CommitRecord(Record, frozen=True, tag=6):
-    """``commit`` as in a VoteRecord, if it must not wait for the next vote. Written only after a change of members."""
+    """A commit index that cannot wait for the next VoteRecord. It is written only after a change of members."""
 
     commit: int
 
@@ -113,7 +113,7 @@ class StorageFault(Exception):
 
 
 class LogCorrupted(StorageFault):
-    """A record that was durable is damaged. Going on would lose acknowledged data."""
+    """A record that was durable is damaged. Continuing would lose acknowledged data."""
 
 
 class Log:
@@ -172,7 +172,7 @@ class Log:
         return True
 
     def cut_is_durable(self) -> bool:
-        """Nothing is written after a truncation until it is synced, or a power cut could bring the old bytes back behind it."""
+        """Nothing is written after a truncation until it is synced, or a power cut could restore the old bytes after it."""
         return not self._cut_unsynced
 
     def on_failed_append(self, name: str, error: OSError) -> None:
@@ -213,7 +213,7 @@ class Log:
         self._directory_unsynced = False
 
     def end_of_sync(self) -> int:
-        """A sync covers what was handed over before it began, not what was appended meanwhile."""
+        """A sync covers what was written before it began, not what was appended meanwhile."""
         return self.end - sum(map(len, self.pending)) if self.pending else self.end
 
     def end_sync(self) -> int | None:
@@ -454,7 +454,7 @@ class Log:
         return known
 
     def cut_tail(self, names: list[str], position: int) -> None:
-        """Nothing after a torn record is kept, also no later segment: it was never synced."""
+        """Nothing after a torn record is kept, not even a later segment: it was never synced."""
         self._cut_unsynced = True
         self.files.truncate(names[0], position)
         for name in names[1:]:

@@ -26,7 +26,7 @@ from paxos_impl.files import Files
 
 FIRST_MARKER = "marker-0"
 """The empty file that is put on each disk when a cluster is created."""
-MOST_LINES = 4096
+MAX_LINES = 4096
 """The file is truncated when it has this many lines."""
 _LINE = re.compile(rb"(\d+) \1")
 """A line holds its number twice, so that a torn or damaged line is ignored."""
@@ -67,14 +67,14 @@ class Marker:
             if self.since and not self.votes_from:
                 self.forgot = f"it has forgotten what it did before its incarnation {self.since}"
         elif self.is_lost(names):
-            self.begin_anew("its disk is empty")
+            self.record_data_loss("its disk is empty")
         else:
             self.files.create(self.name)
 
     def compare(self, end: int) -> None:
         """Check the marker against a log that ends at ``end``."""
         if self.lacks(end):
-            self.begin_anew(f"its log ends at byte {end}, though {self.durable} bytes were durable")
+            self.record_data_loss(f"its log ends at byte {end}, though {self.durable} bytes were durable")
 
     def is_lost(self, names: list[str]) -> bool:
         """There is no marker. With a log the disk comes from an earlier release; without one it was lost."""
@@ -84,7 +84,7 @@ class Marker:
         """The log ends before an offset that was once durable."""
         return end < self.durable
 
-    def begin_anew(self, why: str) -> None:
+    def record_data_loss(self, why: str) -> None:
         """Record that this node remembers only what happens from now on. Names become durable in order of creation, so the
         new name is durable before anything is appended to the log."""
         self.forgot = why
@@ -118,7 +118,7 @@ class Marker:
             return
         self.durable = durable
         try:
-            if self._lines >= MOST_LINES:
+            if self._lines >= MAX_LINES:
                 self.files.truncate(self.name, 0)
                 self._lines = 0
             self._lines += 1

@@ -55,7 +55,7 @@ class Members:
         """(first slot, members), in order. The founders vote before the first of these."""
 
     def at(self, slot: int) -> Membership:
-        """Who votes in ``slot``."""
+        """The members that vote in ``slot``."""
         for first, members in reversed(self.terms):
             if first <= slot:
                 return members
@@ -83,7 +83,7 @@ class Members:
         return slot + self.window
 
     def obey(self, slot: int, decree: Command) -> bool:
-        """Carry out the decree in ``slot``. Returns whether it changed anything."""
+        """Apply the decree in ``slot``. Returns whether it changed anything."""
         if decree.f == MEMBER:
             return self.admit(slot, int(decree.key), int(decree.value))
         change = Change.read(decree)

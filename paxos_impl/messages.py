@@ -163,9 +163,9 @@ class HeartbeatReply(Message, frozen=True, tag=6):
 
 
 class Prepare(Message, frozen=True, tag=7):
-    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). ``told``, if it is
-    above ``slot``: the proposer has what this acceptor reported at ballot ``since`` about all slots below. If that still
-    holds, the acceptor continues from there.
+    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). If ``told`` is above
+    ``slot``, the proposer already has this acceptor's pages of ballot ``since`` for all slots below ``told``. If these still
+    hold, the acceptor resumes at ``told``.
     """
 
     ballot: Ballot
@@ -236,7 +236,7 @@ class Truncated(Message, frozen=True, tag=13):
 
 
 class Join(Message, frozen=True, tag=20):
-    """To the leader: the sender has lost its memory, and remembers everything since its incarnation ``since``. It asks to be a
+    """To the leader: the sender has lost its disk, and remembers everything since its incarnation ``since``. It asks to be a
     new member (``members.py``)."""
 
     since: int

@@ -1,19 +1,20 @@
-"""MultiOp: several operations on several keys that are one command.
+"""MultiOp: several operations on several keys, executed as one command.
 
 Rules (Paxos Made Live, section 5.6)
 * A *guard* is a list of tests, each on one key. If all hold, the operations of the *then-list* are executed, else those of
   the *else-list*.
-* That is atomic: guard and list see one state, and nothing of another command comes between them.
+* A MultiOp is atomic: no other command runs between its guard and its list.
 
-======== ============================================================================= test     holds if the key ========
-============================================================================= is       has this value; ``None``: was never
-written not      has another one at-least is a number of at least this size; a key never written counts as 0 epoch    (no
-key) if the epoch is another one, not even the else-list is executed (``epochs.py``) ========
-=============================================================================
+The tests are:
 
-The command has the guard as ``expected``, ``[[test, key, operand], …]``, and both lists as ``value``: ``[[[f, key, value],
-…], […]]``. Its result is ``[guard held, [result, …]]``. If it reads lists of more than 16 million characters, the client
-gets an error instead of the result.
+* ``is``: the key has this value; ``None`` means that it was never written.
+* ``not``: the key has another value.
+* ``at-least``: the key holds a number of at least this size; a key that was never written counts as 0.
+* ``epoch`` (no key): in another epoch, not even the else-list is executed (``epochs.py``).
+
+The command has the guard as ``expected``, ``[[test, key, operand], …]``, and both lists as ``value``:
+``[[[f, key, value], …], […]]``. Its result is ``[guard held, [result, …]]``. If it reads lists of more than 16 million
+characters, the client gets an error instead of the result.
 """
 
 from __future__ import annotations
@@ -26,13 +27,15 @@ from paxos_impl.messages import Command
 
 TESTS = ("is", "not", "at-least", "epoch")
 OPERATIONS = ("read", "write", "delete", "append", "add")
-MOST_PARTS = 64
-"""The most tests and operations in one command."""
+MAX_PARTS = 64
+"""The limit for tests and operations in one command."""
 LARGEST_NUMBER = 1 << 31
 """The largest operand of ``add``, so that sums always fit into a snapshot."""
-MOST_READ = 1 << 24
+MAX_READ_CHARACTERS = 1 << 24
 """The most characters that one command may read from lists. Every replica encodes each result, and 64 full lists are 4 GB."""
-READ_TOO_MUCH = f"it was executed, but its result has more than {MOST_READ:,} characters; read fewer keys at once"
+READ_TOO_MUCH = (
+    f"it was executed, but its result has more than {MAX_READ_CHARACTERS:,} characters; read fewer keys at once"
+)
 
 
 class MultiOps:
@@ -76,7 +79,7 @@ def number(found: Any) -> int:
 
 
 def reads_too_much(result: list[Any]) -> bool:
-    return sum(len(text) for found in result[1] if type(found) is list for text in found if text) > MOST_READ
+    return sum(len(text) for found in result[1] if type(found) is list for text in found if text) > MAX_READ_CHARACTERS
 
 
 def problem_with_multi(command: Command) -> str | None:
@@ -85,8 +88,8 @@ def problem_with_multi(command: Command) -> str | None:
     if not _is_list(lists) or len(lists) != 2 or not _is_list(guard) or not all(map(_is_list, lists)):
         return f"a multi has a guard and two lists of operations, not {reprlib.repr([guard, lists])}"
     operations = [*lists[0], *lists[1]]
-    if len(guard) + len(operations) > MOST_PARTS:
-        return f"a multi has at most {MOST_PARTS} tests and operations, not {len(guard) + len(operations)}"
+    if len(guard) + len(operations) > MAX_PARTS:
+        return f"a multi has at most {MAX_PARTS} tests and operations, not {len(guard) + len(operations)}"
     for known, parts in ((TESTS, guard), (OPERATIONS, operations)):
         for part in parts:
             if not _is_list(part) or len(part) != 3 or part[0] not in known or type(part[1]) is not str:

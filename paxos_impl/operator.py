@@ -15,7 +15,7 @@ import msgspec
 from paxos_impl.messages import BUSY, MALFORMED, OK, ChangeMembers, MembersReply
 
 
-class Wish(msgspec.Struct, eq=False):
+class ChangeRequest(msgspec.Struct, eq=False):
     add: int = -1
     remove: int = -1
     status: str = ""
@@ -42,34 +42,34 @@ class Operator:
         """The pause between a reply and the next request."""
         self.outbox: list[tuple[int, ChangeMembers]] = []
         self.deadline_ns: int | None = None
-        self.wishes: deque[Wish] = deque()
+        self.pending: deque[ChangeRequest] = deque()
         self.seq = 0
         self._server = 0
         """The index in ``servers`` of the agent being asked."""
-        self._of = -1
+        self._members_since = -1
         """The first slot of the latest known membership."""
         self._answered = False
 
-    def want(self, wish: Wish, now_ns: int) -> None:
+    def request(self, change: ChangeRequest, now_ns: int) -> None:
         """Queue a change. It begins when the earlier ones have ended."""
-        self.wishes.append(wish)
-        if len(self.wishes) == 1:
+        self.pending.append(change)
+        if len(self.pending) == 1:
             self._begin(now_ns)
 
     def on_reply(self, source: int, reply: MembersReply, now_ns: int) -> None:
-        if reply.client != self.client or reply.seq != self.seq or not self.wishes:
+        if reply.client != self.client or reply.seq != self.seq or not self.pending:
             return
-        wish, self._answered = self.wishes[0], True
+        change, self._answered = self.pending[0], True
         if reply.status in (OK, MALFORMED):
-            wish.status, wish.why, self._of = reply.status, reply.why, reply.of
-            self.wishes.popleft()
+            change.status, change.why, self._members_since = reply.status, reply.why, reply.of
+            self.pending.popleft()
             self._begin(now_ns)
             return
         if reply.status == BUSY:
-            wish.why = reply.why
-            news = reply.of != self._of
-            self._of = reply.of
-            self.deadline_ns = now_ns + (0 if news else self.pause_ns)
+            change.why = reply.why
+            is_new_membership = reply.of != self._members_since
+            self._members_since = reply.of
+            self.deadline_ns = now_ns + (0 if is_new_membership else self.pause_ns)
             return
         if reply.leader in self.servers and reply.leader != source:
             self._server = self.servers.index(reply.leader)
@@ -79,7 +79,7 @@ class Operator:
 
     def on_time(self, now_ns: int) -> None:
         """Called at the deadline: ask again, or ask the next agent if there was no reply."""
-        if not self.wishes:
+        if not self.pending:
             self.deadline_ns = None
             return
         if not self._answered:
@@ -89,14 +89,17 @@ class Operator:
     def _begin(self, now_ns: int) -> None:
         self.seq += 1
         self.deadline_ns = None
-        if self.wishes:
+        if self.pending:
             self._ask(now_ns)
 
     def _ask(self, now_ns: int) -> None:
-        wish = self.wishes[0]
-        wish.asked += 1
+        change = self.pending[0]
+        change.asked += 1
         self.outbox.append(
-            (self.servers[self._server], ChangeMembers(self.client, self.seq, wish.add, wish.remove, self._of))
+            (
+                self.servers[self._server],
+                ChangeMembers(self.client, self.seq, change.add, change.remove, self._members_since),
+            )
         )
         self._answered = False
         self.deadline_ns = now_ns + self.retry_ns

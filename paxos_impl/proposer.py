@@ -181,7 +181,7 @@ class Proposer(Agent):
                 self.read_only.answer_reads()
                 if self.read_only.needs_heartbeat():
                     self.send_heartbeat()
-        if leadership.is_log_long():
+        if not self.config.collapsed and leadership.is_log_long():
             leadership.compact_log()
 
     def pump(self) -> None:
@@ -273,7 +273,9 @@ class Proposer(Agent):
         learned = self.local.learned()
         if learned is None or learned >= self.slots.commit:
             return False
-        return self.context.now_ns - self.local.news_ns() >= PATIENCE_TIMEOUTS * self.config.election_timeout_ns
+        return (
+            self.context.now_ns - self.local.last_progress_ns() >= PATIENCE_TIMEOUTS * self.config.election_timeout_ns
+        )
 
     def on_truncated(self, source: int, message: Truncated) -> None:
         """An acceptor has compacted slots in which this leader proposed. So they were chosen, perhaps with another value in

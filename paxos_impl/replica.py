@@ -153,7 +153,7 @@ class Replica(Agent, LocalRoles):
             return False
         return learned <= self.learner.chosen.learned and candidate not in members.latest
 
-    def ask_for_news(self) -> None:
+    def ask_for_missing_values(self) -> None:
         """A decree may have made this node a member, and the nodes that know this may have been removed. Then no other node
         would campaign and inform it.
         """
@@ -271,7 +271,7 @@ class Replica(Agent, LocalRoles):
         recent = self.context.now_ns - self.acceptor.promised_ns < self.config.election_timeout_ns
         return recent and self.acceptor.promised[1] != self.node
 
-    def news_ns(self) -> int:
+    def last_progress_ns(self) -> int:
         return self.learner.catch_up.progress_ns
 
     def read(self, command: Command) -> Any:

@@ -43,8 +43,8 @@ def rule_classes() -> list[type]:
     found: list[type] = []
     for field in dataclasses.fields(CORRECT):
         for class_ in reversed(getattr(CORRECT, field.name).__mro__):
-            ours = class_.__module__.startswith("paxos_impl.")
-            if ours and class_ not in (Component, LocalRoles) and class_ not in found:
+            is_built_in = class_.__module__.startswith("paxos_impl.")
+            if is_built_in and class_ not in (Component, LocalRoles) and class_ not in found:
                 found.append(class_)
     return found
 

@@ -5,7 +5,7 @@ Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parlia
   never used twice.
 * A session remembers its last command and the result. The same seq again gets that result; a lower seq is not
   executed.
-* A read changes nothing, so its result is not kept: the same read again is read again, at its new place in the log.
+* A read changes nothing, so its result is not kept: a retry reads again, at its new position in the log.
 * Large results of other commands are kept for the most recently used sessions, up to 1 kB times ``max_sessions``:
   4 MB by default.
 * There are at most ``max_sessions``. The least recently used one is removed, *decided by the log*, never by a clock. A
@@ -33,7 +33,7 @@ PLACES_IN_VALUE = 1 << 16
 FORGOTTEN = "forgotten"
 """A placeholder for a result that is not kept. It is unambiguous, because no mutating command returns a string."""
 
-KEPT_BYTES_A_SESSION = 1024
+KEPT_BYTES_PER_SESSION = 1024
 SHORT_RESULT_BYTES = 256
 """A result up to this size is kept as long as its session."""
 
@@ -66,7 +66,7 @@ class StateWithMembers(StateImage, array_like=True):
     """The snapshot of a cluster whose membership has changed."""
 
     members: list[tuple[int, dict[int, int]]] = []
-    """``Members.terms``"""
+    """The memberships by first slot, as in ``Members.terms``."""
 
 
 class StateMachine(Epochs):
@@ -94,7 +94,7 @@ class StateMachine(Epochs):
             return self.answer_again(session, command)
         if command.expected and self.is_outdated(command):
             if (epoch_of(command) or 0) > self.epoch():
-                self.remember(session, command, FORGOTTEN)  # or a late copy would be executed if that epoch comes
+                self.remember(session, command, FORGOTTEN)  # or a late copy would run once that epoch begins
             return self.refuse(command)
         result = self.store.execute(command)
         if command.f == "multi" and reads_too_much(result):
@@ -166,7 +166,7 @@ class StateMachine(Epochs):
 
     def forget_long_results(self) -> None:
         """Drop old large results, because their clients may never return. Every replica calls this after the same slots."""
-        room = self.max_sessions * KEPT_BYTES_A_SESSION
+        room = self.max_sessions * KEPT_BYTES_PER_SESSION
         for session in reversed(self.sessions.values()):
             if type(session.result) is list and (size := len(_encode(session.result))) > SHORT_RESULT_BYTES:
                 if room <= 0:
@@ -174,7 +174,7 @@ class StateMachine(Epochs):
                 room -= size
 
     def session_to_evict(self) -> int:
-        """The client whose session was unused for longest, in the order of the log."""
+        """The client with the least recently used session, in the order of the log."""
         return next(iter(self.sessions))
 
     def cached(self, command: Command) -> Outcome | None:

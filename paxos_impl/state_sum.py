@@ -18,7 +18,7 @@ from paxos_impl.sessions import StateMachine
 
 
 class StateSum:
-    """``total`` is the checksum when ``go_on`` has returned True."""
+    """``total`` is the checksum when ``step`` has returned True."""
 
     def __init__(
         self, machine: StateMachine, slot: int, outcomes: int, entries: Mapping[str, Any] | None = None
@@ -31,7 +31,7 @@ class StateSum:
         self.piece_bytes = 0
         """The size of the last piece, which a long list can make larger than usual."""
 
-    def go_on(self) -> bool:
+    def step(self) -> bool:
         """Add one more piece; returns whether it was the last one."""
         self.piece_bytes = 0
         while self._pieces.left and self.piece_bytes < PIECE_BYTES:

@@ -74,7 +74,7 @@ def _is_quorum(quorums: Any, nodes: Collection[int], size: int) -> Any:
 
 
 def _counts_vote(quorums: Any, source: int, slot: int, proposal: Proposal) -> Any:
-    quorums.old_role.quorum_size = quorums.votes_needed(proposal)
+    quorums.old_role.quorum_size = quorums.majority_of(proposal.members) if proposal.members else quorums.fixed_size
     return quorums.fixed or quorums.old_role.counts_vote(source, slot, proposal)
 
 

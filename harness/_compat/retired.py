@@ -28,6 +28,7 @@ from nemesis.links import _ON_MESSAGES, evidence_of
 from nemesis.plan import Plan
 from nemesis.port import Evidence
 from paxos_impl.agent import Context
+from paxos_impl.operator import ChangeRequest, Operator
 
 ONLY_DIRTY = ("G1a", "G1b", "future-read")
 ROUNDS = 30
@@ -100,6 +101,10 @@ def next_deadline_ns(self: Context) -> int | None:
 
 def evidence(self: Tally, kind: str) -> Evidence:
     return evidence_of(kind, self)
+
+
+def want(self: Operator, wish: ChangeRequest, now_ns: int) -> None:
+    self.request(wish, now_ns)
 
 
 def have_own_scratch(scratch: Path, folder: Path) -> None:

@@ -35,6 +35,7 @@ def _bugs(classes: str) -> dict[str, str]:
 
 
 _ROLES = "harness._compat.paxos_roles"
+_NEWS = "ask_for_news=ask_for_missing_values news_ns=last_progress_ns"
 
 MODULES = {
     **dict.fromkeys(_into("paxos_impl", "", "changes election learner_watch own_decrees quorums reads"), _ROLES),
@@ -542,6 +543,12 @@ NAMES = {
     "nemesis.strategies.permanent_faults": {"last_blow": "permanent_fault"},
     "paxos_impl.agent": {"Household": "LocalRoles"},
     "paxos_impl.learner": _now_in(_ROLES, "FETCH_TRIES PAGES_ON_THE_WAY"),
+    "paxos_impl.epochs": _renamed("ASKS_EPOCH=EPOCH_QUERY_SEQ is_open=needs_epoch"),
+    "paxos_impl.image": _renamed("MOST_KEYS=MAX_KEYS"),
+    "paxos_impl.marker": _renamed("MOST_LINES=MAX_LINES"),
+    "paxos_impl.multi_op": _renamed("MOST_PARTS=MAX_PARTS MOST_READ=MAX_READ_CHARACTERS"),
+    "paxos_impl.operator": _renamed("Wish=ChangeRequest"),
+    "paxos_impl.sessions": _renamed("KEPT_BYTES_A_SESSION=KEPT_BYTES_PER_SESSION"),
     "paxos_impl.leases": _now_in(_ROLES, "Leases"),
     "paxos_impl.promises": _renamed(
         "Answers=ReceivedPages BEHIND_ALL=AFTER_ALL_SLOTS ToldBefore=EarlierPages told_up_to=first_unreported"
@@ -600,8 +607,9 @@ NAMES = {
     "paxos_impl.mutants.transport": _bugs("SharesTheBatch=T03"),
     "paxos_impl.mutants.pairs": _now_in("harness._compat.retired", "AT_ONCE LEASES MEMBERS READ_INDEX WAITING Waiting"),
     "paxos_impl.node": _now_in("harness._compat.retired", "T"),
-    "paxos_impl.process.host": _now_in("harness.ipc.children", "die_with_parent"),
-    "paxos_impl.process.mailbox": _now_in("harness.ipc.frames", "HEAD decode_control targets_of")
+    "paxos_impl.process.host": _now_in("harness.ipc.children", "die_with_parent") | _renamed("say=print_to_log"),
+    "paxos_impl.process.mailbox": _renamed("is_order=is_control")
+    | _now_in("harness.ipc.frames", "HEAD decode_control targets_of")
     | _now_in("harness.ipc.seq_queue", "KERNEL_BYTES MAX_FRAME_BYTES MAX_PACKET_BYTES PIECE SOCKET_BUFFER_BYTES"),
     "reports.model": {"READABLE": "READ_ERRORS"},
     "reports.nodes": _now_in("harness._compat.retired", "LONGEST_LOG"),
@@ -653,7 +661,8 @@ MEMBERS = {
     "harness.runs.progress": _renamed("ServedDuringFaults.look=update"),
     "harness.workloads.workload": {"Workload.whole": "is_complete"},
     "nemesis.faults.messages": {"Tally.evidence": "harness._compat.retired:evidence"},
-    "paxos_impl.agent": {
+    "paxos_impl.agent": _members("LocalRoles", self=_NEWS)
+    | {
         "Agent.household": "context.local",
         "Context.next_deadline_ns": "harness._compat.retired:next_deadline_ns",
     },
@@ -717,6 +726,13 @@ MEMBERS = {
         "pages_came=pages_received",
     ),
     "paxos_impl.replica": _members("Replica", self="noted=pending_commits told_members=traced_members"),
+    "paxos_impl.client": _members(
+        "ClientSession", self="must_turn_away=must_try_next_server _is_open=_needs_epoch _pointed=_redirected"
+    ),
+    "paxos_impl.image": {"ImageInPieces.go_on": "step"},
+    "paxos_impl.marker": {"Marker.begin_anew": "record_data_loss"},
+    "paxos_impl.operator": {"Operator.want": "harness._compat.retired:want", "Operator.wishes": "pending"},
+    "paxos_impl.state_sum": {"StateSum.go_on": "step"},
     "paxos_impl.acceptor": {"Acceptor.tell_recovered": "trace_recovered"},
 }
 """Current module -> ``Class.old_member`` -> the new member, ``field.member`` if it has moved into a part, or

@@ -39,7 +39,7 @@ from paxos_impl.messages import (
     Request,
 )
 from paxos_impl.process.host import EXIT_CRASHED
-from paxos_impl.process.mailbox import decode_frame, is_order
+from paxos_impl.process.mailbox import decode_frame, is_control
 from paxos_impl.process.panel import PANEL_BYTES
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
@@ -103,7 +103,7 @@ class _Node:
                 self._count(frame, 1)
                 in_flight += 1
             frame = self.queue.get(timeout=TIMEOUT_S)
-            if is_order(frame[12:]):
+            if is_control(frame[12:]):
                 continue  # a report to the supervisor
             found = decode_frame(frame)[2]
             self._count(frame, len(found))

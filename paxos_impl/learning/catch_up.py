@@ -39,7 +39,7 @@ class CatchUpClient(Component):
 
     def ask_soon(self) -> None:
         """Values may still be in flight, so wait for a heartbeat interval before requesting them."""
-        if self.is_behind() and "catch_up" not in self.context.timers:
+        if "catch_up" not in self.context.timers:
             self.set_timer("catch_up", self.config.heartbeat_ns)
 
     def ask_first(self, source: int, commit: int) -> None:

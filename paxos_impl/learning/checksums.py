@@ -114,7 +114,7 @@ class Checksums(Component):
         summing = self.scans.summing
         if summing is None:
             return  # the state was replaced
-        if not summing.go_on():
+        if not summing.step():
             self.set_timer("checksum", PIECES_PAUSE_NS * max(1, summing.piece_bytes // PIECE_BYTES))
             return
         self.scans.summing, self.summed_at = None, self.applier.applied

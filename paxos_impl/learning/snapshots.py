@@ -92,7 +92,7 @@ class Snapshots(Component):
         image = self.scans.image
         if image is None or image.slot <= self.slot:
             self.scans.image = None  # a newer one came from a peer
-        elif image.go_on():
+        elif image.step():
             self.scans.image, self.taken_bytes = None, len(image.content)
             self.on_snapshot_taken(image.slot, image.content, None)
         else:

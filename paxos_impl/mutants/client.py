@@ -146,9 +146,9 @@ class EvictsTheNewest(StateMachine):
 class RetriesUnderAnotherSession(ClientSession):
     """A retry after a timeout opens another session."""
 
-    def must_turn_away(self) -> bool:
+    def must_try_next_server(self) -> bool:
         self.session = 0
-        return super().must_turn_away()
+        return super().must_try_next_server()
 
 
 @bug("C27", rule="fail means that the operation definitely did not happen", difficulty="hard")

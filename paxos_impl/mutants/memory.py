@@ -79,7 +79,7 @@ class WholeLogLacksSomething(Marker):
 class ForgetsThatItForgot(Marker):
     """After one more restart, a node forgets that it lost its disk."""
 
-    def begin_anew(self, why: str) -> None:
+    def record_data_loss(self, why: str) -> None:
         self.forgot = why
         self.files.create(self.name)
 

@@ -397,7 +397,7 @@ class OwnVoteCountsEarly(Quorums):
     """The leader counts its own vote as soon as it proposes."""
 
     def is_chosen(self, proposal: Proposal) -> bool:
-        return self.is_quorum({*proposal.accepted_by, self.node}, self.votes_needed(proposal))
+        return self.is_quorum({*proposal.accepted_by, self.node}, len(self.acceptors_of(proposal)) // 2 + 1)
 
 
 @bug("P48", rule="only a missing vote means that nothing was accepted", difficulty="deep")

@@ -58,7 +58,7 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
     "scans": ("reads_frozen_entries",),
     "replica": (
         "knows_all_before", "knows_as_removed", "outcome_of", "progress", "chosen_in_log", "learned", "checkpoint",
-        "on_checkpoint_durable", "ask_for_news",
+        "on_checkpoint_durable", "ask_for_missing_values",
     ),
     "tally": ("add", "counted_under", "forget"),
     "state_machine": (
@@ -76,10 +76,10 @@ RULE_METHODS: dict[str, tuple[str, ...]] = {
     ),
     "gate": ("may_leave", "durable_offset", "release_durable"),
     "client": (
-        "next_seq", "answers", "note_version", "outcome_of_expiry", "is_definite_failure", "must_turn_away", "next_server",
-        "bind",
+        "next_seq", "answers", "note_version", "outcome_of_expiry", "is_definite_failure", "must_try_next_server",
+        "next_server", "bind",
     ),
-    "marker": ("is_lost", "lacks", "begin_anew", "read", "note", "rejoin"),
+    "marker": ("is_lost", "lacks", "record_data_loss", "read", "note", "rejoin"),
     "members": ("at", "since", "first_slot_of", "in_force_from", "is_current", "is_settled", "after", "admit"),
 }  # fmt: skip
 """Field of ``Parts`` -> methods."""

@@ -18,15 +18,15 @@ OWN = "planted_"
 def text_of(classes: tuple[type, ...]) -> str:
     texts = [inspect.getsource(class_) for class_ in classes]
     if classes[0].__module__.startswith(OWN):
-        texts += _rest_of(classes)
+        texts += _dependencies_of(classes)
     return "\n".join(texts)
 
 
-def _rest_of(classes: tuple[type, ...]) -> list[str]:
+def _dependencies_of(classes: tuple[type, ...]) -> list[str]:
     """The statements that the classes depend on, transitively, plus all statements that bind no name, in file order."""
     module = sys.modules[classes[0].__module__]
     lines = linecache.getlines(str(module.__file__))
-    statements = [one for one in ast.parse("".join(lines)).body if not _says_nothing(one)]
+    statements = [one for one in ast.parse("".join(lines)).body if not _is_docstring_or_import(one)]
     names = {name for name, value in vars(module).items() if value in classes}
     own = [one for one in statements if isinstance(one, ast.ClassDef) and one.name in names]
     needed: list[ast.stmt] = []
@@ -40,7 +40,7 @@ def _rest_of(classes: tuple[type, ...]) -> list[str]:
     ]
 
 
-def _says_nothing(one: ast.stmt) -> bool:
+def _is_docstring_or_import(one: ast.stmt) -> bool:
     docstring = isinstance(one, ast.Expr) and isinstance(one.value, ast.Constant)
     return docstring or isinstance(one, ast.Import | ast.ImportFrom)
 

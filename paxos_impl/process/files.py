@@ -39,7 +39,7 @@ _PAGE = bytes(4096)
 
 
 class NameChange(msgspec.Struct, frozen=True, array_like=True):
-    """A change of names not yet durable. create: ``name``; rename: ``name`` to ``new``; remove: ``name``."""
+    """A directory change that is not durable yet. ``what`` is create, remove, or rename (from ``name`` to ``new``)."""
 
     what: str
     name: str
@@ -52,7 +52,7 @@ class DiskRecord(msgspec.Struct, array_like=True):
     """What would survive a power cut."""
 
     durable: dict[int, int]
-    """inode -> bytes that are durable"""
+    """Inode -> its durable size in bytes."""
     pending: list[NameChange]
 
 
@@ -227,7 +227,7 @@ class RealFiles:
             os.close(fd)
         os.close(self._directory_fd)
 
-    # -- inside -------------------------------------------------------------------------------------------------------
+    # -- internals ----------------------------------------------------------------------------------------------------
 
     def _write(self, name: str, data: bytes) -> int:
         """Append the data, and return the new size."""

@@ -40,7 +40,7 @@ from paxos_impl.messages import (
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts
 from paxos_impl.process.files import RealFiles
-from paxos_impl.process.mailbox import UNREADABLE, Mailbox, decode_frame, decode_readable, is_from_client, is_order
+from paxos_impl.process.mailbox import UNREADABLE, Mailbox, decode_frame, decode_readable, is_control, is_from_client
 from paxos_impl.process.panel import WATCH_BITS, Panel, Word
 from paxos_impl.replica import Replica
 
@@ -67,9 +67,9 @@ _SENT_KINDS: dict[type, str] = {
     Accept: "sent_accept",
     Accepted: "sent_accepted",
 }
-_TOLD_KINDS = frozenset({"chosen", "applied", "installed", "leader", "members"})
+_PANEL_KINDS = frozenset({"chosen", "applied", "installed", "leader", "members"})
 """The events that update the panel."""
-_SAID = {
+_LOG_LINES = {
     "state_damaged": "a majority has a different state after slot {slot}: this one is damaged and is being replaced",
     "state_doubted": "states differ after slot {slot}, and no majority agrees on one. Start the replicas that are down, or "
     "restart this one: its disk is not corrupted",
@@ -80,7 +80,7 @@ _SENT_BITS = sum(WATCH_BITS[kind] for kind in _SENT_KINDS.values())
 
 
 class Recorder(Protocol):
-    """Where traced events go. ``time_ns`` is CLOCK_MONOTONIC, whatever the agent's clock says."""
+    """Receives traced events. ``time_ns`` is CLOCK_MONOTONIC, whatever the agent's clock says."""
 
     def trace(
         self, time_ns: int, kind: str, ballot: Ballot | None, slot: int, value: Value | None, extra: Any, /
@@ -94,7 +94,7 @@ class RecordLost(Exception):
     """The trace cannot be written, so the agent must stop."""
 
 
-def say(text: str) -> None:
+def print_to_log(text: str) -> None:
     """Print to the process's log. On a full disk this fails silently, and the exit code explains enough."""
     with suppress(OSError):
         print(text, file=sys.stderr, flush=True)
@@ -131,7 +131,7 @@ class Host:
         except ProtocolViolation as error:
             return self._give_up(EXIT_VIOLATION, error)
         except RecordLost as error:
-            say(str(error))
+            print_to_log(str(error))
             return EXIT_RECORD
         except Exception as error:
             return self._give_up(EXIT_CRASHED, error)
@@ -159,7 +159,7 @@ class Host:
             if len(frames) > 1:
                 frames.sort(key=is_from_client)
             for frame in frames:
-                if is_order(frame):
+                if is_control(frame):
                     if decode_control(frame)[0] == "stop":
                         return
                     continue
@@ -230,9 +230,9 @@ class Host:
         now_ns = time.monotonic_ns()
         self.recorder.trace(now_ns, kind, ballot, slot, value, extra)
         words = self._words
-        if kind in _SAID:
-            say(_SAID[kind].format(slot=slot))
-        if kind in _TOLD_KINDS:
+        if kind in _LOG_LINES:
+            print_to_log(_LOG_LINES[kind].format(slot=slot))
+        if kind in _PANEL_KINDS:
             if kind == "leader":
                 words[Word.LED_NS] = now_ns
             elif kind == "members":
@@ -250,7 +250,7 @@ class Host:
         except OSError as error:
             raise RecordLost(f"the record cannot be written: {error}; free space where the runs are stored") from error
 
-    # -- watched moments ----------------------------------------------------------------------------------------------
+    # -- watched events -----------------------------------------------------------------------------------------------
 
     def _on_append(self) -> None:
         if self._words[Word.WATCHED]:
@@ -268,7 +268,7 @@ class Host:
         while words[Word.GO] < number and words[Word.WATCHED] & bit and time.monotonic() < until:
             time.sleep(0.0002)
 
-    # -- the end ------------------------------------------------------------------------------------------------------
+    # -- exiting ------------------------------------------------------------------------------------------------------
 
     def _stop(self) -> None:
         learner = learner_of(self.node.agent)
@@ -281,14 +281,14 @@ class Host:
     def _give_up(self, code: int, error: Exception) -> int:
         name = type(error).__name__
         if code == EXIT_CRASHED:
-            say(traceback.format_exc())
+            print_to_log(traceback.format_exc())
         else:
-            say(f"{name}: {error}")
+            print_to_log(f"{name}: {error}")
         try:
             self.recorder.trace(time.monotonic_ns(), "stopped", None, 0, None, {"type": name, "error": str(error)})
             self.recorder.flush()
         except OSError as lost:
-            say(f"and its record cannot be written: {lost}")
+            print_to_log(f"and its record cannot be written: {lost}")
             return EXIT_RECORD
         return code
 

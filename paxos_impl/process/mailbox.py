@@ -21,7 +21,7 @@ from harness.ipc.seq_queue import LONGEST_BYTES, SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage, Request
 
 WAITING_BYTES_MAX = 64 << 20
-"""The most bytes of frames that a process buffers while the network is full."""
+"""The limit for the frames that a process buffers while the network is full."""
 
 
 _FROM_CONTROL = CONTROL_ADDRESS.to_bytes(4, "little")
@@ -45,7 +45,7 @@ class Unreadable(NamedTuple):
 
 
 def decode_frame(frame: bytes) -> tuple[int, int, list[AnyMessage]]:
-    """(source, incarnation, messages)"""
+    """Returns (source, incarnation, messages)."""
     source, incarnation, _, targets = COUNTS.unpack_from(frame)
     return source, incarnation, _decode(frame[TARGETS_AT + 4 * targets :])
 
@@ -63,11 +63,11 @@ def decode_readable(frame: bytes) -> tuple[int, int, list[AnyMessage], list[Unre
         try:
             messages.append(_decode_one(part))
         except UNREADABLE as error:
-            unreadable.append(Unreadable(str(error), _asked_for(part)))
+            unreadable.append(Unreadable(str(error), _request_id(part)))
     return source, incarnation, messages, unreadable
 
 
-def _asked_for(part: msgspec.Raw) -> tuple[int, int] | None:
+def _request_id(part: msgspec.Raw) -> tuple[int, int] | None:
     """(client, seq) of an otherwise undecodable request."""
     try:
         tag, command = _decode_parts(part)
@@ -77,7 +77,7 @@ def _asked_for(part: msgspec.Raw) -> tuple[int, int] | None:
         return None
 
 
-def is_order(frame: bytes) -> bool:
+def is_control(frame: bytes) -> bool:
     return frame.startswith(_FROM_CONTROL)
 
 

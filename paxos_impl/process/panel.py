@@ -76,11 +76,11 @@ class Word:
 
     REPORTS = 16
     LED_NS = 17
-    """When it became leader last (real time); 0: never in this incarnation."""
+    """When the agent last became leader (real time); 0: never in this incarnation."""
     APPLIED = 18
     """The slot applied last in this incarnation."""
     CHOSEN = 19
-    """The highest slot it learned in this incarnation."""
+    """The highest slot learned in this incarnation."""
     SYNCS = 20
     SYNCS_FAILED = 21
     SYNCS_SLOWED = 22

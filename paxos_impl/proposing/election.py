@@ -105,7 +105,7 @@ class Election(Component):
         ):
             self.await_leader()
         elif not self.quorums.may_campaign():
-            self.local.ask_for_news()
+            self.local.ask_for_missing_values()
             self.await_leader()
         else:
             self.ask_for_pre_votes()

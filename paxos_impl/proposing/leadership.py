@@ -73,7 +73,7 @@ class Leadership(Component):
 
     def is_log_long(self) -> bool:
         """A classic proposer logs only rounds, so a checkpoint of the last round can replace the whole log."""
-        return self.rounds_logged > self.config.rounds_kept and not self.config.collapsed
+        return self.rounds_logged > self.config.rounds_kept
 
     def compact_log(self) -> None:
         if not self.context.log.checkpointing:

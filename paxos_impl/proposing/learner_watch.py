@@ -134,7 +134,7 @@ class LearnerWatch(Component):
     # -- chosen values ------------------------------------------------------------------------------------------------
 
     def deliver(self, slot: int, ballot: Ballot, value: Value) -> None:
-        if not self.local.learn(slot, ballot, value):
+        if not self.context.local.learn(slot, ballot, value):
             self.decided[slot] = value
 
     def send_values(self, learner: int, slot: int) -> None:

@@ -123,7 +123,5 @@ class Quorums(Component):
 
     def is_chosen(self, proposal: Proposal) -> bool:
         """A value is chosen when a quorum has accepted it in one ballot (Paxos Made Simple, section 2.2)."""
-        return self.is_quorum(proposal.accepted_by, self.votes_needed(proposal))
-
-    def votes_needed(self, proposal: Proposal) -> int:
-        return self.fixed_size if proposal.members is None else self.majority_of(proposal.members)
+        size = self.fixed_size if proposal.members is None else self.majority_of(proposal.members)
+        return self.is_quorum(proposal.accepted_by, size)

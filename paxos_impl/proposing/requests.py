@@ -47,7 +47,7 @@ class Requests(Component):
         elif (problem := self.problem_with(command)) is not None:
             self.reply(command, MALFORMED, problem)
         elif not self.is_in_progress(command):
-            outcome = self.local.outcome_of(command)
+            outcome = self.context.local.outcome_of(command)
             if outcome is None:
                 return True
             self.reply(command, outcome.status, outcome.result)

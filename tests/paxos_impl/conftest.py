@@ -1,7 +1,7 @@
-"""A cluster moved by hand: the test says which message arrives when, which sync ends, who dies.
+"""A cluster that the test drives by hand: it decides when each message arrives, each sync ends and each agent dies.
 
-Nothing happens by itself. Messages stand in ``wire`` until they are delivered; a log is durable when its sync was ended;
-time passes when the test says so. Every traced step also goes to the online oracles: ``cluster.violations``.
+Messages wait in ``wire`` until they are delivered, a log is durable when its sync is ended, and time passes only on
+request. Every traced step also goes to the online oracles; see ``cluster.violations``.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ ELECTION_NS = 100 * MILLISECOND
 
 
 class Packet(NamedTuple):
-    """A message under way."""
+    """A message in flight."""
 
     source: int
     incarnation: int
@@ -100,7 +100,7 @@ class HandCluster:
             self.disks[agent].power_cut(mode, lambda: 0.5)
 
     def lose_disk(self, *agents: int) -> None:
-        """The power fails, and an empty disk takes the place of the old one."""
+        """Cut the power, and replace the disk with an empty one."""
         for agent in agents:
             self.kill(agent)
             self.disks[agent].wipe()
@@ -148,7 +148,7 @@ class HandCluster:
             self.sync(packet.target)
 
     def deliver(self, *, sync: bool = True, **fields: Any) -> int:
-        """Deliver what is under way now and fits (``kind=Accept``, ``source=0``, ``target=1``); returns how many."""
+        """Deliver the messages in flight that match (``kind=Accept``, ``source=0``, ``target=1``); returns how many."""
         chosen = self.under_way(**fields)
         for packet in chosen:
             self.wire.remove(packet)
@@ -172,7 +172,7 @@ class HandCluster:
         ]
 
     def quiet(self) -> None:
-        """Deliver everything, and what it leads to, until nothing is under way. No time passes."""
+        """Deliver all messages and their replies, until none is in flight. No time passes."""
         for _ in range(10_000):
             if not self.deliver():
                 return
@@ -181,7 +181,7 @@ class HandCluster:
     # -- time -----------------------------------------------------------------------------------------------------------
 
     def pass_time(self, length_ns: int, *, agents: tuple[int, ...] | None = None) -> None:
-        """Let time pass: timers fire in order, everything said is delivered at once."""
+        """Let time pass: timers fire in order, and every message is delivered at once."""
         end_ns = self.now_ns + length_ns
         while True:
             due = [
@@ -204,7 +204,7 @@ class HandCluster:
         self.sync(agent)
 
     def fire(self, agent: int, timer: str) -> None:
-        """Let one timer of an agent run out now, whenever it was due."""
+        """Fire one timer of an agent now, whenever it was due."""
         node = self.node(agent)
         node.timers[timer] = self.now_ns
         self.wake(agent)
@@ -238,7 +238,7 @@ class HandCluster:
 
 @pytest.fixture
 def hand_cluster() -> Callable[..., HandCluster]:
-    """The class, to be called with a shape and settings: ``hand_cluster(window=1)``."""
+    """The ``HandCluster`` class. Call it with a shape and settings: ``hand_cluster(window=1)``."""
     return HandCluster
 
 

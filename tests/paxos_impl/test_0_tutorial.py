@@ -1,7 +1,7 @@
-"""Start here: three replicas run by hand, from an election over one command to a failover.
+"""Start here: three replicas are driven by hand through an election, one command and a failover.
 
-A node does no input and output. You hand it messages and times; it hands you messages, deadlines and syncs it wants. That
-is all a host (the simulator, a real process, this file) ever does, and every loop around it is yours.
+A node does no I/O. You give it messages and times, and it gives you messages, deadlines and requests for syncs. That is all
+that a host (the simulator, a real process or this file) ever does.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class Host:
         self.sync(0)
 
     def sync(self, now_ns: int) -> None:
-        """One sync makes durable what was appended, and lets go the messages that waited for it."""
+        """One sync makes the appended records durable, and releases the messages that waited for it."""
         self.node.begin_sync()
         self.disk.end_sync()
         self.node.end_sync(now_ns)
@@ -47,7 +47,7 @@ class Host:
         return [(target, message) for target, message in self.node.take_outbox() if type(message) is kind]
 
 
-def test_an_election_a_command_and_a_failover() -> None:
+def test_cluster_elects_a_leader_commits_a_command_and_fails_over() -> None:
     disks = [SimulatedDisk() for _ in range(3)]
     r0, r1, r2 = (Host(node, disk) for node, disk in enumerate(disks))
 
@@ -87,7 +87,7 @@ def test_an_election_a_command_and_a_failover() -> None:
     r1.sync(now)
     ((_, accepted),) = r1.sent(Accepted)
     r0.receive(1, accepted, now)
-    assert r0.sent(Reply) == []  # one vote is no quorum: its own is not durable yet
+    assert r0.sent(Reply) == []  # one vote is not a quorum, and r0's own is not durable yet
     r0.sync(now)
     ((address, reply),) = r0.sent(Reply)
     session = 1 << 16
@@ -109,7 +109,7 @@ def test_an_election_a_command_and_a_failover() -> None:
     r1.sync(now)
     ((_, promise),) = r1.sent(Promise)
 
-    # r1's promise tells its vote, so r2 must propose the same command in slot 1: it may have been chosen, and was.
+    # r1's promise reports its vote, so r2 must propose the same command in slot 1: it may have been chosen, and was.
     assert [(vote.slot, vote.ballot, vote.value) for vote in promise.votes] == [(1, (1, 0), (command,))]
     r2.sync(now)
     r2.receive(1, promise, now)

@@ -1,4 +1,4 @@
-"""Acceptor: what it promises, what it accepts, what it tells of the past, what it remembers."""
+"""The acceptor: its promises and votes, and how it reports and recovers them."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def cluster(hand_cluster: Any) -> Any:
 
 
 def answer(cluster: Any, message: Any, source: int = 0) -> Any:
-    """What acceptor 2 says to the message (its last answer)."""
+    """The last reply of acceptor 2 to the message."""
     cluster.wire.clear()
     cluster.inject((source, 1, 2, message))
     return cluster.under_way(source=2)[-1].message
@@ -87,7 +87,7 @@ def test_a_no_op_is_a_vote_like_any_other(cluster: Any) -> None:
 
 
 @pytest.mark.parametrize("death", ["killed", "lost", "torn", "garbled", "scattered", "kept"])
-def test_promises_and_votes_outlive_the_process(cluster: Any, death: str) -> None:
+def test_promises_and_votes_survive_a_restart(cluster: Any, death: str) -> None:
     answer(cluster, Accept((1, 0), 1, X, 0))
     answer(cluster, Accept((3, 1), 2, Y, 0), 1)
     answer(cluster, Prepare((7, 0), 1))
@@ -101,7 +101,7 @@ def test_promises_and_votes_outlive_the_process(cluster: Any, death: str) -> Non
     assert acceptor.votes == {1: ((1, 0), X), 2: ((3, 1), Y)}
 
 
-def test_votes_alone_bring_the_promise_back(cluster: Any) -> None:
+def test_promise_is_recovered_from_votes_alone(cluster: Any) -> None:
     answer(cluster, Accept((4, 1), 1, X, 0), 1)
     cluster.power_cut(2)
     cluster.start(2)
@@ -121,7 +121,7 @@ def test_votes_and_promise_survive_compaction(hand_cluster: Any, client: int) ->
     assert (acceptor.promised, acceptor.votes, acceptor.floor) == ((6, 1), {9: ((1, 0), X)}, 2)
 
 
-def test_a_cut_slot_is_never_voted_for_again(hand_cluster: Any) -> None:
+def test_acceptor_never_votes_in_a_compacted_slot(hand_cluster: Any) -> None:
     cluster = hand_cluster(snapshot_every=2, keep_slots=0)
     cluster.start()
     cluster.inject((0, 1, 2, Learn(1, (NO_OP, NO_OP), 2)))
@@ -130,7 +130,7 @@ def test_a_cut_slot_is_never_voted_for_again(hand_cluster: Any) -> None:
 
 
 class TestClassic:
-    """An acceptor that lives alone."""
+    """An acceptor without a cluster."""
 
     @pytest.fixture
     def cluster(self, hand_cluster: Any) -> Any:
@@ -172,7 +172,7 @@ events = st.one_of(
 )
 @given(steps=st.lists(events, max_size=25))
 def test_promises_and_votes_survive_all_restarts(hand_cluster: Any, steps: list[Any]) -> None:
-    """What was *said* binds: a model of the promises and votes that left the acceptor is compared after every step."""
+    """Only sent messages bind an acceptor. A model of the promises and votes that it has sent is checked after every step."""
     cluster = hand_cluster()
     cluster.start(2)
     promised: Any = NO_BALLOT
@@ -205,8 +205,8 @@ def test_promises_and_votes_survive_all_restarts(hand_cluster: Any, steps: list[
 
 
 @pytest.mark.parametrize("dead", [False, True])
-def test_the_log_is_cut_although_one_learner_is_dead(hand_cluster: Any, client: int, dead: bool) -> None:
-    """Once no log was cut any more while one of two learners was away. It comes back by a snapshot of the other one."""
+def test_log_is_compacted_although_one_learner_is_dead(hand_cluster: Any, client: int, dead: bool) -> None:
+    """Regression: no log was compacted while one of two learners was down. That learner recovers from the other's snapshot."""
     cluster = hand_cluster(
         Cluster("classic", proposers=2, acceptors=3, learners=2),
         snapshot_every=10,

@@ -41,13 +41,13 @@ def test_two_quorums_always_intersect(members: int, smallest: int) -> None:
     assert 2 * smallest > members
 
 
-def test_an_unknown_role_is_named() -> None:
+def test_error_names_an_unknown_role() -> None:
     with pytest.raises(ValueError, match="no such role: 'king'"):
         make_agent(config(3, "king"))
 
 
 def test_messages_from_old_incarnation_are_dropped(hand_cluster: Any) -> None:
-    """Also if the network delivers them last. The network does not compare lives: the agent does."""
+    """They are dropped even if they arrive last. The agent compares incarnations; the network does not."""
     cluster = hand_cluster()
     cluster.start()
     cluster.inject((0, 2, 2, Prepare((3, 0), 1)))

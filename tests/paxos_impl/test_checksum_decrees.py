@@ -53,9 +53,9 @@ def test_empty_replica_resolves_the_doubt_of_two_with_large_states(hand_cluster,
     assert cluster.agent(1).learner.machine.store.data["1"] != "damaged"
 
 
-def test_reads_ask_for_no_decree_while_a_checksum_is_computed(hand_cluster, client, monkeypatch):
+def test_reads_trigger_no_checksum_decree_while_one_is_computed(hand_cluster, client, monkeypatch):
     cluster, session = led_by_0(hand_cluster, client, checksum_every=2, reads="index")
-    monkeypatch.setattr(StateSum, "go_on", lambda self: False)
+    monkeypatch.setattr(StateSum, "step", lambda self: False)
     before = cluster.agent(0).applied_slot()
     for seq in range(1, 40):
         cluster.request(0, Command(client, seq, session, "read", "k"))
@@ -63,16 +63,16 @@ def test_reads_ask_for_no_decree_while_a_checksum_is_computed(hand_cluster, clie
     assert cluster.agent(0).applied_slot() == cluster.agent(0).learner.checksums.decree_slot == before + 1
 
 
-def test_reads_ask_for_no_decree_while_slower_replicas_may_compute(hand_cluster, client, monkeypatch):
-    """Else each of these leaves out other decrees, and no slot has the checksums of a majority."""
+def test_reads_trigger_no_checksum_decree_while_slower_replicas_compute(hand_cluster, client, monkeypatch):
+    """Otherwise each replica skips different decrees, and no slot has the checksums of a majority."""
     cluster, session = led_by_0(hand_cluster, client, checksum_every=2, reads="index")
     pieces, fast = Counter(), cluster.agent(0).learner
 
-    def go_on(summing):
+    def step(summing):
         pieces[summing] += 1
         return pieces[summing] * PIECES_PAUSE_NS > (100 if summing is fast.scans.summing else 250) * MILLISECOND
 
-    monkeypatch.setattr(StateSum, "go_on", go_on)
+    monkeypatch.setattr(StateSum, "step", step)
     for seq in range(1, 150):
         cluster.request(0, Command(client, seq, session, "read", "k"))
         cluster.pass_time(10 * MILLISECOND)
@@ -103,7 +103,7 @@ def test_replicas_in_doubt_at_different_slots_find_a_common_one(hand_cluster, cl
     assert all(learner.checksums.is_sound() and learner.machine.store.data == {"other": "v"} for learner in learners)
 
 
-def test_a_spare_that_lost_its_disk_cuts_its_log_under_load(hand_cluster, client):
+def test_spare_that_lost_its_disk_compacts_its_log_under_load(hand_cluster, client):
     cluster = hand_cluster(Cluster(spares=1), founded=True, by_decree=True, checksum_every=5, snapshot_every=20)
     cluster.lose_disk(3)
     cluster.start()

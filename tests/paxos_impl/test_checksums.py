@@ -1,4 +1,4 @@
-"""Checksums: replicas compare their states after one slot, and a damaged one learns its state anew."""
+"""Checksums: replicas compare their states after one slot, and a damaged one rebuilds its state."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def writers(hand_cluster: Any, client: int) -> Any:
     return lambda *shape, **settings: Writers(hand_cluster, client, *shape, **settings)
 
 
-def test_all_compute_the_checksum_of_the_same_slots_and_agree(writers: Any) -> None:
+def test_replicas_checksum_the_same_slots_and_agree(writers: Any) -> None:
     one = writers()
     one.write(12)
     by_slot: dict[int, set[Any]] = {}
@@ -69,7 +69,7 @@ def test_damaged_follower_rebuilds_its_state(writers: Any) -> None:
     assert one.state(1) == one.state(0) == one.state(2)
 
 
-def test_a_damaged_leader_gives_up_and_another_one_answers(writers: Any) -> None:
+def test_damaged_leader_steps_down_and_another_answers(writers: Any) -> None:
     one = writers()
     one.write(4)
     one.state(0)["key1"] = "damaged"
@@ -105,7 +105,7 @@ def test_two_differing_states_leave_both_in_doubt(writers: Any) -> None:
     assert one.state(0) == one.state(1) == one.state(2)
 
 
-def test_a_snapshot_counts_when_a_majority_has_confirmed_it(writers: Any) -> None:
+def test_snapshot_is_used_only_after_a_majority_confirms_it(writers: Any) -> None:
     one = writers(snapshot_every=2)
     learner = one.cluster.agent(0).learner
     one.write(8)
@@ -149,7 +149,7 @@ def machine_with(count: int, **entries: Any) -> StateMachine:
 
 def sum_of(machine: StateMachine) -> int:
     summing = StateSum(machine, 7, 3)
-    while not summing.go_on():
+    while not summing.step():
         pass
     return summing.total
 
@@ -168,7 +168,7 @@ def test_checksum_ignores_later_writes() -> None:
     total = sum_of(machine)
     summing = StateSum(machine, 7, 3)
     pieces = 1
-    while not summing.go_on():
+    while not summing.step():
         machine.store.write(f"k{pieces}", "later")
         pieces += 1
     assert summing.total == total

@@ -1,4 +1,4 @@
-"""Client session: what it retries, whom it asks, and when it may say that an operation surely did not happen."""
+"""The client session: retries, the choice of server, and when a failure is definite."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_the_first_operation_opens_a_session() -> None:
     assert not client.busy and client.deadline_ns is None
 
 
-def test_a_retry_repeats_the_command_word_for_word_at_another_server() -> None:
+def test_retry_sends_the_same_command_to_another_server() -> None:
     client = session()
     client.invoke(0, "cas", "k", "v", "e")
     assert client.deadline_ns == RETRY_NS
@@ -55,7 +55,7 @@ def test_a_retry_repeats_the_command_word_for_word_at_another_server() -> None:
     assert request == again == Request(Command(CLIENT, 2, 77, "cas", "k", "v", "e"))
 
 
-def test_a_hint_is_followed_at_once_and_without_a_hint_it_waits() -> None:
+def test_client_follows_a_redirect_at_once_and_pauses_without_one() -> None:
     client = session()
     client.invoke(0, "read", "k")
     refuse(client, 10, leader=2)
@@ -66,8 +66,7 @@ def test_a_hint_is_followed_at_once_and_without_a_hint_it_waits() -> None:
 
 
 def test_two_servers_redirecting_to_each_other_do_not_trap_a_client() -> None:
-    """Once clients went back and forth for ever between two replicas that were cut off and named each other as the
-    leader."""
+    """Regression: clients alternated forever between two partitioned replicas that named each other as the leader."""
     hints = {0: 1, 2: 1, 3: -1, 4: 3}
     for first in range(5):
         client = ClientSession(CLIENT, ClientConfig(tuple(range(5))), lambda first=first: first / 5)
@@ -94,7 +93,7 @@ def test_redirect_to_a_dead_server_does_not_trap_a_client() -> None:
         assert client.on_time(now_ns) is None
 
 
-def test_a_refused_local_read_says_nothing_of_the_leader() -> None:
+def test_refused_local_read_does_not_change_the_known_leader() -> None:
     client = ClientSession(CLIENT, ClientConfig((0, 1, 2), readers=(0, 1, 2)), lambda: 0.5)
     before = client.server
     client.invoke(0, "local-read", "k")
@@ -102,7 +101,7 @@ def test_a_refused_local_read_says_nothing_of_the_leader() -> None:
     assert client.server == before
 
 
-def test_hints_in_a_circle_are_followed_at_a_limited_rate() -> None:
+def test_circular_redirects_are_rate_limited() -> None:
     client = session()
     client.invoke(0, "read", "k")
     for _ in range(4):
@@ -146,7 +145,7 @@ def test_failure_is_not_definite_if_one_attempt_was_never_answered() -> None:
     assert run_out(client).type == "info"
 
 
-def test_failure_is_not_definite_if_an_attempt_is_still_on_its_way_at_the_end() -> None:
+def test_failure_is_not_definite_with_an_attempt_in_flight() -> None:
     client = session()
     client.invoke(0, "write", "k", "v")
     refuse(client, 1)
@@ -163,7 +162,7 @@ def test_failure_is_never_definite_if_links_may_duplicate() -> None:
     assert run_out(client).type == "info"
 
 
-def test_without_a_session_the_operation_was_never_sent() -> None:
+def test_timeout_before_the_session_opens_is_a_definite_failure() -> None:
     client = session(opened=False)
     client.invoke(0, "write", "k", "v")
     assert run_out(client).type == "fail"
@@ -171,7 +170,7 @@ def test_without_a_session_the_operation_was_never_sent() -> None:
 
 
 def test_timeout_restarts_when_the_session_opens() -> None:
-    """Refusals of the opening do not excuse the operation itself."""
+    """Refusals of the request that opens the session do not count as refusals of the operation."""
     client = session(opened=False)
     client.invoke(0, "write", "k", "v")
     refuse(client, 1, seq=0)
@@ -197,7 +196,7 @@ def test_late_refusals_of_an_earlier_operation_do_not_count() -> None:
 
 
 def test_an_expired_session_is_uncertain_and_the_next_operation_opens_another() -> None:
-    """Once the client went on asking under the expired session, and never got an answer again."""
+    """Regression: the client kept using the expired session, and never got an answer again."""
     client = session()
     client.invoke(0, "write", "k", "v")
     finished = client.on_reply(1, 0, Reply(CLIENT, 2, EXPIRED, None))
@@ -219,8 +218,8 @@ def test_sequence_numbers_are_never_reused() -> None:
 
 
 def test_redirect_is_followed_after_a_timeout() -> None:
-    """Once a single attempt without an answer made a client ignore every hint: with one server down for good it
-    never reached the leader."""
+    """Regression: one unanswered attempt made a client ignore all redirects, so with one server down it never reached the
+    leader."""
     client = session()
     client.server = 1
     client.invoke(0, "read", "k")

@@ -14,9 +14,8 @@ ELECTION_NS = 100 * MILLISECOND
 
 
 def test_restarted_node_wins_its_first_pre_vote(hand_cluster: Any) -> None:
-    """Its own log holds no round, but the granted pre-votes name one. They count all the same, and phase 1 takes a
-    higher round. Once such grants were ignored, and a failover after a restart of all nodes took an election
-    timeout longer."""
+    """The node's log holds no round, but the granted pre-votes name one. They still count, and phase 1 takes a higher
+    round. Ignoring them would delay the first election after a restart of all nodes by an election timeout."""
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -61,8 +60,7 @@ def test_a_leader_that_can_hear_but_not_send_is_replaced_and_follows(hand_cluste
 
 @pytest.mark.parametrize("shape", [Cluster(), Cluster(deployment="classic")], ids=lambda shape: shape.deployment)
 def test_a_leader_that_died_before_the_clocks_were_set_back_is_replaced(hand_cluster: Any, shape: Cluster) -> None:
-    """Once the time when the leader was last heard stayed in the future: no pre-vote was granted and no timer ran
-    until the clocks had caught up."""
+    """Regression: the leader's last heartbeat stayed in the future, so no election began until the clocks had caught up."""
     cluster = hand_cluster(shape)
     cluster.start()
     cluster.elect(0)
@@ -78,7 +76,7 @@ def test_a_leader_that_died_before_the_clocks_were_set_back_is_replaced(hand_clu
     assert len(_leaders(cluster)) == 1
 
 
-def test_a_leader_that_went_deaf_before_its_clock_was_set_back_steps_down(hand_cluster: Any) -> None:
+def test_isolated_leader_steps_down_after_its_clock_is_set_back(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -132,7 +130,7 @@ def test_an_acceptor_that_hears_a_leader_grants_no_pre_vote(hand_cluster: Any) -
     assert cluster.lose(kind=PreVoteReply)[0].message == PreVoteReply((9, 2), True, (1, 0))
 
 
-def test_grants_of_an_earlier_poll_do_not_count(hand_cluster: Any) -> None:
+def test_pre_votes_for_an_earlier_ballot_do_not_count(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.now_ns = 3 * ELECTION_NS
@@ -160,7 +158,7 @@ def test_the_next_ballot_lies_above_every_round_seen(hand_cluster: Any) -> None:
     assert proposer.leadership.next_ballot() == (10, 1)
 
 
-def test_a_leader_yields_to_a_higher_ballot_only_if_it_is_refused_itself(hand_cluster: Any) -> None:
+def test_leader_steps_down_only_for_a_nack_of_its_current_ballot(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -171,7 +169,7 @@ def test_a_leader_yields_to_a_higher_ballot_only_if_it_is_refused_itself(hand_cl
     assert proposer.leadership.state == "following" and proposer.leadership.ballot == (1, 0)
 
 
-def test_a_leader_ignores_signs_of_lower_leaders(hand_cluster: Any) -> None:
+def test_leader_ignores_heartbeats_of_lower_ballots(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -182,9 +180,8 @@ def test_a_leader_ignores_signs_of_lower_leaders(hand_cluster: Any) -> None:
 
 
 @pytest.mark.parametrize("failures", [0, 1, 2, 3, 6])
-def test_backoff_grows_with_lost_tries_and_is_bounded(hand_cluster: Any, failures: int) -> None:
-    """Once three lost tries led to a wait of up to sixteen election timeouts: a single proposer left the cluster
-    without a leader for that long."""
+def test_backoff_grows_with_lost_elections_and_is_bounded(hand_cluster: Any, failures: int) -> None:
+    """Regression: three lost elections led to a wait of up to sixteen election timeouts."""
     cluster = hand_cluster()
     cluster.start()
     proposer = cluster.agent(0).proposer
@@ -195,8 +192,7 @@ def test_backoff_grows_with_lost_tries_and_is_bounded(hand_cluster: Any, failure
 
 
 def test_failed_pre_votes_cause_no_backoff(hand_cluster: Any) -> None:
-    """Once pre-votes that nobody answered counted as lost elections: nodes that had been cut off slept up to 1.6 s
-    after the heal."""
+    """Regression: unanswered pre-votes counted as lost elections, so nodes waited for up to 1.6 s after a partition healed."""
     cluster = hand_cluster()
     cluster.start(0, 1)
     cluster.cut = {(0, 1), (1, 0)}
@@ -206,7 +202,7 @@ def test_failed_pre_votes_cause_no_backoff(hand_cluster: Any) -> None:
     assert [cluster.agent(node).proposer.leadership.state for node in (0, 1)].count("leading") == 1
 
 
-def test_election_timeouts_are_random_between_one_and_two(hand_cluster: Any) -> None:
+def test_election_wait_is_between_one_and_two_timeouts(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     proposer = cluster.agent(0).proposer
@@ -215,7 +211,7 @@ def test_election_timeouts_are_random_between_one_and_two(hand_cluster: Any) -> 
     assert [round(proposer.election.election_wait_ns() / ELECTION_NS, 2) for _ in range(3)] == [1.0, 1.25, 2.0]
 
 
-def test_only_acceptors_answers_keep_a_leader(hand_cluster: Any) -> None:
+def test_check_quorum_counts_only_acceptors(hand_cluster: Any) -> None:
     cluster = hand_cluster(Cluster("classic", proposers=2, acceptors=3, learners=2))
     cluster.start()
     cluster.elect(0)

@@ -1,11 +1,11 @@
-"""Epochs: what waited through a change of leaders is refused, and then surely did not happen."""
+"""Epochs: a bound operation that waits through a change of leader is refused, and definitely did not happen."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from paxos_impl.client import ClientConfig, ClientSession
-from paxos_impl.epochs import ASKS_EPOCH, EPOCH_KEY, WHICH_EPOCH, is_open
+from paxos_impl.epochs import EPOCH_KEY, EPOCH_QUERY_SEQ, WHICH_EPOCH, needs_epoch
 from paxos_impl.messages import BUSY, NEW_EPOCH, NOT_LEADER, OK, Command, Reply, Request
 
 CLIENT = 1000 << 32 | 1
@@ -19,12 +19,12 @@ def answers(cluster: Any) -> list[tuple[int, str, Any]]:
     return [(reply.seq, reply.status, reply.result) for reply in cluster.replies]
 
 
-def test_each_leader_begins_an_epoch_and_what_is_bound_to_another_is_refused(hand_cluster: Any, client: int) -> None:
+def test_new_leader_refuses_operations_bound_to_an_old_epoch(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(epochs=True)
     cluster.start()
     cluster.elect(0)
     session = cluster.open(0, client)
-    cluster.request(0, Command(client, ASKS_EPOCH, session, WHICH_EPOCH, ""))
+    cluster.request(0, Command(client, EPOCH_QUERY_SEQ, session, WHICH_EPOCH, ""))
     cluster.quiet()
     _, status, first = answers(cluster)[-1]
     assert status == OK and first > 0
@@ -48,7 +48,7 @@ def test_only_a_leader_reports_or_changes_the_epoch(hand_cluster: Any, client: i
     cluster.start()
     cluster.elect(0)
     session = cluster.open(0, client)
-    cluster.request(1, Command(client, ASKS_EPOCH, session, WHICH_EPOCH, ""))
+    cluster.request(1, Command(client, EPOCH_QUERY_SEQ, session, WHICH_EPOCH, ""))
     cluster.request(0, Command(client, 1, session, "write", EPOCH_KEY, "mine"))
     cluster.request(0, Command(client, 1, session, "multi", "", [[["delete", EPOCH_KEY, None]], []], []))
     cluster.request(0, bound(client, 1, session, None))
@@ -72,13 +72,13 @@ def sent(session: ClientSession) -> Command:
 def test_a_client_asks_for_the_epoch_once_and_all_attempts_name_it() -> None:
     session = session_of(0, 1)
     assert sent(session).f == WHICH_EPOCH
-    assert session.on_reply(0, 0, Reply(CLIENT, ASKS_EPOCH, BUSY)) is None, "the leader has not begun it yet"
+    assert session.on_reply(0, 0, Reply(CLIENT, EPOCH_QUERY_SEQ, BUSY)) is None, "the leader has not begun it yet"
     session.on_time(session.deadline_ns or 0)
-    session.on_reply(0, 0, Reply(CLIENT, ASKS_EPOCH, OK, 5))
+    session.on_reply(0, 0, Reply(CLIENT, EPOCH_QUERY_SEQ, OK, 5))
     first = sent(session)
     assert first.expected == [["epoch", "", 5]]
     session.on_time(session.deadline_ns or 0)
-    session.on_reply(0, 1, Reply(CLIENT, ASKS_EPOCH, OK, 9))
+    session.on_reply(0, 1, Reply(CLIENT, EPOCH_QUERY_SEQ, OK, 9))
     assert sent(session) == first
     ended = session.on_reply(0, 1, Reply(CLIENT, 1, NEW_EPOCH, 9))
     assert ended is not None and ended.type == "fail", "whatever became of the other attempts"
@@ -96,4 +96,4 @@ def test_operation_without_a_known_epoch_is_a_definite_failure() -> None:
 
 def test_a_client_leaves_a_malformed_guard_to_the_leader() -> None:
     for guard in ([["epoch", ""]], [[]], 5):
-        assert not is_open(Command(CLIENT, 1, 1, "multi", "", [[], []], guard))
+        assert not needs_epoch(Command(CLIENT, 1, 1, "multi", "", [[], []], guard))

@@ -1,4 +1,4 @@
-"""The gate: no message leaves before what it relies on is durable."""
+"""The send barrier: no message is sent before the records that it relies on are durable."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def test_a_message_leaves_at_once_if_all_is_durable(gate: Gate) -> None:
     assert gate.outbox == [(1, Nack((1, 0), (2, 0)))]
 
 
-def test_an_accept_is_exempt(gate: Gate) -> None:
+def test_accept_does_not_wait_at_the_barrier(gate: Gate) -> None:
     gate.log.append(RoundRecord(1))
     accept = Accept((1, 0), 1, NO_OP, 0)
     gate.send(0, accept)
@@ -87,7 +87,7 @@ def test_one_sync_releases_all_waiting_messages_in_order(gate: Gate) -> None:
     assert [message for _, message in gate.outbox] == messages
 
 
-def test_a_duplicate_answered_from_memory_waits_as_well(hand_cluster: Any) -> None:
+def test_answer_to_a_duplicate_also_waits_for_the_sync(hand_cluster: Any) -> None:
     """A second Prepare or Accept arrives before the first answer is durable: the answer is known, but not yet safe to give."""
     cluster = hand_cluster()
     cluster.start()
@@ -116,7 +116,7 @@ def test_a_leaders_own_vote_counts_only_when_it_is_durable(hand_cluster: Any, cl
     assert cluster.agent(0).applied_slot() == 1
 
 
-def test_after_recovery_nothing_leaves_before_a_sync(hand_cluster: Any) -> None:
+def test_no_message_is_sent_after_recovery_before_a_sync(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.inject((0, 1, 1, Prepare((1, 0), 1)))
@@ -130,5 +130,5 @@ def test_after_recovery_nothing_leaves_before_a_sync(hand_cluster: Any) -> None:
 
 
 def test_requests_wait_at_the_barrier_too() -> None:
-    """The examples above name every kind there is."""
+    """The examples above include every kind of message."""
     assert Request in KINDS and all(isinstance(example(kind), kind) for kind in KINDS)

@@ -29,12 +29,12 @@ def machine(keys: int) -> StateMachine:
 
 
 @pytest.mark.parametrize("keys", [0, 14, 15, 70_000])
-def test_pieces_hold_one_slots_state_despite_later_writes(keys: int) -> None:
+def test_snapshot_in_pieces_ignores_later_writes(keys: int) -> None:
     state, other = machine(keys), machine(0)
     digest = state.digest()
     image = ImageInPieces(state, 7, 99)
     pieces = 0
-    while not image.go_on():
+    while not image.step():
         pieces += 1
         state.store.append("list", "later")
         state.store.write(f"key{pieces}", "later")
@@ -46,7 +46,7 @@ def test_pieces_hold_one_slots_state_despite_later_writes(keys: int) -> None:
 
 @pytest.mark.parametrize("slot", [7, 300, 70_000])
 def test_a_checkpoint_in_pieces_has_the_same_bytes(slot: int) -> None:
-    """Format 1 of the log: what wrote it does not show."""
+    """The bytes in the log do not depend on whether the checkpoint was written in pieces."""
     checkpoint = Checkpoint(
         slot, b"s" * 1_500_000, (3, 1), 5, 2, ((slot + 1, (1, 0), ()),), ((slot + 2, ()),), 4, 12345
     )
@@ -65,7 +65,7 @@ def snapshots(cluster: Any) -> list[tuple[int, int]]:
     return [(agent, slot) for agent, kind, _, slot, _, _ in cluster.trace if kind == "snapshot"]
 
 
-def test_replicas_with_a_large_state_take_turns_and_cut_their_logs(hand_cluster: Any, client: int) -> None:
+def test_replicas_with_a_large_state_snapshot_in_turn_and_compact(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(snapshot_every=20, keep_slots=0)
     cluster.start()
     cluster.elect(0)
@@ -107,7 +107,7 @@ def test_a_power_cut_while_a_checkpoint_is_written_loses_nothing(hand_cluster: A
     assert cluster.violations == []
 
 
-def test_the_log_of_a_classic_learner_with_a_large_state_is_cut_again_and_again(hand_cluster: Any, client: int) -> None:
+def test_classic_learner_with_a_large_state_compacts_repeatedly(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(Cluster("classic", proposers=1, acceptors=1, learners=1), snapshot_every=20, keep_slots=0)
     cluster.start()
     cluster.elect(0)
@@ -122,7 +122,7 @@ def test_the_log_of_a_classic_learner_with_a_large_state_is_cut_again_and_again(
 
 
 def test_a_checkpoint_that_cannot_be_written_is_traced(hand_cluster: Any, client: int) -> None:
-    """The log is not cut then. Once nobody could tell why it grew."""
+    """The log is not compacted then, and the trace must show why it grows."""
     cluster = hand_cluster(snapshot_every=5)
     cluster.start()
     cluster.elect(0)
@@ -144,10 +144,10 @@ def test_a_checkpoint_that_cannot_be_written_is_traced(hand_cluster: Any, client
     assert "no space left" in failed[5]
 
 
-def test_pieces_equal_a_small_snapshot() -> None:
+def test_snapshot_encoded_in_pieces_equals_one_encoded_at_once() -> None:
     state = machine(3)
     image = ImageInPieces(state, 7, 99)
-    while not image.go_on():
+    while not image.step():
         pass
     assert msgspec.msgpack.decode(image.content, strict=False) == msgspec.msgpack.decode(
         state.image(7, 99), strict=False

@@ -1,8 +1,4 @@
-"""The protocol code does no input and output: what its modules import proves it.
-
-Everything they reach of their own package is walked. ``random`` may be named for types only, and nothing of it be called:
-streams of numbers are handed in.
-"""
+"""The protocol code does no I/O, as the imports of its modules show. Streams of random numbers are passed in."""
 
 from __future__ import annotations
 
@@ -42,7 +38,7 @@ def imported(tree: ast.AST) -> set[str]:
 
 
 @pytest.mark.parametrize("path", MODULES, ids=lambda path: str(path.relative_to(PACKAGE)))
-def test_no_clock_no_randomness_no_input_no_output(path: Path) -> None:
+def test_protocol_code_imports_no_clock_randomness_or_io(path: Path) -> None:
     text = path.read_text().replace("from io import BytesIO\n", "")  # memory, not a file
     tree = ast.parse(text.replace("from harness._compat import install\n", ""))  # the import hook for released names
     allowed = TOOLING.get(str(path.relative_to(PACKAGE)), set())

@@ -27,7 +27,7 @@ def test_unwritten_key_reads_as_none() -> None:
     assert run(store, "read", "l") == ["x"]
 
 
-def test_compare_and_set_reports_what_it_found() -> None:
+def test_compare_and_set_returns_the_value_found() -> None:
     store = KeyValueStore()
     assert run(store, "cas", value="a", expected=None) == [True, None]
     assert run(store, "cas", value="b", expected="z") == [False, "a"]
@@ -39,8 +39,8 @@ def test_compare_and_set_reports_what_it_found() -> None:
 
 @pytest.mark.parametrize("f", ["write", "cas"])
 def test_a_chosen_command_does_not_change_with_the_store(f: str) -> None:
-    """The log keeps the command, and replicas that missed it are told again. Once a written list became the store's
-    own: a later append changed the command in the log, so that a replica saw two values in one slot."""
+    """The log keeps the command for replicas that missed it. Regression: the store shared a written list with the command,
+    so a later append changed the log, and a replica saw two values in one slot."""
     store = KeyValueStore()
     command = Command(1, 1, 1, f, "k", ["a"])
     store.execute(command)
@@ -51,8 +51,8 @@ def test_a_chosen_command_does_not_change_with_the_store(f: str) -> None:
 
 @pytest.mark.parametrize("f", ["read", "cas"])
 def test_a_result_does_not_change_with_the_store(f: str) -> None:
-    """The session remembers it, snapshots hold it, and it may still be on its way. Once a compare-and-set returned
-    the live list: a retry was answered with a later state, and replicas that restored a snapshot differed."""
+    """Sessions, snapshots and replies in flight hold the result. Regression: a compare-and-set returned the live list, so a
+    retry was answered with a later state."""
     store = KeyValueStore()
     run(store, "append", "l", "x")
     told = run(store, f, "l", value="new", expected="other")
@@ -67,7 +67,7 @@ def test_full_list_drops_its_oldest_items() -> None:
     assert run(store, "read", "l")[0] == 3
 
 
-def test_an_unknown_function_is_named() -> None:
+def test_error_names_an_unknown_function() -> None:
     with pytest.raises(ValueError, match="unknown function 'sum'"):
         run(KeyValueStore(), "sum")
 

@@ -30,7 +30,7 @@ class Served:
         for number in range(keys):
             self.ask("write", f"k{number}", LONG)
 
-    def go_on(self, writes, apart_ms=2):
+    def keep_writing(self, writes, apart_ms=2):
         for _ in range(writes):
             self.ask("write", "a", "b")
             self.cluster.pass_time(apart_ms * MILLISECOND)
@@ -56,9 +56,9 @@ def test_frozen_entries_are_shared_and_unchanged():
     assert store.data == {"a": "2", "b": ["3"]}
 
 
-def test_values_that_were_cut_are_freed_a_few_at_a_time(serve):
+def test_compacted_values_are_freed_a_few_at_a_time(serve):
     served = serve(snapshot_every=400, keep_slots=0)
-    served.go_on(399, apart_ms=0)
+    served.keep_writing(399, apart_ms=0)
     node = served.cluster.node(0)
     assert not node.agent.acceptor.votes
     assert len(node.context.discarded) > 400
@@ -94,19 +94,19 @@ def test_a_long_promise_continues_after_its_acceptor_restarted(serve):
 def test_a_large_state_with_checksums_rejoins_under_load(serve):
     served = serve(by_decree=True, founded=True, checksum_every=150, snapshot_every=150, keep_slots=10)
     served.fill(130)
-    served.go_on(900)
+    served.keep_writing(900)
     served.cluster.lose_disk(2)
     served.cluster.start(2)
-    served.go_on(150, apart_ms=5)
+    served.keep_writing(150, apart_ms=5)
     assert not served.cluster.node(2).context.forgot
 
 
-def test_a_state_stays_large_while_its_first_snapshot_waits_for_the_others(serve):
+def test_state_counts_as_large_while_its_first_snapshot_is_unconfirmed(serve):
     served = serve(checksum_every=1000)
     served.fill(8)
     learner = served.cluster.agent(0).learner
     learner.snapshots.take_snapshot()
-    served.go_on(30)
+    served.keep_writing(30)
     assert learner.snapshots.unconfirmed
     assert learner.snapshots.is_large()
 
@@ -118,9 +118,9 @@ def test_classic_learners_that_skipped_different_decrees_compare_again(serve):
     served.fill(24)
     for away in range(3, 12):
         cluster.cut = {(source, second) for source in range(7)}
-        served.go_on(away)
+        served.keep_writing(away)
         cluster.cut = set()
-        served.go_on(80)
+        served.keep_writing(80)
         assert cluster.agent(first).applier.applied - cluster.agent(first).checksums.confirmed[-1] < 60
 
 
@@ -129,18 +129,18 @@ def test_the_log_is_bounded_by_bytes_with_checksums_too(serve, monkeypatch):
     served = serve(checksum_every=5, snapshot_every=10_000, keep_slots=0)
     for _ in range(60):
         served.fill(1)
-        served.go_on(1)
+        served.keep_writing(1)
     assert all(served.cluster.agent(one).acceptor.floor > 50 for one in range(3))
 
 
-def test_a_restart_takes_no_snapshot_for_what_was_cut_long_ago(serve, monkeypatch):
+def test_restart_does_not_count_compacted_bytes_towards_a_snapshot(serve, monkeypatch):
     monkeypatch.setattr(schedule, "LONGEST_LOG_BYTES", 1 << 20)
     served = serve(snapshot_every=50)
     for _ in range(540):
         served.ask("write", "k", "x" * 4000)
     served.cluster.kill(1)
     served.cluster.start(1)
-    served.go_on(5, apart_ms=10)
+    served.keep_writing(5, apart_ms=10)
     assert served.cluster.agent(1).learner.snapshots.slot == 500
 
 
@@ -156,7 +156,7 @@ def test_learner_missing_a_slot_again_restarts_its_wait(serve):
     assert not leader.learners.needs_skipped_slot(learner, 5)
 
 
-def test_a_multi_op_that_reads_too_much_takes_effect_and_says_why_it_has_no_result(serve):
+def test_oversized_multi_op_is_executed_and_returns_an_error(serve):
     served = serve()
     for _ in range(5):
         served.ask("append", "list", LONG)
@@ -166,7 +166,7 @@ def test_a_multi_op_that_reads_too_much_takes_effect_and_says_why_it_has_no_resu
     assert served.ask("read", "count").result == 1
 
 
-def test_a_request_of_many_empty_texts_is_refused(serve):
+def test_request_with_too_many_empty_strings_is_refused(serve):
     assert serve().ask("cas", "k", "v", [""] * 300_000).status == "malformed"
 
 
@@ -179,13 +179,13 @@ def test_epoch_key_is_ordinary_without_epochs(serve):
 def test_a_late_confirmation_does_not_replace_the_snapshot_of_a_rejoin(serve):
     served = serve(by_decree=True, founded=True, checksum_every=50, snapshot_every=20, keep_slots=2)
     cluster, lost, inject = served.cluster, [StateChecksum, Join], served.cluster.inject
-    served.go_on(60)
+    served.keep_writing(60)
     cluster.lose_disk(2)
     cluster.start(2)
     cluster.inject = lambda packet, **how: (
         (2 in (packet.source, packet.target) and type(packet.message) in lost) or inject(packet, **how)
     )
-    served.go_on(100, apart_ms=10)
+    served.keep_writing(100, apart_ms=10)
     assert cluster.agent(2).learner.snapshots.unconfirmed
     while lost:
         lost.pop()
@@ -200,12 +200,12 @@ def test_a_leader_waits_for_the_checksums_of_slower_replicas(serve):
         learner = served.cluster.agent(one).learner
         learner.set_timer = lambda name, delay_ns, set_timer=learner.set_timer: set_timer(name, 2 * delay_ns)
     served.fill(30)
-    served.go_on(400, apart_ms=1)
+    served.keep_writing(400, apart_ms=1)
     leader = served.cluster.agent(0).learner
     assert set(sorted(leader.checksums.reported)[-4:-1]) <= set(leader.checksums.confirmed)
 
 
-def test_values_behind_a_large_snapshot_are_kept_until_its_peer_is_silent(serve):
+def test_values_after_a_large_snapshot_are_kept_while_a_peer_fetches_it(serve):
     served = serve(snapshot_every=5, keep_slots=0)
     served.cluster.kill(2)
     learner = served.cluster.agent(0).learner
@@ -214,7 +214,7 @@ def test_values_behind_a_large_snapshot_are_kept_until_its_peer_is_silent(serve)
         before = learner.snapshots.durable_slot
         while learner.snapshots.durable_slot == before:
             served.fill(8)
-            served.go_on(1, apart_ms=50)
+            served.keep_writing(1, apart_ms=50)
         return learner.snapshots.durable_slot
 
     next_snapshot()

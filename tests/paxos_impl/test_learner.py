@@ -1,4 +1,4 @@
-"""Learner: what it may take as chosen, in what order it applies, how it catches up, what it gives and takes as a snapshot."""
+"""The learner: which values it takes as chosen, the order in which it applies them, and how it catches up."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ def write(client: int, seq: int, session: int = 1) -> tuple[Command, ...]:
     return (Command(client, seq, session, "write", "k", f"v{seq}"),)
 
 
-def test_a_vote_after_the_decision_is_not_taken_for_the_decision(hand_cluster: Any, client: int) -> None:
-    """A slot is chosen; then a late Accept of a ballot in between overwrites the vote, as it may. Once a restart
-    took that last vote for the chosen value: two values in one slot."""
+def test_recovery_keeps_the_chosen_value_despite_a_later_vote(hand_cluster: Any, client: int) -> None:
+    """A slot is chosen, and then a late Accept of an intermediate ballot overwrites the vote, which is allowed. Regression:
+    a restart took that last vote for the chosen value."""
     cluster = hand_cluster()
     cluster.start()
     cluster.inject((0, 1, 2, Accept((2, 0), 1, NO_OP, 0)))
@@ -30,7 +30,7 @@ def test_a_vote_after_the_decision_is_not_taken_for_the_decision(hand_cluster: A
     assert cluster.agent(2).acceptor.votes[1] == ((4, 1), write(client, 1))
 
 
-def test_the_chosen_value_of_a_slot_behind_a_gap_outlives_a_later_vote_too(hand_cluster: Any, client: int) -> None:
+def test_recovery_keeps_a_chosen_value_after_a_gap_despite_a_later_vote(hand_cluster: Any, client: int) -> None:
     """As above, but slot 2 was learned while slot 1 was missing, so no commit index had covered it before the late vote."""
     cluster = hand_cluster()
     cluster.start()
@@ -44,9 +44,9 @@ def test_the_chosen_value_of_a_slot_behind_a_gap_outlives_a_later_vote_too(hand_
     assert cluster.agent(2).learner.chosen.decided == {1: NO_OP, 2: NO_OP}
 
 
-def test_a_snapshot_is_not_called_durable_before_its_name_is(hand_cluster: Any, client: int) -> None:
-    """A learner killed after it renamed its checkpoint comes back with it, but a power cut may still undo the
-    rename. Once it was reported as durable at once, and acceptors cut their logs because of it."""
+def test_snapshot_is_not_durable_before_its_rename_is_synced(hand_cluster: Any, client: int) -> None:
+    """A learner that is killed after renaming its checkpoint recovers it, but a power cut may still undo the rename.
+    Regression: it was reported as durable at once, and acceptors compacted their logs."""
     cluster = hand_cluster(Cluster("classic", proposers=2, acceptors=3, learners=2), snapshot_every=2)
     cluster.start()
     cluster.elect(0)
@@ -83,7 +83,7 @@ def test_commit_index_confirms_only_votes_of_its_leaders_ballot(hand_cluster: An
     assert cluster.agent(2).learner.chosen.decided == {1: y}
 
 
-def test_a_commit_index_in_an_accept_confirms_too(hand_cluster: Any, client: int) -> None:
+def test_commit_index_in_an_accept_confirms_votes(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.inject((0, 1, 2, Accept((1, 0), 1, NO_OP, 0)))
@@ -101,7 +101,7 @@ def test_waiting_slots_are_applied_in_order(hand_cluster: Any) -> None:
     assert [row[3] for row in cluster.trace if row[1] == "applied"] == [1, 2, 3]
 
 
-def test_a_second_value_is_a_crash(hand_cluster: Any, client: int) -> None:
+def test_second_chosen_value_stops_the_learner(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.inject((1, 1, 2, Learn(1, (write(client, 1),), 1)))
@@ -128,8 +128,8 @@ def test_only_chosen_values_are_served_never_votes(hand_cluster: Any, client: in
 
 
 def test_learners_recover_slots_above_their_snapshots(hand_cluster: Any, client: int) -> None:
-    """Power cut of both classic learners: they keep snapshots only. What lies above comes from the leader, which keeps all
-    values that are not in durable snapshots of a majority; or from a new leader, which proposes them again."""
+    """Both classic learners lose power, and keep only their snapshots. Later slots come from the leader, which keeps all
+    values that are not stable, or from a new leader, which proposes them again."""
     for leader_dies in (False, True):
         cluster = hand_cluster(Cluster("classic", proposers=2, acceptors=3, learners=2), snapshot_every=4, keep_slots=0)
         cluster.start()
@@ -167,8 +167,8 @@ def test_learner_below_the_leaders_kept_slots_gets_a_peers_snapshot(hand_cluster
     assert cluster.agent(7).state_digest() == cluster.agent(5).state_digest()
 
 
-def test_large_pages_come_several_at_once_and_only_the_last_asks_for_more(hand_cluster: Any, client: int) -> None:
-    """One page for each round trip would be less than clients write meanwhile: who was away would lag for ever."""
+def test_learner_requests_more_pages_only_after_the_last_of_a_batch(hand_cluster: Any, client: int) -> None:
+    """One page per round trip would be less than the clients write meanwhile, so the learner would lag forever."""
     values = tuple((Command(client, seq, 1, "write", "k", "x" * 60_000),) for seq in range(1, 41))
     cluster = hand_cluster(snapshot_every=0)
     cluster.start()

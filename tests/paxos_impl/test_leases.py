@@ -1,4 +1,4 @@
-"""Leases: nobody else can become leader while the leader counts on one, as long as the clocks keep their bound."""
+"""Leases: no other node can become leader while the leader relies on one, as long as the clock drift is within its bound."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ LEASE_NS = ELECTION_NS * 9 // 11
 
 @pytest.fixture
 def cluster(hand_cluster: Any, client: int) -> Any:
-    """Replica 0 leads and has leases of all."""
+    """Replica 0 leads and has a lease from every acceptor."""
     made = hand_cluster(reads="lease")
     made.start()
     made.elect(0)
@@ -57,7 +57,7 @@ def test_an_acceptor_promises_no_other_ballot_until_its_lease_ends(cluster: Any)
     assert promises(cluster, 2, 1)
 
 
-def test_an_acceptor_that_restarts_may_have_granted_a_lease(cluster: Any) -> None:
+def test_restarted_acceptor_waits_one_lease_period_before_promising(cluster: Any) -> None:
     cluster.now_ns += ELECTION_NS // 2
     cluster.kill(1)
     cluster.start(1)
@@ -107,7 +107,7 @@ def drifting(rate: float) -> Plan:
 
 
 def test_excessive_clock_drift_causes_stale_reads() -> None:
-    """So their bound matters, and the checks see it when it is broken."""
+    """The bound on clock drift matters, and the checks notice when it is exceeded."""
     assert simulate(drifting(0.9)).violations == []
     rules = {violation.rule.partition("/")[0] for violation in simulate(drifting(0.2)).violations}
     assert rules >= {"lease", "read", "linearizability"}

@@ -1,7 +1,7 @@
-"""The write-ahead log: what comes back after a kill, a power cut at any step, a torn tail, a damaged byte, a failed write.
+"""The write-ahead log: recovery after a kill, a power cut at any step, a torn tail, a damaged byte or a failed write.
 
-The records here are rounds 1, 2, 3, …, and a checkpoint of round n stands for all rounds up to n: so what was recovered
-is right if it is a gapless run that ends at or behind what was durable.
+The records are rounds 1, 2, 3, …, and a checkpoint of round n replaces all rounds up to n. A recovery is therefore correct
+if it is a sequence without gaps that ends at or after the last durable round.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def opened(disk: SimulatedDisk) -> Log:
 
 
 def sync(log: Log, disk: SimulatedDisk) -> int | None:
-    """One group commit, from begin to end; one more for records that had to wait for the sync of a cut."""
+    """Run one group commit, and another for records that had to wait for the sync of a truncation."""
     log.flush()
     log.begin_sync()
     disk.end_sync()
@@ -49,8 +49,8 @@ def sync(log: Log, disk: SimulatedDisk) -> int | None:
 
 
 def test_truncated_tail_never_follows_new_records() -> None:
-    """A power cut may undo a truncation that was not synced, although bytes appended after it are kept. Then an old
-    record stands behind the new one: it is intact, but the votes that its commit index relies on are gone."""
+    """A power cut may undo an unsynced truncation, although bytes appended after it are kept. An old record then follows
+    the new one. It is intact, but the votes that its commit index relies on are gone."""
     disk = SimulatedDisk()
     log = opened(disk)
     log.append(RoundRecord(1))
@@ -70,8 +70,8 @@ def test_truncated_tail_never_follows_new_records() -> None:
 
 
 def test_truncation_before_a_kill_and_first_sync_stays_safe() -> None:
-    """As above, if the process that truncated the log was killed before its first sync: the next one finds nothing
-    to cut, and must sync all the same."""
+    """The process that truncated the log is killed before its first sync. The next one finds nothing to truncate, but must
+    still sync."""
     disk = SimulatedDisk()
     log = opened(disk)
     log.append(RoundRecord(1))
@@ -133,7 +133,7 @@ def test_appended_records_are_recovered() -> None:
     assert Log(disk).recover() == (EMPTY_CHECKPOINT, RECORDS)
 
 
-def test_synced_records_survive_power_cuts_and_flushed_ones_kills() -> None:
+def test_synced_records_survive_power_cuts_and_flushed_records_survive_kills() -> None:
     for power_lost, survivors in ((True, 1), (False, 2)):
         disk = SimulatedDisk()
         log = opened(disk)
@@ -147,7 +147,7 @@ def test_synced_records_survive_power_cuts_and_flushed_ones_kills() -> None:
         assert rounds(Log(disk).recover()) == (0, survivors)
 
 
-def test_what_was_appended_while_a_sync_ran_is_not_durable_when_it_ends() -> None:
+def test_sync_does_not_cover_records_appended_while_it_runs() -> None:
     disk = SimulatedDisk()
     log = opened(disk)
     log.append(RoundRecord(1))
@@ -164,8 +164,8 @@ def test_what_was_appended_while_a_sync_ran_is_not_durable_when_it_ends() -> Non
     assert rounds(Log(disk).recover()) == (0, 1)
 
 
-def test_what_recovery_reads_is_not_durable_before_a_sync() -> None:
-    """It may have stood in the page cache only, and so may the names of the files."""
+def test_recovered_records_are_not_durable_before_a_sync() -> None:
+    """The data may have been only in the page cache, and so may the file names."""
     disk = SimulatedDisk()
     log = opened(disk)
     assert log.durable < log.end + 1 and log.wants_sync
@@ -201,7 +201,8 @@ def test_offsets_continue_over_restarts_and_segments() -> None:
 
 
 def written(groups: list[int]) -> tuple[SimulatedDisk, list[int], list[int]]:
-    """A log of rounds, synced after each group: (disk, offsets of records and end, durable offset each bears)."""
+    """A log of rounds, synced after each group. Returns (disk, offsets of the records and the end, durable offset in each
+    record)."""
     disk = SimulatedDisk()
     log = opened(disk)
     offsets, known = [], []
@@ -217,8 +218,8 @@ def written(groups: list[int]) -> tuple[SimulatedDisk, list[int], list[int]]:
 
 
 @given(groups=st.lists(st.integers(1, 4), min_size=1, max_size=6), data=st.data())
-def test_a_log_that_ends_anywhere_is_a_torn_tail_or_corruption(groups: list[int], data: st.DataObject) -> None:
-    """Cut at any byte: the records before it come back, or, if one of them tells that more was durable, nothing does."""
+def test_log_truncated_at_any_byte_is_a_torn_tail_or_corruption(groups: list[int], data: st.DataObject) -> None:
+    """After a truncation at any byte, the earlier records are recovered, unless one of them shows that more was durable."""
     disk, offsets, known = written(groups)
     file = disk.files["log-00000000"]
     at = data.draw(st.integers(0, len(file.data)), label="cut at")
@@ -238,8 +239,8 @@ def test_a_log_that_ends_anywhere_is_a_torn_tail_or_corruption(groups: list[int]
     bits=st.integers(1, 255),
 )
 def test_a_damaged_byte_is_a_torn_tail_or_corruption(groups: list[int], data: st.DataObject, bits: int) -> None:
-    """Damage below an offset that another record tells durable stops the agent; above all such offsets it is cut, whatever
-    follows."""
+    """Damage below an offset that another record shows as durable stops the agent. Above all such offsets, the log is
+    truncated."""
     disk, offsets, known = written(groups)
     file = disk.files["log-00000000"]
     at = data.draw(st.integers(0, len(file.data) - 1), label="damage at")
@@ -254,7 +255,7 @@ def test_a_damaged_byte_is_a_torn_tail_or_corruption(groups: list[int], data: st
 
 
 @given(st.binary(max_size=200), st.integers(1, 5))
-def test_garbage_behind_the_last_record_is_cut(garbage: bytes, count: int) -> None:
+def test_garbage_after_the_last_record_is_truncated(garbage: bytes, count: int) -> None:
     disk, _, _ = written([count])
     disk.files["log-00000000"].data += garbage
     log = Log(disk)
@@ -265,8 +266,8 @@ def test_garbage_behind_the_last_record_is_cut(garbage: bytes, count: int) -> No
     assert rounds(Log(disk).recover()) == (0, count + 1)
 
 
-def test_a_record_in_the_wrong_place_is_not_taken_for_a_good_one() -> None:
-    """A stale block with a valid checksum: its own offset gives it away."""
+def test_record_at_the_wrong_offset_is_rejected() -> None:
+    """A stale block with a valid checksum is detected by its offset."""
     disk, offsets, _ = written([3])
     file = disk.files["log-00000000"]
     file.data[offsets[2] :] = file.data[offsets[1] : offsets[2]]
@@ -299,7 +300,7 @@ def test_a_damaged_checkpoint_is_corruption(data: st.DataObject) -> None:
         Log(disk).recover()
 
 
-def test_a_tail_torn_in_the_old_segment_takes_the_new_one_with_it() -> None:
+def test_torn_tail_in_the_old_segment_discards_the_new_segment() -> None:
     """The new segment's records follow bytes that never became durable."""
     disk, _, _ = written([2])
     log = opened(disk)
@@ -346,10 +347,8 @@ class Stopping:
 
 
 def life(disk: SimulatedDisk, steps: int, seen: dict[str, int], make_log: type[Log] = Log) -> bool:
-    """Recover, append and take checkpoints until the process dies; True if it came to the end alive.
-
-    ``seen``: the last round that was durable, and the last that was appended, in any life.
-    """
+    """Recover, append and take checkpoints until the process dies; returns True if it survived. ``seen`` holds the last
+    durable round and the last appended round of any incarnation."""
     files: Any = Stopping(disk, steps)
     log = make_log(files)
     offsets: dict[int, int] = {}
@@ -397,10 +396,8 @@ def test_crash_test_has_enough_steps() -> None:
 
 
 def crash_everywhere(first: str, second: str, make_log: type[Log] = Log) -> None:
-    """A crash at any step, a second one at some steps of the life after it, and a whole life after that.
-
-    ``first``, ``second``: how they crash: a mode of a power cut, or "killed".
-    """
+    """Crash at any step, again at some steps of the next incarnation, and then run a whole incarnation. ``first`` and
+    ``second`` are the modes of the two power cuts, or "killed"."""
     draws = (0.0, 0.34, 0.67, 0.999) if {"torn", "garbled"} & {first, second} else (0.0,)
     for steps in STEPS:
         for again in (0, 1, 2, 3, 5, 8, 1000):
@@ -450,7 +447,7 @@ def test_crash_test_detects_a_wrong_checkpoint_order(wrong: type[Log]) -> None:
         crash_everywhere("killed", "lost", wrong)
 
 
-def test_old_segments_go_when_a_checkpoint_is_durable() -> None:
+def test_old_segments_are_deleted_when_a_checkpoint_is_durable() -> None:
     disk = SimulatedDisk()
     life(disk, 1000, {"durable": 0, "appended": 0})
     assert len([name for name in disk.names() if name.startswith("log")]) <= 2
@@ -483,7 +480,7 @@ def test_a_failed_append_stops_the_agent_and_the_rest_is_readable() -> None:
 
 
 def test_a_failed_sync_is_never_retried() -> None:
-    """Its bytes count as lost: what was durable stays so, nothing more, and the agent has to stop."""
+    """The bytes of a failed sync count as lost, and the agent must stop."""
     disk, offsets, _ = written([2])
     log = opened(disk)
     sync(log, disk)
@@ -555,7 +552,7 @@ def test_a_checkpoint_that_cannot_be_written_is_given_up_and_nothing_is_lost(kin
     assert rounds(Log(disk).recover()) == (0, 3)
 
 
-def test_a_later_checkpoint_succeeds_when_there_is_room_again() -> None:
+def test_checkpoint_succeeds_once_the_disk_has_space_again() -> None:
     disk = SimulatedDisk()
     log = opened(disk)
     log.append(RoundRecord(1))

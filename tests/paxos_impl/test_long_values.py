@@ -57,7 +57,7 @@ def first_slots(cluster: Any) -> list[int]:
     return [slot for _, kind, _, slot, _, _ in cluster.trace if kind == "prepare"]
 
 
-def test_phase_1_leaves_out_what_learners_have_until_they_lose_it(classic: Any) -> None:
+def test_phase_1_skips_applied_slots_until_the_learners_lose_them(classic: Any) -> None:
     classic.kill(0)
     classic.pass_time(10 * ELECTION_NS)
     assert first_slots(classic) == [22]
@@ -83,7 +83,7 @@ def test_a_classic_leader_sends_as_many_pages_as_a_learner_waits_for(classic: An
     assert len(classic.under_way(kind=Learn)) == classic.configs[0].pages_at_once > 1
 
 
-def test_a_checkpoint_of_nothing_but_votes_goes_in_pieces(client: int) -> None:
+def test_large_checkpoint_of_only_votes_is_written_in_pieces(client: int) -> None:
     checkpoint = replace(EMPTY_CHECKPOINT, votes=tuple((slot, (1, 0), (write(client),)) for slot in range(1, 41)))
     pieces = list(frame_in_pieces(checkpoint))
     assert is_large(checkpoint) and max(map(len, pieces)) < 2 * PIECE_BYTES

@@ -1,4 +1,4 @@
-"""Marker: how a node notices that it has forgotten something, and what it does then."""
+"""The marker: how a node detects that it has lost durable data, and what it does then."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def opened(disk: SimulatedDisk, incarnation: int, end: int = 0) -> Marker:
     return marker
 
 
-def test_new_disk_has_no_lost_memory() -> None:
+def test_new_disk_is_not_mistaken_for_a_lost_one() -> None:
     disk = SimulatedDisk()
     disk.found()
     assert opened(disk, 1).forgot == ""
@@ -41,7 +41,7 @@ def test_the_log_of_an_earlier_release_gets_a_marker() -> None:
 
 
 @pytest.mark.parametrize(("end", "forgot"), [(299, True), (300, False), (301, False)])
-def test_log_shorter_than_the_marker_is_lost_memory(end: int, forgot: bool) -> None:
+def test_log_shorter_than_the_marker_counts_as_data_loss(end: int, forgot: bool) -> None:
     disk = SimulatedDisk()
     disk.found()
     marker = opened(disk, 1)
@@ -59,7 +59,7 @@ def test_damaged_marker_line_is_ignored(tail: bytes) -> None:
     assert opened(disk, 2, 300).durable == 300
 
 
-def test_the_file_does_not_grow_forever() -> None:
+def test_marker_file_size_is_bounded() -> None:
     disk = SimulatedDisk()
     disk.found()
     marker = opened(disk, 1)
@@ -99,7 +99,7 @@ def test_a_replica_that_lost_its_disk_abstains_and_the_others_continue(hand_clus
     assert cluster.violations == []
 
 
-def test_replica_without_memory_answers_no_protocol_messages(hand_cluster: Any, client: int) -> None:
+def test_replica_that_lost_its_disk_answers_no_protocol_messages(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(founded=True)
     cluster.start()
     cluster.elect(0)

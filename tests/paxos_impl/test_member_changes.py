@@ -1,4 +1,4 @@
-"""Members that are added, removed and replaced: by the decrees alone, and in a cluster moved by hand."""
+"""Adding, removing and replacing members: first the decrees alone, then in a cluster that is driven by hand."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from harness.paxos.oracles.electorate import Electorate
 from nemesis.plan import Cluster
 from paxos_impl.members import Change, Members
 from paxos_impl.messages import ChangeMembers, Command, MembersReply, PreVote, PreVoteReply
-from paxos_impl.operator import Operator, Wish
+from paxos_impl.operator import ChangeRequest, Operator
 
 HEARTBEAT_NS, ELECTION_NS = 20_000_000, 100_000_000
 
 
-def test_one_node_takes_the_place_of_another_a_window_later() -> None:
+def test_replacement_takes_effect_a_window_later() -> None:
     members = Members((0, 1, 2), window=4)
     decree = Change(add=3, since=0, remove=2, of=0).decree(client=7, seq=1)
     assert (decree.key, Change.read(decree)) == ("+3 -2", Change(3, 0, 2, 0))
@@ -29,7 +29,7 @@ def test_one_node_takes_the_place_of_another_a_window_later() -> None:
     assert members.obey(14, early)
 
 
-def test_the_last_member_stays() -> None:
+def test_last_member_cannot_be_removed() -> None:
     members = Members((0,), window=1)
     assert not members.obey(1, Change(-1, 0, 0, 0).decree(7, 1))
 
@@ -42,7 +42,7 @@ CHANGES = st.tuples(st.integers(1, 6), NODES, NODES, st.booleans(), st.integers(
 @settings(max_examples=200, deadline=None, derandomize=True)
 @given(st.integers(1, 6), st.lists(st.one_of(CHANGES, st.tuples(st.integers(1, 6), st.integers(0, 5))), max_size=12))
 def test_agents_and_oracles_derive_the_same_members(window: int, decrees: list[tuple[Any, ...]]) -> None:
-    """Two pieces of code for the same rules; and what is kept of the past stays small."""
+    """Agents and oracles implement the same rules separately. The kept history also stays small."""
     members, electorate = Members((0, 1, 2), window), Electorate(frozenset((0, 1, 2)), 2, window)
     slot = 0
     for number, (later, node, *rest) in enumerate(decrees, 1):
@@ -62,10 +62,10 @@ def test_agents_and_oracles_derive_the_same_members(window: int, decrees: list[t
 
 
 def ask(cluster: Any, leader: int, client: int, add: int = -1, remove: int = -1) -> MembersReply:
-    """An operator asks until the change is in force, or for half a second. Then the others hear of it."""
+    """Repeat an operator's request until the change is in force, or for half a second. Then let the other nodes learn it."""
     operator = Operator(client, [leader], retry_ns=ELECTION_NS, pause_ns=HEARTBEAT_NS)
-    wish = Wish(add, remove)
-    operator.want(wish, cluster.now_ns)
+    change = ChangeRequest(add, remove)
+    operator.request(change, cluster.now_ns)
     answers: list[MembersReply] = []
     for _ in range(25):
         for target, message in operator.outbox:
@@ -76,7 +76,7 @@ def ask(cluster: Any, leader: int, client: int, add: int = -1, remove: int = -1)
             answers.append(cluster.operator_replies.pop(0))
             operator.on_reply(leader, answers[-1], cluster.now_ns)
         cluster.pass_time(HEARTBEAT_NS)
-        if wish.ended:
+        if change.ended:
             cluster.pass_time(2 * HEARTBEAT_NS)
             break
         operator.on_time(cluster.now_ns)
@@ -85,7 +85,7 @@ def ask(cluster: Any, leader: int, client: int, add: int = -1, remove: int = -1)
 
 @pytest.fixture
 def grown(hand_cluster: Any) -> Any:
-    """Replica 0 leads 1 and 2; 3 and 4 are no members."""
+    """Replica 0 leads 1 and 2; 3 and 4 are not members."""
     cluster = hand_cluster(Cluster(nodes=3, spares=2), founded=True, by_decree=True, window=4)
     cluster.start()
     cluster.elect(0)
@@ -129,7 +129,7 @@ def test_invalid_change_is_refused(grown: Any, client: int, add: int, remove: in
     assert ask(grown, 0, client, add, remove).status == "malformed"
 
 
-def test_a_leader_that_is_removed_steps_down_and_leaves_the_others_alone(grown: Any, client: int) -> None:
+def test_removed_leader_steps_down_and_does_not_campaign(grown: Any, client: int) -> None:
     ask(grown, 0, client, remove=0)
     assert grown.agent(0).proposer.leadership.state == "following"
     assert grown.agent(1).learner.chosen.learned == grown.agent(0).learner.chosen.learned, (
@@ -175,7 +175,7 @@ def test_a_late_copy_of_a_request_changes_nothing(grown: Any, client: int) -> No
 
 def test_operator_retries_the_next_server_and_follows_redirects() -> None:
     operator = Operator(7, [0, 1, 2], retry_ns=10, pause_ns=2)
-    operator.want(Wish(add=3), now_ns=0)
+    operator.request(ChangeRequest(add=3), now_ns=0)
     operator.on_time(10)
     assert [target for target, _ in operator.outbox] == [0, 1]
     operator.on_reply(1, MembersReply(7, 1, "not_leader", leader=2), 11)
@@ -184,7 +184,7 @@ def test_operator_retries_the_next_server_and_follows_redirects() -> None:
     operator.on_time(14)
     assert [(target, message.of) for target, message in operator.outbox[2:]] == [(2, -1), (2, 5)]
     operator.on_reply(2, MembersReply(7, 1, "ok", of=9), 15)
-    assert (operator.deadline_ns, len(operator.wishes)) == (None, 0)
+    assert (operator.deadline_ns, len(operator.pending)) == (None, 0)
 
 
 def apart(some: tuple[int, ...], others: tuple[int, ...]) -> set[tuple[int, int]]:
@@ -193,7 +193,8 @@ def apart(some: tuple[int, ...], others: tuple[int, ...]) -> set[tuple[int, int]
 
 @pytest.mark.parametrize("rejoins", [False, True])
 def test_node_that_forgot_a_later_leader_confirms_no_read(hand_cluster: Any, client: int, rejoins: bool) -> None:
-    """With an empty disk it knows the founders only, and takes itself for no member. As a new member it has no promise."""
+    """With an empty disk, the node knows only the founders and believes that it is not a member. It has lost its promise
+    too."""
     cluster = hand_cluster(Cluster(nodes=3, spares=1), founded=True, by_decree=True, window=4, reads="index")
     cluster.start()
     cluster.elect(0)
@@ -239,7 +240,7 @@ def test_the_only_member_is_replaced_though_its_successor_misses_the_decree(
 
 
 def test_a_read_that_waits_through_a_change_is_confirmed_by_the_new_members(hand_cluster: Any, client: int) -> None:
-    """Otherwise it would wait for ever, and all later reads behind it."""
+    """Otherwise the read would wait forever, and block all later reads."""
     cluster = hand_cluster(Cluster(nodes=2, spares=1), founded=True, by_decree=True, window=1, reads="index")
     cluster.start()
     cluster.elect(0)
@@ -280,7 +281,7 @@ def test_a_spare_that_lost_its_disk_is_not_added_if_its_vote_is_needed_at_once(
     assert ask(grown, 0, client + 2, add=3, remove=2).status == "ok"
 
 
-def test_new_members_of_an_idle_cluster_need_no_old_one_after_a_restart(grown: Any, client: int) -> None:
+def test_new_members_of_an_idle_cluster_restart_without_the_old_ones(grown: Any, client: int) -> None:
     assert ask(grown, 0, client, add=3, remove=2).status == "ok"
     grown.kill(0, 1, 2, 3, 4)
     grown.start(1, 3)
@@ -288,7 +289,7 @@ def test_new_members_of_an_idle_cluster_need_no_old_one_after_a_restart(grown: A
     assert grown.violations == []
 
 
-def test_a_leader_that_has_just_dropped_its_state_says_nothing_about_members(grown: Any, client: int) -> None:
+def test_leader_with_a_discarded_state_refuses_membership_requests(grown: Any, client: int) -> None:
     assert ask(grown, 0, client, add=3).status == "ok"
     grown.agent(0).learner.checksums.on_damaged(1, [1, 2])
     assert grown.agent(0).proposer.changes.change_members(ChangeMembers(client, 2, remove=3))[0] == "not_leader"
@@ -298,10 +299,10 @@ def test_opposite_requests_of_two_operators_are_served_in_turn(grown: Any, clien
     grown.inject((client >> 32, 0, 0, ChangeMembers(client, 1, remove=2, of=0)))
     waiting = {client: {"remove": 2}, client + 1: {"add": 2}}
     for _ in range(12):
-        for operator, wish in sorted(waiting.items(), reverse=True):
+        for operator, change in sorted(waiting.items(), reverse=True):
             grown.quiet()
             grown.inject(
-                (client >> 32, 0, 0, ChangeMembers(operator, 1, of=grown.agent(0).members().last_change, **wish))
+                (client >> 32, 0, 0, ChangeMembers(operator, 1, of=grown.agent(0).members().last_change, **change))
             )
             grown.quiet()
             if grown.operator_replies[-1].status == "ok":

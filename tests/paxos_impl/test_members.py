@@ -1,4 +1,4 @@
-"""Members: a node that lost its memory comes back as a new one, and what its old self promised counts for nobody."""
+"""A node that lost its disk rejoins as a new member, and its earlier promises do not count."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_a_decree_is_in_force_a_window_later() -> None:
     assert not members.admit(11, 5, 8), "it never was one"
 
 
-def test_memberships_that_are_over_are_not_kept() -> None:
+def test_ended_memberships_are_dropped() -> None:
     members = Members((0, 1, 2), window=2)
     for slot in range(10, 100, 10):
         members.admit(slot, 1, slot)
@@ -76,7 +76,7 @@ def test_readmitted_node_reports_no_earlier_slot_as_free(hand_cluster: Any, clie
 
 
 class VotesAgain(Acceptor):
-    """As Paxos Made Live has it for a single slot: when the node has seen one round from beginning to end, it votes again."""
+    """The rule of Paxos Made Live for a single slot: the node votes again once it has observed one complete round."""
 
     seen = 0
 
@@ -92,7 +92,7 @@ def paused_candidate(hand_cluster: Any, client: int, **settings: Any) -> Any:
     cluster.elect(3)
     session = cluster.open(3, client)
     cluster.pass_time(HEARTBEAT_NS)
-    # The candidate has its pre-votes and asks for promises. Only replica 1 and itself get the question now.
+    # The candidate has its pre-votes and asks for promises. Only replica 1 and the candidate get the Prepare now.
     cluster.agent(0).proposer.begin_phase_1()
     cluster.sync(0)
     (late,) = cluster.under_way(kind=Prepare, target=2)
@@ -114,7 +114,7 @@ def paused_candidate(hand_cluster: Any, client: int, **settings: Any) -> Any:
     cluster.request(3, Command(client, 3, session, "write", "k", "chosen"))
     cluster.quiet()
     assert cluster.agent(3).learner.machine.store.data["k"] == "chosen"
-    # The candidate goes on. It reaches replicas 1 and 2.
+    # The candidate continues. It reaches replicas 1 and 2.
     cluster.cut = {(one, other) for one in (3, 4) for other in (0, 1, 2)}
     cluster.cut |= {(other, one) for one, other in cluster.cut}
     cluster.inject(late)
@@ -132,7 +132,7 @@ def test_paused_candidate_cannot_use_a_promise_from_before_a_disk_loss(hand_clus
     assert cluster.violations == []
 
 
-def test_to_vote_again_after_one_observed_round_is_not_safe(hand_cluster: Any, client: int) -> None:
+def test_rejoining_after_one_observed_round_is_unsafe(hand_cluster: Any, client: int) -> None:
     """The candidate still has the old promise, so it takes the slot for free and gets the vote of the same replica."""
     parts = replace(CORRECT, acceptor=VotesAgain)
     cluster = paused_candidate(hand_cluster, client, parts=parts)

@@ -25,12 +25,12 @@ commands = st.builds(
 values = st.lists(commands, max_size=5).map(tuple)
 
 
-def test_the_sentinel_sorts_below_every_ballot() -> None:
+def test_no_ballot_sentinel_sorts_below_every_ballot() -> None:
     assert NO_BALLOT < (0, 0) < (0, 1) < (1, 0)
 
 
 @given(st.lists(values, max_size=4).map(tuple))
-def test_messages_survive_the_wire(many: tuple[messages.Value, ...]) -> None:
+def test_messages_round_trip_through_encoding(many: tuple[messages.Value, ...]) -> None:
     envelope = Envelope(1, 2, 3, Learn(1, many, 9))
     assert decode(encode(envelope)) == envelope
 
@@ -50,5 +50,5 @@ def test_messages_cannot_change_in_flight() -> None:
         Learn(1, (), 9).slot = 2  # type: ignore[misc]
 
 
-def test_a_client_id_names_its_address() -> None:
+def test_client_id_contains_its_address() -> None:
     assert client_address(1234 << 32 | 99) == 1234

@@ -10,7 +10,7 @@ import pytest
 from harness.checkers.model import KeyValueModel
 from paxos_impl.kv import KeyValueStore, problem_with
 from paxos_impl.messages import Command
-from paxos_impl.multi_op import MOST_PARTS, OPERATIONS, TESTS
+from paxos_impl.multi_op import MAX_PARTS, OPERATIONS, TESTS
 
 
 def multi(guard: list[Any], then: list[Any], otherwise: list[Any] | None = None) -> Command:
@@ -26,7 +26,7 @@ def test_the_guard_chooses_one_of_two_lists() -> None:
     assert store.execute(take) == [False, [2]]
 
 
-def test_absence_presence_and_a_value_can_be_tested() -> None:
+def test_guard_can_test_absence_presence_and_value() -> None:
     store = KeyValueStore()
     for guard, held in (
         (["is", "x", None], True),
@@ -55,7 +55,7 @@ def test_an_answer_does_not_change_when_the_list_grows() -> None:
         ([], [[["add", "x", 1.5]], []], "the value of add"),
         ([], [[["add", "x", 1 << 60]], []], "the value of add"),
         ([], [[["write", "x", ["a"]]], []], "the value of write"),
-        ([], [[["read", "x", None]] * (MOST_PARTS + 1), []], "at most 64"),
+        ([], [[["read", "x", None]] * (MAX_PARTS + 1), []], "at most 64"),
         ([], [[["write", "x", "a" * 40_000], ["write", "y", "a" * 40_000]], []], "at most 65536"),
     ],
 )

@@ -1,4 +1,4 @@
-"""Proposer: phase 1 in pages, which value it may propose, what counts as chosen, what it repeats and what it refuses."""
+"""The proposer: phase 1 in pages, the choice of value, counting votes, retransmission and refusals."""
 
 from __future__ import annotations
 
@@ -47,10 +47,9 @@ def test_promise_counts_when_its_pages_cover_every_slot() -> None:
     assert sorted(book.votes) == [5, 7, 8, 9]
 
 
-def test_pages_of_two_answers_never_hide_a_slot() -> None:
-    """Asked again, an acceptor that has cut its log meanwhile splits its promise into other pages: here slots 11 to
-    20 are still missing. Once pages were counted instead of joined by slot; votes were overlooked, and no-ops
-    proposed over chosen values."""
+def test_mixed_pages_of_two_promises_leave_no_slot_uncovered() -> None:
+    """An acceptor that has compacted its log splits its second answer into different pages; slots 11 to 20 are still
+    missing. Regression: pages were counted instead of joined by slot, so no-ops were proposed over chosen values."""
     book = PromiseBook()
     book.add(0, page(1, list(range(1, 11)), last=False))
     book.add(0, page(21, list(range(21, 26)), last=True, floor=10))
@@ -60,7 +59,7 @@ def test_pages_of_two_answers_never_hide_a_slot() -> None:
     assert sorted(book.votes) == list(range(1, 26))
 
 
-def test_repeated_pages_add_nothing() -> None:
+def test_duplicate_promise_pages_are_ignored() -> None:
     book = PromiseBook()
     for _ in range(3):
         book.add(0, page(1, [1], last=False))
@@ -74,7 +73,7 @@ def test_repeated_pages_add_nothing() -> None:
     arrivals=st.lists(st.integers(0, 1000), max_size=30),
 )
 def test_a_complete_promise_reports_every_vote(cuts: list[list[int]], arrivals: list[int]) -> None:
-    """Several answers, each cut into pages elsewhere, arrive in any order, some not at all."""
+    """Several answers with different page boundaries arrive in any order, and some pages are lost."""
     voted = list(range(1, 31, 2))
     pages = []
     for cut in cuts:
@@ -140,8 +139,8 @@ def test_window_limits_open_slots_and_waiting_commands_share_the_next(hand_clust
     assert cluster.agent(0).applied_slot() == 4
 
 
-def test_a_late_accept_of_a_cut_slot_does_not_depose_the_leader(hand_cluster: Any, client: int) -> None:
-    """A late copy of an Accept meets a slot that was cut since. Once the answer made a healthy leader step down."""
+def test_late_accept_for_a_compacted_slot_does_not_depose_the_leader(hand_cluster: Any, client: int) -> None:
+    """A late copy of an Accept is for a slot that is now compacted. Regression: the reply made a healthy leader step down."""
     cluster = hand_cluster(snapshot_every=2, keep_slots=0)
     cluster.start()
     cluster.elect(0)
@@ -157,9 +156,9 @@ def test_a_late_accept_of_a_cut_slot_does_not_depose_the_leader(hand_cluster: An
     assert cluster.agent(0).proposer.leadership.state == "leading"
 
 
-def test_a_leader_that_proposes_in_a_slot_cut_elsewhere_starts_phase_1_again(hand_cluster: Any) -> None:
-    """That an acceptor has cut a slot says that some value was chosen there, not that it was this leader's. Once a
-    deposed leader took its own value for the chosen one and spread it."""
+def test_leader_repeats_phase_1_after_proposing_in_a_compacted_slot(hand_cluster: Any) -> None:
+    """A compacted slot has some chosen value, not necessarily this leader's. Regression: a deposed leader took its own
+    value as chosen and spread it."""
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -193,14 +192,14 @@ def test_classic_proposer_leaves_compacted_slots_to_the_learners(hand_cluster: A
     cluster.inject(told[told_by])
     assert proposer.leadership.state == "leading"
     assert list(proposer.slots.proposals) == [first + 2] and proposer.slots.commit == first + 1
-    assert set(proposer.requests.in_progress) == {client + 2}  # what the others asked for may be asked again
-    assert not set(proposer.learners.decided) & {first, first + 1}  # whose values they are it cannot tell
+    assert set(proposer.requests.in_progress) == {client + 2}  # the other clients may retry
+    assert not set(proposer.learners.decided) & {first, first + 1}  # it does not know which values were chosen
     cluster.inject((2, 1, 0, Truncated(proposer.leadership.ballot, first + 9)))
     assert proposer.slots.next_slot == first + 10 and not proposer.slots.proposals
 
 
-def test_alternating_retries_of_two_commands_add_nothing(hand_cluster: Any, client: int) -> None:
-    """The later one is the one that its client waits for; a new leader learns of them by their next retries."""
+def test_alternating_retries_of_two_commands_are_not_queued_again(hand_cluster: Any, client: int) -> None:
+    """The client waits for the later command. A new leader learns of both from their next retries."""
     cluster = hand_cluster(Cluster(deployment="classic", proposers=1, acceptors=3, learners=1))
     cluster.start()
     cluster.elect(0)
@@ -251,7 +250,7 @@ def test_classic_proposers_log_is_bounded_and_keeps_its_round(hand_cluster: Any)
 
 
 def test_no_slot_is_further_than_the_window_from_the_first_open_one(hand_cluster: Any, client: int) -> None:
-    """Paxos Made Simple, section 3. Once chosen slots behind a lost Accept made room for ever more of them."""
+    """Paxos Made Simple, section 3. Regression: chosen slots after a lost Accept made room for ever more slots."""
     cluster = hand_cluster(window=4)
     cluster.start()
     cluster.elect(0)
@@ -302,7 +301,7 @@ def test_promise_is_sent_a_few_pages_at_a_time(hand_cluster: Any) -> None:
 
 
 def test_next_ballot_reuses_the_last_ballots_pages(hand_cluster: Any) -> None:
-    """Once each ballot began with nothing, and none came to its end within an election timeout."""
+    """Regression: each ballot started from the first page, and none finished within an election timeout."""
     cluster = slow_phase_1(hand_cluster)
     for _ in range(3):
         cluster.deliver(kind=Prepare)

@@ -30,7 +30,7 @@ def read(cluster: Any, client: int, seq: int, agent: int = 0) -> None:
 
 
 def answers(cluster: Any) -> list[tuple[int, str, Any]]:
-    """What clients have been told."""
+    """The replies to the clients."""
     cluster.deliver(kind=Reply)
     return [(one.seq, one.status, one.result) for one in cluster.replies]
 
@@ -58,7 +58,7 @@ def test_reads_that_wait_share_one_heartbeat(cluster: Any, client: int) -> None:
     )
 
 
-def test_an_answer_to_an_earlier_heartbeat_does_not_count(cluster: Any, client: int) -> None:
+def test_answer_to_an_earlier_heartbeat_does_not_confirm_a_read(cluster: Any, client: int) -> None:
     cluster.fire(0, "heartbeat")
     cluster.deliver(kind=Heartbeat)
     late = cluster.lose(kind=HeartbeatReply)
@@ -69,7 +69,7 @@ def test_an_answer_to_an_earlier_heartbeat_does_not_count(cluster: Any, client: 
     assert answers(cluster) == []
 
 
-def test_votes_for_a_later_value_count(cluster: Any, client: int) -> None:
+def test_votes_for_a_later_proposal_confirm_a_read(cluster: Any, client: int) -> None:
     read(cluster, client, 2)
     cluster.lose(kind=Heartbeat)
     cluster.request(0, Command(client + 1, 0, 0, "open", ""))
@@ -91,7 +91,7 @@ def test_a_deposed_leader_refuses_its_reads(cluster: Any, client: int) -> None:
     assert [one for one in answers(cluster) if one[0] == 2] == [(2, "not_leader", None)]
 
 
-def test_a_new_leader_first_applies_what_others_may_have_answered(cluster: Any, client: int) -> None:
+def test_new_leader_applies_inherited_slots_before_answering_reads(cluster: Any, client: int) -> None:
     """Replica 0 has answered a write that replica 1 has voted for but does not know as chosen."""
     cluster.cut = {(0, 2), (2, 0)}
     cluster.request(0, Command(client, 2, cluster.session, "write", "k", "new"))
@@ -122,7 +122,7 @@ def test_read_waits_for_its_clients_writes(cluster: Any, client: int) -> None:
     assert answers(cluster) == [(2, "ok", None), (3, "ok", "new")]
 
 
-def test_a_repeated_read_adds_nothing_and_a_new_one_replaces_it(cluster: Any, client: int) -> None:
+def test_retried_read_is_ignored_and_a_newer_read_replaces_it(cluster: Any, client: int) -> None:
     for seq in (2, 2, 3, 2):
         read(cluster, client, seq)
     assert len(cluster.agent(0).proposer.read_only.waiting) == 1
@@ -143,7 +143,7 @@ def test_waiting_reads_are_bounded(hand_cluster: Any, client: int) -> None:
     assert answers(cluster) == [(1, "busy", None)]
 
 
-def test_a_read_among_other_operations_takes_a_slot(cluster: Any, client: int) -> None:
+def test_read_inside_a_multi_op_takes_a_slot(cluster: Any, client: int) -> None:
     slots = cluster.agent(0).proposer.slots.next_slot
     cluster.request(0, Command(client, 2, cluster.session, "multi", "", [[["read", "k", None]], []], []))
     cluster.quiet()
@@ -151,7 +151,7 @@ def test_a_read_among_other_operations_takes_a_slot(cluster: Any, client: int) -
     assert cluster.agent(0).proposer.slots.next_slot == slots + 1
 
 
-def test_a_cluster_of_one_answers_at_once(hand_cluster: Any, client: int) -> None:
+def test_single_node_cluster_answers_reads_at_once(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(Cluster(nodes=1), reads="index")
     cluster.start()
     cluster.elect(0)

@@ -1,4 +1,4 @@
-"""Replica: one log for all roles, cut by its own snapshots only."""
+"""A replica has one log for all roles, and compacts it only after its own snapshots."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ HEARTBEAT_NS = 20_000_000
 
 
 def test_a_checkpoint_always_holds_state_and_round(hand_cluster: Any, client: int) -> None:
-    """Others' snapshots must not cut this replica's log: once all had cut, nobody would have the state any more."""
+    """Other nodes' snapshots must not compact this replica's log, or in the end no node would have the state."""
     cluster = hand_cluster(snapshot_every=4, keep_slots=8)
     cluster.start()
     cluster.elect(0)
@@ -26,9 +26,9 @@ def test_a_checkpoint_always_holds_state_and_round(hand_cluster: Any, client: in
                 assert checkpoint.slot > 0 and checkpoint.state and checkpoint.round == 1, (agent, seq)
 
 
-def test_the_state_survives_a_power_cut_of_all_after_every_command(hand_cluster: Any, client: int) -> None:
-    """Once a replica cut its log where the leader's snapshots were durable, and its checkpoint held neither state
-    nor round: a power cut of all nodes lost every acknowledged write."""
+def test_state_survives_a_cluster_wide_power_cut_after_every_command(hand_cluster: Any, client: int) -> None:
+    """Regression: a replica compacted its log at the leader's durable snapshots, with neither state nor round in its
+    checkpoint. A power cut of all nodes then lost every acknowledged write."""
     for commands in range(1, 13):
         cluster = hand_cluster(snapshot_every=3, keep_slots=6)
         cluster.start()

@@ -1,4 +1,4 @@
-"""docs/reference/protocol.md is what the docstrings say now."""
+"""The rules and citations that docs/reference/protocol.md takes from the docstrings."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from paxos_impl.acceptor import Acceptor
 from paxos_impl.rules import rule_classes, rules_of, source_of
 
 
-def test_the_rules_of_the_papers_are_there_with_their_sections() -> None:
+def test_rules_page_cites_paper_sections() -> None:
     found = {rule.name: rule for class_ in rule_classes() for rule in rules_of(class_)}
     for name in ("may_promise", "may_accept", "raise_promise"):
         assert found[f"Acceptor.{name}"].source.startswith("Paxos Made Simple, section 2.2")
@@ -14,11 +14,11 @@ def test_the_rules_of_the_papers_are_there_with_their_sections() -> None:
         assert found[name].text and found[name].source
 
 
-def test_events_are_no_rules() -> None:
+def test_event_handlers_are_not_listed_as_rules() -> None:
     assert not {"receive", "start", "flush", "recover"} & {rule.name.partition(".")[2] for rule in rules_of(Acceptor)}
 
 
-def test_citations_are_found_and_written_out() -> None:
+def test_citations_are_found_and_abbreviations_expanded() -> None:
     assert source_of("Ordered (PTP section 2.1, B1).") == "The Part-Time Parliament section 2.1, B1"
     assert source_of("Rules (Paxos Made Simple, sections 2.2 to 3; PML, section 5.5)") == (
         "Paxos Made Simple, sections 2.2 to 3; Paxos Made Live, section 5.5"

@@ -88,7 +88,7 @@ def test_sessions_are_part_of_the_snapshot_in_order_of_use() -> None:
     assert append(other, 2, two, 1).how == EXPIRED
 
 
-def test_a_remembered_result_stays_as_it_was() -> None:
+def test_stored_result_does_not_change_with_the_store() -> None:
     """A failed compare-and-set on a list saw the list of that moment; a replica restored from a snapshot answers the same."""
     state, other = machine(), machine()
     session = open_(state, 7, 1)
@@ -104,7 +104,7 @@ def test_a_remembered_result_stays_as_it_was() -> None:
     assert state.image(3, 0) == other.image(3, 0)
 
 
-def test_what_a_read_returned_is_not_kept_and_a_repeated_read_is_read_again() -> None:
+def test_read_results_are_not_stored_and_retries_read_again() -> None:
     """Four thousand clients that each had read one list made a snapshot of 68 MB out of 60 kB."""
     state = machine()
     writer, reader = open_(state, 7, 1), open_(state, 8, 2)
@@ -147,7 +147,7 @@ def test_refused_command_is_not_executed_when_its_epoch_begins() -> None:
     assert "k" not in state.store.data
 
 
-def test_idle_sessions_do_not_keep_what_their_transactions_read() -> None:
+def test_idle_sessions_drop_large_transaction_results() -> None:
     state = machine(most=1000)
     state.store.data["k"] = "x" * 60_000
     write = Command(1000, 1, open_(state, 1000, 1), "write", "other", "v")

@@ -1,6 +1,6 @@
-"""The shortest schedules that break a careless Paxos: here they are harmless.
+"""The shortest schedules that break a careless Paxos are harmless here.
 
-Each is moved by hand, message by message, so that a failure shows the very message that breaks the rule.
+Each is driven by hand, so that a failure shows the exact message that breaks the rule.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ def test_the_leader_retries_an_undecided_slot_with_the_same_value_and_ballot(han
     assert cluster.agent(0).applied_slot() == 1
 
 
-def test_a_clients_retry_of_an_undecided_command_adds_nothing(hand_cluster: Any, client: int) -> None:
+def test_retry_of_an_undecided_command_is_not_proposed_again(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -82,10 +82,8 @@ def test_a_clients_retry_of_an_undecided_command_adds_nothing(hand_cluster: Any,
 
 
 @pytest.mark.parametrize("shape", [Cluster(), CLASSIC], ids=["collapsed", "classic"])
-def test_a_learner_can_tell_that_it_misses_the_last_value_and_gets_it(
-    hand_cluster: Any, client: int, shape: Cluster
-) -> None:
-    """No later message would tell: nothing is proposed any more. The commit index of a heartbeat does."""
+def test_learner_notices_and_fetches_a_missing_last_value(hand_cluster: Any, client: int, shape: Cluster) -> None:
+    """Nothing more is proposed, so only the commit index of a heartbeat reveals the missing value."""
     cluster = hand_cluster(shape)
     cluster.start()
     cluster.elect(0)
@@ -105,7 +103,7 @@ def test_a_learner_can_tell_that_it_misses_the_last_value_and_gets_it(
     assert cluster.agent(last).applied_slot() == 1
 
 
-def test_catching_up_is_asked_for_at_a_limited_rate(hand_cluster: Any) -> None:
+def test_catch_up_requests_are_rate_limited(hand_cluster: Any) -> None:
     cluster = hand_cluster()
     cluster.start()
     for beat in range(50):
@@ -122,7 +120,7 @@ def test_catching_up_is_asked_for_at_a_limited_rate(hand_cluster: Any) -> None:
     assert {target for _, target in asked} == {0, 1}
 
 
-def test_a_retried_slot_never_proposes_nothing(hand_cluster: Any, client: int) -> None:
+def test_retried_slot_keeps_its_value_instead_of_a_no_op(hand_cluster: Any, client: int) -> None:
     """A new leader finds the command in one promise and proposes it again; only a slot nobody voted in gets a no-op."""
     cluster = hand_cluster()
     cluster.start()
@@ -136,7 +134,7 @@ def test_a_retried_slot_never_proposes_nothing(hand_cluster: Any, client: int) -
 
 
 def test_a_retry_does_not_raise_the_ballot(hand_cluster: Any, client: int) -> None:
-    """Learners that miss a value and clients that ask again make nobody raise a number: no race, so agreement is reached."""
+    """Lagging learners and retrying clients do not raise the ballot, so proposers do not race."""
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -186,7 +184,7 @@ def test_a_stable_leader_runs_phase_1_once(hand_cluster: Any, client: int, shape
     assert cluster.agent(len(cluster.nodes) - 1).applied_slot() == 30
 
 
-def test_numbers_of_different_proposers_never_collide_whatever_their_process_ids(hand_cluster: Any) -> None:
+def test_ballots_of_different_proposers_never_collide(hand_cluster: Any) -> None:
     """Ballots are pairs (round, node). Numbers made of the process id and a multiple of n could collide."""
     cluster = hand_cluster()
     cluster.start()
@@ -220,9 +218,7 @@ def prepare(cluster: Any, node: int, *acceptors: int) -> None:
         cluster.lose(kind=kind)
 
 
-def test_s1_an_accept_that_did_not_raise_the_promise_let_an_older_one_overwrite_it(
-    hand_cluster: Any, client: int
-) -> None:
+def test_late_accept_of_an_older_ballot_cannot_overwrite_a_vote(hand_cluster: Any, client: int) -> None:
     """P0 prepares at A, B, its Accept is late; P1 prepares at A, B and gets y chosen at B, C, where C never promised; the late
     Accept reaches C. It must not overwrite y: C refuses, and P2 can only propose y again."""
     cluster = hand_cluster(Cluster("classic", proposers=3, acceptors=3, learners=2))
@@ -249,7 +245,7 @@ def test_s1_an_accept_that_did_not_raise_the_promise_let_an_older_one_overwrite_
     assert not cluster.violations
 
 
-def test_s2_a_chosen_no_op_is_not_taken_for_a_free_slot(hand_cluster: Any, client: int) -> None:
+def test_chosen_no_op_is_not_mistaken_for_a_free_slot(hand_cluster: Any, client: int) -> None:
     """Slot 1 is chosen as "nothing"; a careless proposer takes that for "nothing accepted" and chooses again."""
     cluster = hand_cluster()
     cluster.start()
@@ -262,7 +258,7 @@ def test_s2_a_chosen_no_op_is_not_taken_for_a_free_slot(hand_cluster: Any, clien
     assert proposed == {1: NO_OP, 2: (Command(client, 0, 0, "open", ""),)}
 
 
-def test_s3_quorums_of_all_roles_meet(hand_cluster: Any) -> None:
+def test_quorums_of_proposers_and_learners_intersect(hand_cluster: Any) -> None:
     """Learners must not count by weights that proposers do not know: all count the same members, and every quorum of
     a learner meets every quorum of a proposer."""
     cluster = hand_cluster(CLASSIC)
@@ -277,7 +273,7 @@ def test_s3_quorums_of_all_roles_meet(hand_cluster: Any) -> None:
 
 
 @pytest.mark.parametrize("death", ["killed", "lost"])
-def test_s4_an_acceptor_that_comes_back_has_not_forgotten_its_vote(hand_cluster: Any, client: int, death: str) -> None:
+def test_restarted_acceptor_remembers_its_vote(hand_cluster: Any, client: int, death: str) -> None:
     """A, B accept x: chosen. B dies and comes back (a careless acceptor comes back empty). P2 prepares at B, C."""
     cluster = hand_cluster()
     cluster.start()
@@ -292,9 +288,9 @@ def test_s4_an_acceptor_that_comes_back_has_not_forgotten_its_vote(hand_cluster:
 
 
 @pytest.mark.parametrize("death", ["killed", "lost"])
-def test_s5_a_proposer_that_comes_back_never_uses_a_ballot_again(hand_cluster: Any, client: int, death: str) -> None:
-    """P0's promises are duplicated; A, C accept x: chosen. P0 dies; its next life hears the duplicates. Once they made
-    it propose y in the same ballot; here they are of a ballot it has used already."""
+def test_restarted_proposer_never_reuses_a_ballot(hand_cluster: Any, client: int, death: str) -> None:
+    """P0's promises are duplicated, and A and C choose x. P0 restarts and receives the duplicates. They must not make it
+    propose y in the same ballot."""
     cluster = hand_cluster()
     cluster.start()
     proposer = cluster.agent(0).proposer
@@ -343,7 +339,7 @@ def test_a_second_value_for_a_decided_slot_is_a_crash_not_an_overwrite(hand_clus
     assert cluster.agent(5).chosen.decided == {2: x}
 
 
-def test_duplicates_are_counted_once(hand_cluster: Any, client: int) -> None:
+def test_duplicate_messages_are_counted_once(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(CLASSIC)
     cluster.start()
     cluster.elect(0)

@@ -1,4 +1,4 @@
-"""Snapshots on their way to a peer that lags behind the cut: pages, loss, duplicates, two senders, newer snapshots."""
+"""Snapshot transfer to a peer that needs compacted slots: pages, loss, duplicates, two senders and newer snapshots."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def states(cluster: Any) -> set[int]:
     return {cluster.agent(agent).state_digest() for agent in (0, 2)}
 
 
-def test_a_peer_behind_the_cut_gets_a_snapshot_in_pages_and_then_the_rest(lagging: Any) -> None:
+def test_lagging_peer_gets_a_snapshot_and_then_the_later_values(lagging: Any) -> None:
     tell_commit(lagging)
     seen = 0
     while lagging.wire:
@@ -51,7 +51,7 @@ def test_a_peer_behind_the_cut_gets_a_snapshot_in_pages_and_then_the_rest(laggin
     assert not lagging.violations
 
 
-def test_several_pages_are_on_the_way_at_once_but_never_many(lagging: Any) -> None:
+def test_snapshot_pages_in_flight_are_bounded(lagging: Any) -> None:
     tell_commit(lagging)
     on_the_way = []
     while lagging.wire:
@@ -62,7 +62,7 @@ def test_several_pages_are_on_the_way_at_once_but_never_many(lagging: Any) -> No
     assert lagging.agent(2).applied_slot() == 25
 
 
-def test_pages_may_come_in_any_order(lagging: Any) -> None:
+def test_snapshot_pages_may_arrive_in_any_order(lagging: Any) -> None:
     tell_commit(lagging)
     for _ in range(400):
         for packet in reversed(lagging.under_way()):
@@ -80,7 +80,7 @@ def test_an_installed_snapshot_survives_a_power_cut(lagging: Any) -> None:
 
 
 def test_crash_between_install_and_checkpoint_loses_nothing_reported(lagging: Any) -> None:
-    """Until its checkpoint is durable the log does not vouch for the slots the snapshot covers."""
+    """Until its checkpoint is durable, the log does not claim the slots that the snapshot covers."""
     tell_commit(lagging)
     while lagging.agent(2).learner.snapshots.installed_slot == 0:
         lagging.deliver(sync=False)
@@ -94,7 +94,7 @@ def test_crash_between_install_and_checkpoint_loses_nothing_reported(lagging: An
 
 
 def test_duplicated_pages_do_not_multiply_requests(lagging: Any) -> None:
-    """Once each duplicate of a page caused more requests, and a replica that lagged behind never caught up."""
+    """Regression: each duplicate of a page caused more requests, and the lagging replica never caught up."""
     tell_commit(lagging)
     asked = 0
     for _ in range(200):
@@ -137,7 +137,7 @@ def test_silent_peer_is_replaced_by_the_next(lagging: Any) -> None:
 
 
 def test_two_senders_at_once_do_not_hinder_each_other(lagging: Any) -> None:
-    """Once a page of one sender threw away those of the other, and the transfer never ended."""
+    """Regression: a page from one sender discarded those of the other, and the transfer never ended."""
     tell_commit(lagging)
     lagging.inject((2, 1, 1, CatchUp(1)))
     for _ in range(400):
@@ -145,8 +145,8 @@ def test_two_senders_at_once_do_not_hinder_each_other(lagging: Any) -> None:
     assert lagging.agent(2).applied_slot() >= 24
 
 
-def test_a_transfer_ends_though_newer_snapshots_are_taken_all_the_time(lagging: Any, client: int) -> None:
-    """Once each newer snapshot started the transfer over, and a replica that lagged behind never caught up."""
+def test_transfer_finishes_while_newer_snapshots_are_taken(lagging: Any, client: int) -> None:
+    """Regression: each newer snapshot restarted the transfer, and the lagging replica never caught up."""
     leader = lagging.agent(0)
     session = leader.learner.machine.sessions[client].id
     tell_commit(lagging)
@@ -197,7 +197,7 @@ def test_a_restarted_sender_begins_the_transfer_again(lagging: Any) -> None:
     assert lagging.agent(2).applied_slot() >= 20
 
 
-def test_catching_up_in_small_pages(hand_cluster: Any, client: int) -> None:
+def test_catch_up_works_with_small_pages(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(snapshot_every=0, page_bytes=100)
     cluster.start(0, 1)
     cluster.elect(0)

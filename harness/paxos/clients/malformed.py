@@ -9,7 +9,7 @@ from nemesis.draws import Draw, choice
 from paxos_impl.decrees import DECREES
 from paxos_impl.kv import LONGEST_TEXT_BYTES, MAX_LIST
 from paxos_impl.messages import Command, Request
-from paxos_impl.multi_op import LARGEST_NUMBER, MOST_PARTS
+from paxos_impl.multi_op import LARGEST_NUMBER, MAX_PARTS
 
 _TOO_LONG = "x" * (LONGEST_TEXT_BYTES + 1)
 _BAD_OPERATIONS: tuple[Any, ...] = (
@@ -32,7 +32,7 @@ REQUESTS: tuple[tuple[str, str, Any, Any], ...] = (
     *(("cas", "k", "v", expected) for expected in (_TOO_LONG, [["v"]], {"k": "v"}, [""] * (MAX_LIST + 1))),
     ("multi", "", [[]], []),
     ("multi", "", [[], []], None),
-    ("multi", "", [[["read", "k", None]] * MOST_PARTS, []], [["is", "k", None]]),
+    ("multi", "", [[["read", "k", None]] * MAX_PARTS, []], [["is", "k", None]]),
     *(("multi", "", [[], []], [test]) for test in _BAD_TESTS),
     *(("multi", "", lists, []) for bad in _BAD_OPERATIONS for lists in ([[bad], []], [[], [bad]])),
 )

@@ -28,7 +28,7 @@ MODULES = {
 """Strategy -> modules of ``paxos_impl`` whose methods need it."""
 METHODS = {
     "members": (
-        "check_next_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_news", "has_pre_votes",
+        "check_next_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_missing_values", "has_pre_votes",
         "log_change",
     ),
     "forgetful": (

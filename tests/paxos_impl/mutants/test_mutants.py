@@ -82,7 +82,7 @@ def test_two_mutants_of_one_class_are_combined() -> None:
     assert hash_of(pair) != pair[0].source_hash
 
 
-def test_pairs_are_of_known_mutants_and_one_of_each_is_harmless_alone() -> None:
+def test_pairs_consist_of_known_mutants() -> None:
     for pair in PAIRS:
         mutants = find(pair.ids)
         assert len(mutants) == 2 and pair.why
@@ -149,7 +149,7 @@ def test_a_bad_file_is_reported_by_its_name_and_what_is_wrong(tmp_path: Path, te
         find(f"{file}:X1")
 
 
-def test_a_bug_may_have_two_classes_and_a_class_two_names(tmp_path: Path) -> None:
+def test_bug_may_have_two_classes_and_renamed_classes(tmp_path: Path) -> None:
     file = tmp_path / "two.py"
     second = FIRST.replace("Acceptor", "Proposer").replace("One", "Two").replace("may_promise", "is_quorum")
     file.write_text(HEAD + "from paxos_impl.proposer import Proposer\n" + FIRST + second + "Kept, One = One, None\n")
@@ -157,7 +157,7 @@ def test_a_bug_may_have_two_classes_and_a_class_two_names(tmp_path: Path) -> Non
     assert [place for place, _ in one.classes] == ["proposer", "acceptor"]
 
 
-def test_helpers_beside_the_rule_are_allowed(tmp_path: Path) -> None:
+def test_mutant_may_define_helper_methods(tmp_path: Path) -> None:
     file = tmp_path / "helped.py"
     file.write_text(HEAD + FIRST + "    def helper(self): return 1\n")
     (one,) = find(f"{file}:X1")

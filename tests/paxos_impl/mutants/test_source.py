@@ -1,4 +1,4 @@
-"""The hash of a bug of one's own tells whether it is still the same: by all it rests on in its file, and nothing else of it."""
+"""The hash of a user's bug covers everything that the bug depends on in its file, and nothing else."""
 
 from __future__ import annotations
 

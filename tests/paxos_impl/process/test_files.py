@@ -140,7 +140,7 @@ def test_a_full_disk_leaves_half_of_the_bytes(files: RealFiles, panel: Panel) ->
     assert files.read("log") == b"abc!"
 
 
-def test_a_refused_append_stays_refused_though_the_disk_is_freed_meanwhile(
+def test_append_to_a_full_disk_fails_even_if_the_fault_ends_meanwhile(
     files: RealFiles, panel: Panel, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Otherwise the whole record would follow its own first half, and the log would be damaged in a part that
@@ -159,7 +159,7 @@ def test_a_refused_append_stays_refused_though_the_disk_is_freed_meanwhile(
     assert files.read("log") == b"abc"
 
 
-def test_a_failing_sync_loses_what_it_covered_once(files: RealFiles, panel: Panel) -> None:
+def test_injected_sync_failure_happens_once_and_loses_unsynced_data(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     files.append("log", b"abc")
     files.sync("log")

@@ -1,4 +1,4 @@
-"""The host: whatever a client sends, it gets an answer, and the agent lives."""
+"""The host answers whatever a client sends, and the agent keeps running."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from paxos_impl.messages import (
     Request,
 )
 from paxos_impl.process.host import EXIT_STOPPED, Host
-from paxos_impl.process.mailbox import Mailbox, decode_frame, is_order
+from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control
 from paxos_impl.process.panel import PANEL_BYTES, Panel
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
@@ -37,7 +37,7 @@ MILLISECOND = 1_000_000
 
 
 class Recorder:
-    """Keeps the kinds of what was traced."""
+    """Records the kinds of the traced events."""
 
     def __init__(self) -> None:
         self.kinds: list[str] = []
@@ -71,7 +71,7 @@ class Alone:
     def answer(self) -> Reply:
         while True:
             frame = self.queue.get(timeout=WAIT_S)
-            if not is_order(frame[12:]):
+            if not is_control(frame[12:]):
                 (reply,) = decode_frame(frame)[2]
                 assert isinstance(reply, Reply)
                 return reply
@@ -123,7 +123,7 @@ BAD = {
 
 @pytest.mark.parametrize("what", BAD)
 def test_invalid_request_is_refused_without_harm(alone: Alone, what: str) -> None:
-    """Once a numeric key ended one agent after the other: each could not read the frame."""
+    """Regression: a numeric key ended one agent after the other, because none could decode the frame."""
     bad = BAD[what]
     if bad[2] is None:
         bad = [*bad[:2], alone.session, *bad[3:]]
@@ -136,7 +136,7 @@ def test_invalid_request_is_refused_without_harm(alone: Alone, what: str) -> Non
     assert alone.code == EXIT_STOPPED
 
 
-def test_one_bad_message_spoils_no_other_of_its_frame(alone: Alone) -> None:
+def test_bad_message_does_not_affect_others_in_its_frame(alone: Alone) -> None:
     good = Request(Command(CLIENT, 2, alone.session, "write", "k", "fine"))
     alone.send([1, command(1, key=5)], [99, "no such message"], good)
     answers = {reply.seq: reply.status for reply in (alone.answer(), alone.answer())}
@@ -145,7 +145,7 @@ def test_one_bad_message_spoils_no_other_of_its_frame(alone: Alone) -> None:
 
 
 @pytest.mark.parametrize("client", [-1, 0, 7 << 32, LAST_ADDRESS << 32 | 1, (1 << 64) - 1])
-def test_invalid_client_id_is_refused_to_the_sender(alone: Alone, client: int) -> None:
+def test_refusal_of_an_invalid_client_id_goes_to_the_sender(alone: Alone, client: int) -> None:
     """An answer to an address that no frame can name would end the agent."""
     alone.send([1, [client, 1, 1, "write", "k", "v"]])
     assert (reply := alone.answer()).client == client
@@ -163,7 +163,7 @@ def test_undecodable_frame_is_dropped(alone: Alone) -> None:
 
 
 class Scripted(Mailbox):
-    """Hands over what is prepared for each look, at the clock that belongs to it; then the order to stop."""
+    """Returns the prepared frames of each poll and sets the clock for it; then returns the stop order."""
 
     def __init__(self, panel: Any, looks: list[tuple[int, list[bytes]]]) -> None:
         self.pair = SeqQueue.pair()
@@ -189,7 +189,7 @@ class SetClock(Panel):
 
 
 def test_messages_precede_timers_and_agents_precede_clients(tmp_path: Path) -> None:
-    """On a busy machine both wait when the agent gets its turn: else each long wait would cost a leader."""
+    """On a busy machine, messages and timers are both due when the agent runs. Timers first would cost a leader each time."""
     config = Config(0, "replica", ("r0", "r1", "r2"), (0, 1, 2), (0, 1, 2), (0, 1, 2), True)
     request = encode_frames(FIRST_CLIENT_ADDRESS, 0, (0,), (Request(Command(CLIENT, 0, 0, "open", "")),))
     looks = [

@@ -19,7 +19,7 @@ from harness.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_fra
 from harness.ipc.seq_queue import LONGEST_BYTES, MAX_FRAME_BYTES, PIECE, SeqQueue
 from paxos_impl.messages import Accept, AnyMessage, Command, Heartbeat, Prepare
 from paxos_impl.process import mailbox as mailboxes
-from paxos_impl.process.mailbox import Mailbox, decode_frame, is_order
+from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control
 
 
 @pytest.fixture
@@ -51,7 +51,7 @@ def test_queue_raises_the_standard_exceptions(pair: tuple[SeqQueue, SeqQueue]) -
             near.put(bytes(100_000), timeout=0.01)
 
 
-def test_frames_that_would_be_cut_or_look_like_the_end_are_refused(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_oversized_and_empty_frames_are_refused(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, _ = pair
     with pytest.raises(ValueError, match="end of the queue"):
         near.put(b"")
@@ -69,7 +69,7 @@ def small_pair(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) 
     far.close()
 
 
-def test_items_longer_than_the_socket_takes_arrive_whole(small_pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_items_larger_than_the_socket_buffer_arrive_whole(small_pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = small_pair
     whole = near.packet_bytes
     sizes = [1, whole - 1, whole, whole + 1, 2 * whole, 2 * whole + 1, 5 * whole + 3, 1_000_000, 3_000_000]
@@ -81,7 +81,7 @@ def test_items_longer_than_the_socket_takes_arrive_whole(small_pair: tuple[SeqQu
     assert far.empty()
 
 
-def test_no_piece_is_taken_for_a_whole_item(small_pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_fragment_is_never_returned_as_a_whole_item(small_pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, _ = small_pair
     for size in random.Random(0).choices(range(near.packet_bytes + 1, 40 * near.packet_bytes), k=200):
         packets = near.packets(bytes(size))
@@ -120,7 +120,7 @@ def test_end_of_file_comes_after_all_items(pair: tuple[SeqQueue, SeqQueue]) -> N
 
 
 def test_items_of_a_peer_that_died_with_unread_input_arrive(pair: tuple[SeqQueue, SeqQueue]) -> None:
-    """The kernel reports such a death as a reset connection, before the words."""
+    """The kernel reports such a death as a reset connection, before the remaining items."""
     near, far = pair
     far.put(b"unread")
     near.put(b"first")
@@ -141,7 +141,7 @@ def test_queue_can_be_passed_to_a_child_process(pair: tuple[SeqQueue, SeqQueue],
 
 
 @pytest.mark.parametrize("longest", [3000, 300_000])
-def test_kills_under_full_load_tear_no_frame_and_wedge_nobody(longest: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_kills_under_load_cause_no_torn_frame_or_deadlock(longest: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each child sends numbered frames with a checksum as fast as it can, and is killed."""
     monkeypatch.setattr("harness.ipc.seq_queue.SOCKET_BUFFER_BYTES", 106_496)
     for round_ in range(30):
@@ -205,20 +205,20 @@ def test_targets_that_get_the_same_messages_share_a_frame(pair: tuple[SeqQueue, 
     assert far.empty()
 
 
-def test_nothing_to_send_is_no_frame(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_empty_outbox_sends_no_frame(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     Mailbox(near, 0, 7).send_all([])
     assert far.empty()
 
 
-def test_frames_stay_below_the_bound_and_keep_the_order() -> None:
+def test_frames_respect_the_size_limit_and_message_order() -> None:
     messages = [Accept((1, 0), slot, _value(30_000), 0) for slot in range(1, 21)]
     frames = encode_frames(0, 1, (2,), messages)
     assert max(map(len, frames)) <= MAX_FRAME_BYTES + HEAD.size
     assert [message for frame in frames for message in decode_frame(frame)[2]] == messages
 
 
-def test_a_message_that_is_too_long_for_the_bound_still_goes(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_message_over_the_frame_limit_is_still_sent(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     message = Accept((1, 0), 1, _value(MAX_FRAME_BYTES * 2), 0)
     Mailbox(near, 0, 1).send_all([(1, message)])
@@ -287,7 +287,7 @@ def test_a_mailbox_waits_for_the_first_frame_only(pair: tuple[SeqQueue, SeqQueue
         mailbox.receive_all(4, timeout_ms=None)
 
 
-def test_reports_and_orders_are_distinguished_from_messages(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_control_frames_are_distinguished_from_messages(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     Mailbox(near, 3, 2).report("ready", 2)
     report = far.get_nowait()
@@ -295,4 +295,4 @@ def test_reports_and_orders_are_distinguished_from_messages(pair: tuple[SeqQueue
     assert decode_control(report) == ["ready", 2]
     (order,) = encode_frames(CONTROL_ADDRESS, 0, (3,), ("stop",))
     (message,) = encode_frames(1, 1, (3,), [Prepare((1, 1), 1)])
-    assert [is_order(order), is_order(message), is_order(report)] == [True, False, False]
+    assert [is_control(order), is_control(message), is_control(report)] == [True, False, False]

@@ -1,4 +1,4 @@
-"""The panel: what an agent's process and its overseer share."""
+"""The panel: the memory that an agent's process shares with its supervisor."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_untouched_clock_is_monotonic_time(panel: Panel) -> None:
     assert panel.real_ns(SECOND) == SECOND
 
 
-def test_a_clock_jumps_and_jumps_back(panel: Panel) -> None:
+def test_clock_can_jump_forward_and_back(panel: Panel) -> None:
     panel.set_clock(jump_ns=-5 * SECOND, rate=1.0)
     assert panel.now_ns() < time.monotonic_ns() - 4 * SECOND
     panel.set_clock(jump_ns=5 * SECOND, rate=1.0)
@@ -46,7 +46,7 @@ def test_clock_update_is_never_read_halfway(panel: Panel) -> None:
     assert panel.words[Word.CLOCK_VERSION] == 2
 
 
-def test_the_record_of_the_disk_is_replaced_whole(panel: Panel) -> None:
+def test_disk_record_is_replaced_atomically(panel: Panel) -> None:
     assert panel.disk() == b""
     panel.publish_disk(b"first" * 100)
     panel.publish_disk(b"second")
