@@ -13,11 +13,10 @@ from types import FunctionType, ModuleType
 
 from paxos_impl.agent import Agent, Component, LocalRoles
 from paxos_impl.mutants.registry import PAPERS
-from paxos_impl.mutants.rules import RULE_METHODS
 from paxos_impl.parts import CORRECT
 
-EVENTS = frozenset((*vars(Agent), *vars(LocalRoles))).difference(*RULE_METHODS.values())
-"""Methods that a host calls, or that roles call on each other. They are not rules."""
+EVENTS = frozenset(vars(Agent)) - {"precedes", "is_quorum", "is_stale", "on_checkpoint_durable"}
+"""Methods that a host calls. They are not rules."""
 _CITED = re.compile(
     r"((?:PTP|PMS|PML|The Part-Time Parliament|Paxos Made Simple|Paxos Made Live|Ongaro's thesis)"
     r",? sections?(?:[^():;]|\([^()]*\) and)*)"

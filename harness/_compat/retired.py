@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections import namedtuple
 from collections.abc import Sequence
 from pathlib import Path
@@ -29,6 +30,7 @@ from nemesis.plan import Plan
 from nemesis.port import Evidence
 from paxos_impl.agent import Context
 from paxos_impl.operator import ChangeRequest, Operator
+from paxos_impl.parts import CORRECT
 
 ONLY_DIRTY = ("G1a", "G1b", "future-read")
 ROUNDS = 30
@@ -48,6 +50,12 @@ STAGES = tuple(sorted(_ON_MESSAGES, key=lambda name: _ON_MESSAGES[name].stage))
 """Kinds of link fault, in the order in which they act on one link."""
 STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})
 """Kinds that always disable their targets; see ``Steps.disables``."""
+RULE_METHODS = {
+    place: tuple(
+        name for name, method in inspect.getmembers(part, inspect.isfunction) if method.__doc__ and name[0] != "_"
+    )
+    for place, part in vars(CORRECT).items()
+}
 LONGEST_LOG = 4 << 20
 
 

@@ -40,6 +40,7 @@ _NEWS = "ask_for_news=ask_for_missing_values news_ns=last_progress_ns"
 MODULES = {
     **dict.fromkeys(_into("paxos_impl", "", "changes election learner_watch own_decrees quorums reads"), _ROLES),
     **dict.fromkeys(_into("paxos_impl", "", "requests applier checksums snapshot_transfer snapshots"), _ROLES),
+    "paxos_impl.mutants.rules": _ROLES,
     "paxos_impl.mutants.waiting": "paxos_impl.mutants.pairs",
     **_into("harness", "harness.paxos", "confirm hypothesis_machine mutation simulated_run"),
     **_into("harness", "harness.paxos.mutation", "matrix override_calls pure_rules"),
@@ -183,7 +184,8 @@ NAMES = {
         "SENTENCES": "harness.pytest_fixture:VERDICT_PREFIXES",
     }
     | _now_in("harness.pytest_fixture", "FAULTS_SHOWN Torture failure"),
-    _ROLES: _now_in("paxos_impl.proposing.leadership", "FOLLOWING LEADING POLLING PREPARING ROUNDS_APART")
+    _ROLES: {"RULE_METHODS": "harness._compat.retired:RULE_METHODS"}
+    | _now_in("paxos_impl.proposing.leadership", "FOLLOWING LEADING POLLING PREPARING ROUNDS_APART")
     | _now_in("paxos_impl.proposing.election", "MAX_BACKOFF")
     | _now_in("paxos_impl.proposing.changes", "ANSWER_TIMEOUTS WISHES_KEPT=REQUESTS_KEPT")
     | _now_in("paxos_impl.proposing.learner_watch", "GONE_TIMEOUTS")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import re
 from pathlib import Path
 
@@ -19,7 +18,6 @@ from paxos_impl.mutants.registry import (
     place_of,
     plant,
 )
-from paxos_impl.mutants.rules import RULE_METHODS
 from paxos_impl.parts import CORRECT
 
 ALL = all_mutants()
@@ -99,13 +97,6 @@ def test_user_mutant_loads_from_a_file(tmp_path: Path) -> None:
         find(f"{file}:X2")
     with pytest.raises(MutantError, match="no such file"):
         find(f"{tmp_path}/none.py:X1")
-
-
-def test_rule_methods_exist_and_are_documented() -> None:
-    for place, methods in RULE_METHODS.items():
-        for name in methods:
-            method = getattr(getattr(CORRECT, place), name, None)
-            assert callable(method) and inspect.getdoc(method), f"{place}.{name}"
 
 
 HEAD = "from paxos_impl.acceptor import Acceptor\nfrom paxos_impl.mutants.registry import mutant\n"
