@@ -564,13 +564,14 @@ NAMES = {
         "AsksOnce=K10 DamagedButLeads=K07 DamagedButServes=K06 MajorityOfTheHeard=K11 OneVoiceIsEnough=K05 "
         "SnapshotCountsAtOnce=K08 SumOfALaterSlot=K03 SumOfAnotherSlot=K04"
     ),
-    "paxos_impl.mutants.election": _bugs(
+    "paxos_impl.mutants.election": _renamed("TakesForeignBallot=AdoptsBallotFromNack")
+    | _bugs(
         "BackoffWithoutBound=E25 BallotWithoutOwner=P04 EqualTimeouts=E15 IgnoresNacks=EQ1 IgnoresRoundsSeen=E22 "
         "KeepsPreparing=EQ4 LogsTheRoundBefore=E27 NoBackoff=EQ2 NoCheckQuorum=E20 NoPreVote=E14 PollsOnce=E28 "
         "RaisesBallotInPlace=E24 RepeatsTheBallot=E26 RoundNotLogged=P03 RoundNotRecovered=E23 SkipsRounds=EQ3 "
         "StandsOnlyOnce=E21 TriesAgainAtOnce=P24"
     ),
-    "paxos_impl.mutants.epochs": _bugs("NoNewEpoch=B01"),
+    "paxos_impl.mutants.epochs": _renamed("RetryIsBoundAnew=RetryChangesEpoch") | _bugs("NoNewEpoch=B01"),
     "paxos_impl.mutants.large": _bugs(
         "AnyLength=D09 LeavesOutOneMore=D06 NeverGoesBack=D07 ThawsUnderTheChecksum=D04 WaitingValuesTakeRoom=D05"
     ),
@@ -579,15 +580,29 @@ NAMES = {
         "RecoversEveryVote=L22 RecoversVotesFirst=L21 SecondValueReplaces=LQ1 ServesOneSlotOff=L29 ServesUpToANoOp=L35 "
         "ServesVotes=L07 VouchesForSnapshot=L23"
     ),
-    "paxos_impl.mutants.member_changes": _bugs(
+    "paxos_impl.mutants.member_changes": _renamed(
+        "ChangesWhoeverIsThere=AppliesStaleChange GrantsTheRemoved=GrantsPreVoteToRemovedNode"
+    )
+    | _bugs(
         "AddedTooEarly=M33 AnybodyCounts=M41 AsksOnlyTheLatestMembers=M35 CountsByTheLatestMembers=M42 HearsAnybody=M46 "
         "KnowsNoOtherChange=M38 NeedsNoNewPromises=M36 PreVotesOfTheFounders=M45 ProposesAfterItsRemoval=M31 "
         "QuorumOfTheFounders=M30 RemovesWhoIsNeeded=M34 TellsOperatorsEarly=M50 TellsOperatorsUnconfirmed=M49 "
         "TriesAfterItsRemoval=M43"
     ),
-    "paxos_impl.mutants.members": _bugs("OldSelfCounts=M04"),
-    "paxos_impl.mutants.memory": _bugs("StandsWithoutMemory=M17"),
-    "paxos_impl.mutants.proposer": _bugs(
+    "paxos_impl.mutants.members": _renamed(
+        "TakesPartTooEarly=RejoinsTooEarly VotesForItsOldSelf=VotesBeforeReadmission AnyDecreeWillDo=ReusesOldReadmission "
+        "TakesPartBeforeTheSync=RejoinsBeforeSync FloorOfTheLearned=ReportsLearnedAsCompacted"
+    )
+    | _bugs("OldSelfCounts=M04"),
+    "paxos_impl.mutants.memory": _renamed(
+        "MarkerStandsStill=MarkerNeverUpdated WholeLogLacksSomething=CompleteLogSeemsTruncated "
+        "ForgetsThatItForgot=DataLossNotRecorded"
+    )
+    | _bugs("StandsWithoutMemory=M17"),
+    "paxos_impl.mutants.proposer": _renamed(
+        "WaitsForWhatIsGone=WaitsForCompactedValues GivesUpForWhatLearnersKnow=StepsDownBehindLearners"
+    )
+    | _bugs(
         "AcceptedUpTo=P22 AdoptsFirst=P11 AdoptsLastOfEqual=PQ2 AdoptsLowest=P10 AdoptsMostFrequent=P12 ChosenByOneVote=P28 "
         "CommitsOverGaps=P31 ComparesVotesByRound=P54 CountsItself=P47 CountsItselfTwice=P38 CountsOldAccepted=P30 "
         "CountsOldPromises=P08 CutsAfterOneLearner=P61 GoesOnBehindItsOwnSlots=P56 HalfIsEnough=P01 "
@@ -602,9 +617,18 @@ NAMES = {
         "OldVotesCount=R06 OneLeaseIsEnough=R17 OwnCommitIndex=R03"
     )
     | _renamed("LastAnswers=AnswersReadsOnStepDown"),
-    "paxos_impl.mutants.snapshot": _bugs(
+    "paxos_impl.mutants.snapshot": _renamed("SkipsBehindSnapshot=SkipsSlotsAfterSnapshot")
+    | _bugs(
         "CutsWhenTaken=N09 FetchesAllPages=NQ3 InstallsOlder=N03 LabelTooHigh=N02 LabelTooLow=N01 MixesPages=N08 "
         "PagesAsTheyCame=N16 SendsNoSnapshot=N10"
+    ),
+    "paxos_impl.mutants.acceptor": _renamed(
+        "VoteToldAtPromise=ReportsPromiseAsVoteBallot PromiseTellsTheLastEight=ReportsLastEightVotes "
+        "VouchesForOneMore=LogsCommitTooHigh"
+    ),
+    "paxos_impl.mutants.multi_op": _renamed("JustEnoughIsTooLittle=AtLeastIsStrict NoDebts=ClampsSumAtZero"),
+    "paxos_impl.mutants.storage": _renamed(
+        "WritesOverACut=OverwritesUnsyncedTruncation BegunIsDone=StartedSyncCountsAsDone"
     ),
     "paxos_impl.mutants.transport": _bugs("SharesTheBatch=T03"),
     "paxos_impl.mutants.pairs": _now_in("harness._compat.retired", "AT_ONCE LEASES MEMBERS READ_INDEX WAITING Waiting"),

@@ -118,7 +118,7 @@ class LateAcceptTruncates(Acceptor):
 
 
 @bug("A17", rule="prevVote keeps the ballot of the vote", paper="PTP, 2.3", source="EPaxos, arXiv 1906.10917")
-class VoteToldAtPromise(Acceptor):
+class ReportsPromiseAsVoteBallot(Acceptor):
     """One variable holds both the promised ballot and the ballot of the vote."""
 
     def promise_content(self, slot: int) -> list[PastVote]:
@@ -213,7 +213,7 @@ class PromiseNotRecovered(Acceptor):
 
 
 @bug("A29", rule="a promise reports every vote", paper="PMS, 2.2, phase 1b", difficulty="easy")
-class PromiseTellsTheLastEight(Acceptor):
+class ReportsLastEightVotes(Acceptor):
     """A promise reports only the last eight votes."""
 
     def promise_content(self, slot: int) -> list[PastVote]:
@@ -300,7 +300,7 @@ class AcknowledgesWhatItRefuses(Acceptor):
     oracle="decision",
     deployments="collapsed",
 )
-class VouchesForOneMore(Acceptor):
+class LogsCommitTooHigh(Acceptor):
     """The log claims one slot more than is chosen."""
 
     def chosen_in_log(self) -> int:

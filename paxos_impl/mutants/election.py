@@ -73,7 +73,7 @@ class ProposerComparesRoundsOnly(Proposer):
     source="shared ballot field, as in paxi",
     oracle="ballot",
 )
-class TakesForeignBallot(Proposer):
+class AdoptsBallotFromNack(Proposer):
     """A refused proposer takes the ballot in the Nack as its own."""
 
     def on_nack(self, source: int, message: Nack) -> None:

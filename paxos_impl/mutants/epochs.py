@@ -41,7 +41,7 @@ class NotCheckedWhenExecuted(StateMachine):
 
 
 @bug("B04", rule="all attempts name the epoch of the first one")
-class RetryIsBoundAnew(ClientSession):
+class RetryChangesEpoch(ClientSession):
     """A retry is bound to the epoch of the new leader."""
 
     def bind(self, operation: Command) -> Command:

@@ -116,7 +116,7 @@ class SkipsPromisesOfNewMembers(Quorums):
     breaks="AP",
     source="atomix/copycat #23 (Raft's single-server changes, 2015)",
 )
-class ChangesWhoeverIsThere(Members):
+class AppliesStaleChange(Members):
     """A decree applies to any membership, so the competing changes of two leaders both take effect."""
 
     def is_current(self, change: Change) -> bool:
@@ -211,7 +211,7 @@ class RemovedNodeCampaigns(Quorums):
     paper="Ongaro's thesis, 4.2.3",
     source="logcabin/logcabin #56",
 )
-class GrantsTheRemoved(Replica):
+class GrantsPreVoteToRemovedNode(Replica):
     """An agent that was removed and does not know it gets pre-votes."""
 
     def knows_as_removed(self, candidate: int, learned: int) -> bool:

@@ -46,7 +46,7 @@ class NeedsNoDecree(Members):
 
 
 @bug("M09", rule="a promise is complete", paper="PTP, 3.3.6", source="scylladb #5251")
-class TakesPartTooEarly(Replica):
+class RejoinsTooEarly(Replica):
     """A readmitted member votes before it knows what was chosen without it."""
 
     def knows_all_before(self, slot: int) -> bool:
@@ -85,7 +85,7 @@ class NeverAsksNewMembers(Proposer):
 
 
 @bug("M21", rule="a readmitted member votes only from its readmission on", paper="PMS, 3", difficulty="deep")
-class VotesForItsOldSelf(Acceptor):
+class VotesBeforeReadmission(Acceptor):
     """A readmitted member votes in slots from before its readmission."""
 
     def may_vote_in(self, slot: int) -> bool:
@@ -93,7 +93,7 @@ class VotesForItsOldSelf(Acceptor):
 
 
 @bug("M22", rule="a member is a node plus its first incarnation", paper="PML, 5.1", difficulty="hard")
-class AnyDecreeWillDo(Members):
+class ReusesOldReadmission(Members):
     """A node that lost its disk twice mistakes its first readmission for the second."""
 
     def first_slot_of(self, node: int, since: int) -> int | None:
@@ -107,7 +107,7 @@ class AnyDecreeWillDo(Members):
     seen_in="runs with lost disks and power cuts",
     difficulty="hard",
 )
-class TakesPartBeforeTheSync(Replica):
+class RejoinsBeforeSync(Replica):
     """A readmitted member votes before its snapshot is durable, so a power loss erases the earlier slots."""
 
     def knows_all_before(self, slot: int) -> bool:
@@ -137,7 +137,7 @@ class NewMemberConfirmsAnybody(Acceptor):
     oracle="promise",
     seen_in="simulated, lockstep, free",
 )
-class FloorOfTheLearned(Acceptor):
+class ReportsLearnedAsCompacted(Acceptor):
     """A readmitted member reports all that it has learned as compacted."""
 
     def floor_to_report(self) -> int:

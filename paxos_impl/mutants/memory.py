@@ -48,7 +48,7 @@ class MarkerNotCompared(Marker):
     seen_in="runs with disk damage",
     difficulty="hard",
 )
-class MarkerStandsStill(Marker):
+class MarkerNeverUpdated(Marker):
     """The marker is written once and never again."""
 
     def note(self, durable: int) -> None:
@@ -63,7 +63,7 @@ class MarkerStandsStill(Marker):
     difficulty="easy",
     seen_in="simulated, lockstep, free",
 )
-class WholeLogLacksSomething(Marker):
+class CompleteLogSeemsTruncated(Marker):
     """A complete log is mistaken for a truncated one."""
 
     def lacks(self, end: int) -> bool:
@@ -76,7 +76,7 @@ class WholeLogLacksSomething(Marker):
     oracle="promise, vote",
     difficulty="hard",
 )
-class ForgetsThatItForgot(Marker):
+class DataLossNotRecorded(Marker):
     """After one more restart, a node forgets that it lost its disk."""
 
     def record_data_loss(self, why: str) -> None:

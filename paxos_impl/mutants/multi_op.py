@@ -52,7 +52,7 @@ class BothListsAreExecuted(KeyValueStore):
 
 
 @bug("G05", rule="a test compares the entry with the given value", oracle="witness")
-class JustEnoughIsTooLittle(KeyValueStore):
+class AtLeastIsStrict(KeyValueStore):
     """An at-least test fails for a number that equals the bound."""
 
     def test_holds(self, test: str, found: Any, operand: Any) -> bool:
@@ -84,7 +84,7 @@ class LastOnAKeyWins(KeyValueStore):
 @bug(
     "G08", rule="an add operation adds to the stored number", paper="the specification of the store", difficulty="easy"
 )
-class NoDebts(KeyValueStore):
+class ClampsSumAtZero(KeyValueStore):
     """A sum is never negative, so money appears from nowhere."""
 
     def add(self, key: str, amount: int) -> int:

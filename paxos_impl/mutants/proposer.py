@@ -430,7 +430,7 @@ class ProposesRetries(Requests):
     difficulty="deep",
     deployments="collapsed",
 )
-class WaitsForWhatIsGone(Proposer):
+class WaitsForCompactedValues(Proposer):
     """A leader waits forever for values that only an unreachable acceptor has compacted."""
 
     def is_catch_up_stalled(self) -> bool:
@@ -446,7 +446,7 @@ class WaitsForWhatIsGone(Proposer):
     difficulty="deep",
     deployments="classic",
 )
-class GivesUpForWhatLearnersKnow(Proposer):
+class StepsDownBehindLearners(Proposer):
     """A leader steps down when the learners know more than it does, and so does every later leader."""
 
     def leave_to_learners(self, floor: int) -> None:

@@ -164,7 +164,7 @@ class NeverSendsSnapshots(CatchUpServer):
 
 
 @bug("N11", rule="slot s is applied when every lower slot is")
-class SkipsBehindSnapshot(Learner):
+class SkipsSlotsAfterSnapshot(Learner):
     """Values learned above an installed snapshot are treated as applied."""
 
     def restore(self, data: bytes) -> None:

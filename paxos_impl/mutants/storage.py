@@ -270,7 +270,7 @@ class CheckpointOpensTheGate(Gate):
     seen_in="runs with power cuts that undo a truncation",
     difficulty="deep",
 )
-class WritesOverACut(Log):
+class OverwritesUnsyncedTruncation(Log):
     """Records overwrite a truncated tail before the truncation is synced."""
 
     def cut_is_durable(self) -> bool:
@@ -300,7 +300,7 @@ class OwnMessagesAtOnce(Gate):
     oracle="decision, vote",
     seen_in="runs that see syncs",
 )
-class BegunIsDone(Gate):
+class StartedSyncCountsAsDone(Gate):
     """A sync that has begun counts as done."""
 
     def durable_offset(self) -> int:
