@@ -8,7 +8,7 @@ from harness.paxos.system import agent_specs, agents_playing
 from nemesis.plan import Plan
 from nemesis.port import Evidence, MemberChange
 from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, ChangeMembers, MembersReply
-from paxos_impl.operator import Operator, Wish
+from paxos_impl.operator import ChangeRequest, Operator
 
 FIRST_OPERATOR = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | 1 << (CLIENT_SERIAL_BITS - 1)
 """The client id of fault 0's operator. Operators share the address of the first client process."""
@@ -22,23 +22,23 @@ class Operators:
         self.timing = plan.timing
         self.names = [spec.name for spec in agent_specs(plan)]
         self.outbox: list[tuple[int, ChangeMembers]] = []
-        self.active: dict[int, tuple[Operator, list[Wish]]] = {}
+        self.active: dict[int, tuple[Operator, list[ChangeRequest]]] = {}
         """Fault -> (its operator, the requested changes)."""
 
     def begin(self, fault: int, changes: Sequence[MemberChange], now_ns: int) -> Evidence:
         operator = Operator(FIRST_OPERATOR + fault, self.servers, self.timing.client_retry_ns, self.timing.heartbeat_ns)
-        wishes = [Wish(change.add, change.remove) for change in changes]
-        self.active[fault] = operator, wishes
-        for wish in wishes:
-            operator.want(wish, now_ns)
+        requests = [ChangeRequest(change.add, change.remove) for change in changes]
+        self.active[fault] = operator, requests
+        for request in requests:
+            operator.request(request, now_ns)
         self._collect()
-        return {"asked_for": [self._describe(wish) for wish in wishes]}
+        return {"asked_for": [self._describe(request) for request in requests]}
 
     def end(self, fault: int) -> Evidence:
         """Stop the fault's operator, and return the outcome so far. A pending change may still take effect later."""
-        _, wishes = self.active.pop(fault, (None, []))
-        done = [self._describe(wish) for wish in wishes if wish.status == "ok"]
-        left = {self._describe(wish): wish.why or "no answer" for wish in wishes if wish.status != "ok"}
+        _, requests = self.active.pop(fault, (None, []))
+        done = [self._describe(request) for request in requests if request.status == "ok"]
+        left = {self._describe(request): request.why or "no answer" for request in requests if request.status != "ok"}
         return {"in_force": done} | ({"given_up": left} if left else {})
 
     def deadline_ns(self) -> int | None:
@@ -61,6 +61,7 @@ class Operators:
             self.outbox.extend(operator.outbox)
             operator.outbox.clear()
 
-    def _describe(self, wish: Wish) -> str:
-        words = [f"+{self.names[wish.add]}"] * (wish.add >= 0) + [f"-{self.names[wish.remove]}"] * (wish.remove >= 0)
+    def _describe(self, request: ChangeRequest) -> str:
+        nodes = {"+": request.add, "-": request.remove}
+        words = [sign + self.names[node] for sign, node in nodes.items() if node >= 0]
         return " ".join(words)

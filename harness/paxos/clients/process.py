@@ -27,8 +27,8 @@ from nemesis.draws import stream
 from nemesis.plan import Plan, Workload
 from nemesis.port import MemberChange
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
-from paxos_impl.process.host import EXIT_RECORD, EXIT_STOPPED, say
-from paxos_impl.process.mailbox import Mailbox, decode_frame, is_order
+from paxos_impl.process.host import EXIT_RECORD, EXIT_STOPPED, print_to_log
+from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control
 
 FRAMES_AT_ONCE = 64
 REPORT_NS = 100_000_000
@@ -84,7 +84,7 @@ class ClientProcess:
     def _step(self, frames: list[bytes], now_ns: int) -> None:
         loop = self.loop
         for frame in frames:
-            if is_order(frame):
+            if is_control(frame):
                 self._handle_command(decode_control(frame), now_ns)
                 continue
             source, _, messages = decode_frame(frame)
@@ -159,5 +159,5 @@ def run_client(plan: Plan, directory: Path, queue: SeqQueue, address: int, proce
     try:
         return ClientProcess(plan, directory, Mailbox(queue, address, 1), processes).run()
     except OSError as error:
-        say(f"the history cannot be written: {error}; free some disk space in the store")
+        print_to_log(f"the history cannot be written: {error}; free some disk space in the store")
         return EXIT_RECORD
