@@ -1,9 +1,9 @@
-"""Carries out faults that depend on what the system does: the fields ``from_ns``, ``wait_ns``, ``within_ns``,
+"""A scheduler for faults that depend on what the system does: the fields ``from_ns``, ``wait_ns``, ``within_ns``,
 ``until``, ``linger_ns`` and ``name``.
 
 * At ``from_ns`` the aliases of a fault are bound to nodes. Its trigger starts to count ``wait_ns`` later. After ``within_ns``
   it is skipped.
-* ``until`` counts from the beginning of the fault. When it comes, the fault ends ``linger_ns`` later, or at ``duration_ns``
+* ``until`` counts from the beginning of the fault. When it fires, the fault ends ``linger_ns`` later, or at ``duration_ns``
   if that is sooner. ``until: failover`` waits for a leader that the fault does not hit.
 * Three events are derived here. ``failover``: a node other than the last known leader leads. ``fault:NAME``: a fault with that
   name has begun. ``served``: a write succeeded. The clients' counts are sampled on a fixed grid, so a deterministic backend
@@ -23,21 +23,21 @@ from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, Plan
-from nemesis.port import Evidence, World
+from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.triggers import FAILOVER, FAULT, SERVED, Triggers, event_of
 from nemesis.verification import Verification
 
 GRID_NS = 50 * MILLISECOND
-REPORTED_NS = 150 * MILLISECOND
-"""Clients report late: what they report this soon after a fault began may have succeeded before it."""
+REPORT_DELAY_NS = 150 * MILLISECOND
+"""Clients report with a delay, so a success reported this soon after a fault began may predate the fault."""
 LOOK_AHEAD_NS = 400 * MILLISECOND
 """The leader is polled often from this long before a fault."""
 BIND, ARM, EXPIRE = 0, 1, 2
 
 
 def successes(totals: Mapping[str, int]) -> int:
-    """Successful changes; successful reads if the workload has changed nothing."""
+    """The number of successful writes, or of successful reads if the workload has written nothing."""
     return totals.get("changes") or totals.get("ok", 0)
 
 
@@ -50,18 +50,18 @@ class LeaderHost(Protocol):
 
 
 class ChainedScheduler(Scheduler):
-    def __init__(self, plan: Plan, world: World, record: Record) -> None:
-        super().__init__(plan, world, self._record_row)
+    def __init__(self, plan: Plan, backend: FaultHost, record: Record) -> None:
+        super().__init__(plan, backend, self._record_row)
         self._write = record
         self.verification = Verification(self.nodes, plan.settle_ns)
         self._verifying: int | None = None
         """The index of the active ``verify`` step."""
-        self._endings = Triggers({}, {view.id: view.name for view in world.agents()})
+        self._end_triggers = Triggers({}, {view.id: view.name for view in backend.agents()})
         self._windows: list[tuple[int, int, int]] = []
         """(time, BIND or ARM or EXPIRE, index of the fault)"""
-        self._names_at: dict[int, dict[str, str]] = {}
-        """``from_ns`` -> what the aliases mean."""
-        self._awaiting_service: dict[int, int | None] = {}
+        self._aliases_at: dict[int, dict[str, str]] = {}
+        """``from_ns`` -> alias -> node name."""
+        self._awaiting_success: dict[int, int | None] = {}
         """Fault -> the count of successes to exceed, once it is known."""
         self._sample_ns = 0
         self._leader: int | None = None
@@ -70,7 +70,7 @@ class ChainedScheduler(Scheduler):
         )
         self._polls_lazily = False
         self.waited_ns: dict[int, int] = {}
-        """Fault -> how long its ``until`` took to come."""
+        """Fault -> how long it took until its ``until`` fired."""
         for index, fault in enumerate(plan.faults):
             if fault.from_ns is not None:
                 self._triggers.forget(index)
@@ -81,7 +81,7 @@ class ChainedScheduler(Scheduler):
         if self.healed:
             return frozenset()
         leader = {"leader"} if self._follows_leader else set()
-        return (super().watched_kinds | self._endings.watched_kinds | leader) - {FAILOVER, SERVED}
+        return (super().watched_kinds | self._end_triggers.watched_kinds | leader) - {FAILOVER, SERVED}
 
     def next_time_ns(self) -> int | None:
         times = [heap[0][0] for heap in (self._due, self._windows) if heap]
@@ -106,17 +106,17 @@ class ChainedScheduler(Scheduler):
         self._poll_leader(now=False)
 
     def _poll_leader(self, *, now: bool) -> None:
-        awaited = self._triggers.watched_kinds | self._endings.watched_kinds
+        awaited = self._triggers.watched_kinds | self._end_triggers.watched_kinds
         lazily = awaited.isdisjoint((FAILOVER, "leader")) and (
             self.plan.virtual.lazy_leader or not self._fault_is_near()
         )
-        if (now or lazily != self._polls_lazily) and isinstance(self.world, LeaderHost):
+        if (now or lazily != self._polls_lazily) and isinstance(self.backend, LeaderHost):
             self._polls_lazily = lazily
-            self.world.poll_leader(lazily)
+            self.backend.poll_leader(lazily)
 
     def _fault_is_near(self) -> bool:
         """Whether a fault may soon choose its targets, for which the leader must be known."""
-        soon_ns = self.world.now_ns() + LOOK_AHEAD_NS
+        soon_ns = self.backend.now_ns() + LOOK_AHEAD_NS
         return bool(self._triggers.waiting()) or any(time_ns <= soon_ns for time_ns in self._starts_ns())
 
     def _starts_ns(self) -> list[int]:
@@ -129,9 +129,9 @@ class ChainedScheduler(Scheduler):
                 kinds.append(FAILOVER)
             self._leader = agent
         for one in kinds:
-            for index in self._endings.observe(agent, role, one, slot):
+            for index in self._end_triggers.observe(agent, role, one, slot):
                 if one == FAILOVER and agent in self._active[index].targets:
-                    self._endings.add(index, FAILOVER)
+                    self._end_triggers.add(index, FAILOVER)
                 else:
                     self._end_soon(index, now_ns)
             super().observe(agent, role, one, slot, now_ns)
@@ -150,7 +150,7 @@ class ChainedScheduler(Scheduler):
             heapq.heappush(self._due, (fault.at_ns, BEGIN, index))
 
     def _open_window(self, index: int, fault: Fault, from_ns: int) -> None:
-        if from_ns not in self._names_at:
+        if from_ns not in self._aliases_at:
             heapq.heappush(self._windows, (from_ns, BIND, index))
         if fault.trigger is not None:
             heapq.heappush(self._windows, (from_ns + fault.wait_ns, ARM, index))
@@ -159,10 +159,10 @@ class ChainedScheduler(Scheduler):
         fault = self.plan.faults[index]
         if fault.from_ns is None:
             return fault
-        if fault.from_ns not in self._names_at:
+        if fault.from_ns not in self._aliases_at:
             draw = stream(f"{self.plan.seed}/aliases/{fault.from_ns}")
-            self._names_at[fault.from_ns] = aliases.assign(self.world.agents(), self.world.leader(), draw)
-        return aliases.bound(fault, self._names_at[fault.from_ns])
+            self._aliases_at[fault.from_ns] = aliases.assign(self.backend.agents(), self.backend.leader(), draw)
+        return aliases.bound(fault, self._aliases_at[fault.from_ns])
 
     def _arm(self, index: int) -> None:
         fault = self._fault(index)
@@ -172,27 +172,29 @@ class ChainedScheduler(Scheduler):
                 heapq.heappush(self._windows, ((fault.from_ns or 0) + fault.within_ns, EXPIRE, index))
 
     def start(self) -> None:
-        """The load begins. The first leader was elected before events were watched."""
-        self._leader = self.world.leader() if self._follows_leader else None
+        """Call this when the load begins. The first leader was elected before events were watched, so it is queried."""
+        self._leader = self.backend.leader() if self._follows_leader else None
         self._poll_leader(now=True)
 
-    def _begin(self, index: int, now_ns: int, it: int | None) -> None:
+    def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         kind = self.plan.faults[index].kind
         self._cancel_verification(f"fault {index} ({kind}) began")
-        targets = self._targets(index, it)[0] if self.plan.faults[index].name else []
-        super()._begin(index, now_ns, it)
+        targets = self._targets(index, trigger_node)[0] if self.plan.faults[index].name else []
+        super()._begin(index, now_ns, trigger_node)
         fault = self._fault(index)
         if kind == VERIFY and index in self._active:
             self._verifying, self._sample_ns = index, (now_ns // GRID_NS + 1) * GRID_NS
             self._verify()
         elif fault.until is not None and index in self._active:
             if event_of(fault.until) == SERVED:
-                self._awaiting_service[index] = None
+                self._awaiting_success[index] = None
                 self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
             else:
-                self._endings.add(index, fault.until)
+                self._end_triggers.add(index, fault.until)
         if fault.name:
-            node = it if it is not None and (it in targets or not targets) else next(iter(targets), 0)
+            node = next(iter(targets), 0)
+            if trigger_node is not None and (trigger_node in targets or not targets):
+                node = trigger_node
             self.observe(node, "replica", FAULT + fault.name, 0, now_ns)
 
     def _verify(self) -> None:
@@ -227,25 +229,25 @@ class ChainedScheduler(Scheduler):
         self._write("note" if kind == VERIFY else edge, index, kind, names, evidence)
 
     def _samples(self) -> bool:
-        return bool(self._awaiting_service) or self._verifying is not None
+        return bool(self._awaiting_success) or self._verifying is not None
 
     def _sample(self, now_ns: int) -> None:
         self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
         self._verify()
         totals = self._client_totals()
-        for index, before in list(self._awaiting_service.items()) if totals else ():
+        for index, before in list(self._awaiting_success.items()) if totals else ():
             if before is not None and successes(totals) > before:
                 self._end_soon(index, now_ns)
-            elif before is None and now_ns >= self._active[index].begun_ns + REPORTED_NS:
-                self._awaiting_service[index] = successes(totals)
+            elif before is None and now_ns >= self._active[index].begun_ns + REPORT_DELAY_NS:
+                self._awaiting_success[index] = successes(totals)
 
     def _client_totals(self) -> Mapping[str, int]:
-        report = self.world.client_report() if isinstance(self.world, ClientHost) else {}
+        report = self.backend.client_report() if isinstance(self.backend, ClientHost) else {}
         return {name: count for name, count in report.items() if isinstance(count, int)}
 
     def _end_soon(self, index: int, now_ns: int) -> None:
         active = self._active[index]
-        self._awaiting_service.pop(index, None)
+        self._awaiting_success.pop(index, None)
         self.waited_ns[index] = now_ns - active.begun_ns
         self._poll_leader(now=True)
         if active.fault.linger_ns:
@@ -254,13 +256,13 @@ class ChainedScheduler(Scheduler):
             self._end(index)
 
     def _end(self, index: int) -> None:
-        if self.plan.faults[index].kind == VERIFY and isinstance(self.world, ClientHost):
+        if self.plan.faults[index].kind == VERIFY and isinstance(self.backend, ClientHost):
             return  # its duration limits the verification, which may start later
         active = self._active.get(index)
         super()._end(index)
         if active is not None:
             self.verification.note_fault(active)
         if self.plan.faults[index].until is not None:
-            self._endings.forget(index)
-            self._awaiting_service.pop(index, None)
+            self._end_triggers.forget(index)
+            self._awaiting_success.pop(index, None)
             self._due[:] = sorted(entry for entry in self._due if entry[1:] != (END, index))

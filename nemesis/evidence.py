@@ -14,7 +14,7 @@ BEGUN_AGAIN = "begun_again"
 """The key, in the event after an attempt without effect, of the reason why the fault is retried."""
 
 
-def landed(kind: str, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+def took_effect(kind: str, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
     """Whether the combined evidence of a fault shows that it took effect. A stored run may have kinds that are not known
     here."""
     steps = KINDS[kind].steps if kind in KINDS else Steps()

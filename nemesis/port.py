@@ -1,4 +1,4 @@
-"""The port: the primitives with which faults are injected. Every backend implements it.
+"""The interface through which the nemesis injects faults. Every backend implements it.
 
 The scheduler (``scheduler.py``) decides when and where, a fault's kind (``faults/``) says which primitives to use, and the
 backend carries them out. Every method returns evidence, a JSON-able dict, or raises ``NotSupported``, which is never a
@@ -59,16 +59,16 @@ class MemberChange(msgspec.Struct, frozen=True):
     remove: int = -1
 
 
-class World(Protocol):
+class FaultHost(Protocol):
     """The primitives that a backend offers to the nemesis. Node ids are those of ``agents()``."""
 
     def now_ns(self) -> int:
-        """The time since the run began."""
+        """The time since the load began."""
 
     def agents(self) -> list[AgentView]: ...
 
     def leader(self) -> int | None:
-        """Id of the agent that most recently became leader, if it is up."""
+        """The id of the node that most recently became leader, if it is up."""
 
     def kill(self, agents: list[int]) -> Evidence:
         """Send SIGKILL, and return when the processes are dead."""
@@ -83,7 +83,7 @@ class World(Protocol):
         """Send SIGCONT. Nodes that are gone or already running are unaffected."""
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        """Take processor time away. ``kind`` is ``stutter`` or ``hog``."""
+        """Slow the nodes down. ``kind`` is ``stutter`` or ``hog``."""
 
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 

@@ -1,13 +1,13 @@
-"""The scheduler: it begins each fault of a plan at its time or trigger, and heals it. The same for every backend.
+"""The scheduler begins each fault of a plan at its time or trigger, and heals it. All backends use it.
 
-It does no input or output and reads no clock. Its host calls ``advance`` when ``next_time_ns`` has come, ``observe``
-when a node did something that a trigger waits for, and ``heal_all`` at the end. What a fault does is in its kind's
-steps (``faults/``).
+It does no I/O and reads only the backend's clock. The run calls ``advance`` when ``next_time_ns`` has come, ``observe``
+when a node did something that a trigger waits for, and ``heal_all`` at the end. Each kind of fault defines its own steps
+(``faults/``).
 
 Rules
 -----
 * *Targets* are chosen when the fault begins; random ones among the nodes that are up.
-* *Evidence*: every begin and every end is recorded with what the backend saw, also if a node was down already or no node fits
+* *Evidence*: every begin and every end is recorded with what the backend saw, even if a node was already down or no node fits
   the target. A fault with ``{"unsupported": …}`` is healed at once, in case a part of it took effect; one with ``{"error": …}``
   when its time is over.
 * *Healing*: ``heal_all`` heals all faults, the newest first. If one cannot be healed, that is recorded and the others are still
@@ -26,7 +26,7 @@ from nemesis.draws import Draw, stream
 from nemesis.faults import KINDS, Fault, fault_params, ignores_target, steps_of
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import Plan, fault_key
-from nemesis.port import EndsTheRun, Evidence, NotSupported, World
+from nemesis.port import EndsTheRun, Evidence, FaultHost, NotSupported
 from nemesis.targets import VOTING_ROLES, resolve
 from nemesis.triggers import Triggers
 
@@ -35,36 +35,36 @@ Record = Callable[[Edge, int, str, tuple[str, ...], Evidence], None]
 """(edge, index of the fault, kind, names of the targets, evidence)"""
 
 
-BEGIN, END = 1, 0  # at equal times what ends makes room for what begins
+BEGIN, END = 1, 0  # at equal times, faults end before others begin
 
 
 class Scheduler:
-    """Executes one plan once. Times are those of the run (``World.now_ns``)."""
+    """Executes one plan once. Times are those of the run (``FaultHost.now_ns``)."""
 
-    def __init__(self, plan: Plan, world: World, record: Record) -> None:
-        """Raises ``triggers.TriggerError`` for a trigger that cannot be read."""
+    def __init__(self, plan: Plan, backend: FaultHost, record: Record) -> None:
+        """Raises ``triggers.TriggerError`` for an invalid trigger."""
         self.plan = plan
-        self.world = world
+        self.backend = backend
         self.errors: list[str] = []
         """Exceptions in the backend's methods. Each makes the verdict of the run ERROR at best."""
         self.healed = False
         self._record = record
         self._due: list[tuple[int, int, int]] = []
         self._triggered_by: dict[int, int] = {}
-        """Index of a fault that is still to begin -> the agent that triggered it."""
+        """Index of a fault that has yet to begin -> the node that triggered it."""
         self._active: dict[int, Active] = {}
         self._triggers = Triggers(
             {index: fault.trigger for index, fault in enumerate(plan.faults) if fault.trigger is not None},
-            {view.id: view.name for view in world.agents()},
+            {view.id: view.name for view in backend.agents()},
         )
-        self.nodes = Nodes(world, plan.client_links_faulty, self._triggers.begin_life)
+        self.nodes = Nodes(backend, plan.client_links_faulty, self._triggers.on_restart)
         for index, fault in enumerate(plan.faults):
             if fault.at_ns is not None:
                 heapq.heappush(self._due, (fault.at_ns, BEGIN, index))
 
     @property
     def watched_kinds(self) -> frozenset[str]:
-        """Kinds of event that must be reported to ``observe``. None after a heal."""
+        """Kinds of event that must be reported to ``observe``. Empty after ``heal_all``."""
         return frozenset() if self.healed else self._triggers.watched_kinds
 
     def next_time_ns(self) -> int | None:
@@ -109,21 +109,21 @@ class Scheduler:
                 self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} {why}"})
 
     def _stays(self, active: Active, broken: frozenset[int]) -> bool:
-        hit = self._of_no_use(active)
+        hit = self._disabled_by(active)
         return bool(hit) and broken.issuperset(hit)
 
-    def _of_no_use(self, active: Active) -> list[int]:
+    def _disabled_by(self, active: Active) -> list[int]:
         return steps_of(active.fault).disables(active, self.nodes)
 
     def broken(self) -> list[int]:
         """The nodes that a fault has made unavailable to the others, the most recently affected first."""
-        hit = [one for active in self._active.values() for one in self._of_no_use(active)]
+        hit = [one for active in self._active.values() for one in self._disabled_by(active)]
         return list(dict.fromkeys(reversed(hit)))
 
     def minority(self) -> frozenset[int]:
-        """The agents that stay broken when only a majority is healed: those hit last, as many of each role as the
-        others can do without (fewer than half of the voters whose disks are intact, half of the other agents)."""
-        roles = {view.id: view.role if view.votes else "learner" for view in self.world.agents()}
+        """The nodes that stay broken when only a majority is healed: the most recently affected, up to the number that each
+        role tolerates (fewer than half of the voters with intact disks, and half of the other nodes)."""
+        roles = {view.id: view.role if view.votes else "learner" for view in self.backend.agents()}
         spare = {
             role: (count - 1) // 2 if role in VOTING_ROLES else count // 2
             for role, count in Counter(roles.values()).items()
@@ -138,41 +138,41 @@ class Scheduler:
         return frozenset(left)
 
     def active(self) -> list[int]:
-        """Indexes of the faults that are on, in the order in which they began."""
+        """Indexes of the active faults, in the order in which they began."""
         return list(self._active)
 
-    def owes(self) -> bool:
-        """Whether the run should go on after its planned time. Never for a plan that is carried out exactly."""
+    def needs_more_time(self) -> bool:
+        """Whether the run should go on after its planned time. Subclasses that adapt the plan override this."""
         return False
 
-    # Begin and end of one fault.
+    # -- beginning and ending one fault
 
     def _fault(self, index: int) -> Fault:
-        """The fault as it is to be carried out."""
+        """The fault to inject. Subclasses resolve its aliases here."""
         return self.plan.faults[index]
 
-    def _targets(self, index: int, it: int | None) -> tuple[list[int], Draw]:
+    def _targets(self, index: int, trigger_node: int | None) -> tuple[list[int], Draw]:
         """The nodes that the fault would hit if it started now, and its random stream after that choice."""
         fault = self._fault(index)
         draw = stream(f"{self.plan.seed}/fault/{fault_key(self.plan, index)}")
         if ignores_target(fault):
             return [], draw
-        agents = KINDS[fault.kind].steps.candidates(fault_params(fault), self.world.agents())
-        targets = resolve(fault.target, agents, leader=self.world.leader(), it=it, draw=draw)
+        agents = KINDS[fault.kind].steps.candidates(fault_params(fault), self.backend.agents())
+        targets = resolve(fault.target, agents, leader=self.backend.leader(), it=trigger_node, draw=draw)
         named = {view.id for view in agents}
         return [one for one in targets if one in named], draw
 
-    def _begin(self, index: int, now_ns: int, it: int | None) -> None:
+    def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         fault = self._fault(index)
-        targets, draw = self._targets(index, it)
-        named = {view.id: view.name for view in self.world.agents()}
+        targets, draw = self._targets(index, trigger_node)
+        named = {view.id: view.name for view in self.backend.agents()}
         names = tuple(named[one] for one in targets)
         key = fault_key(self.plan, index)
         active = Active(index, fault, fault_params(fault), targets, names, draw, key, now_ns, {})
         self._active[index] = active
         evidence: Evidence = {} if fault.trigger is None else {"trigger": fault.trigger}
-        if it is not None:
-            evidence["triggered_by"] = named[it]
+        if trigger_node is not None:
+            evidence["triggered_by"] = named[trigger_node]
         if not targets and not ignores_target(fault):
             evidence["nobody"] = f"no node matches the target {fault.target!r}"
         try:
@@ -188,8 +188,8 @@ class Scheduler:
             evidence["error"] = self._failed(f"faults[{index}] ({fault.kind}) did not begin", error)
         active.evidence = evidence
         self._record("begin", index, fault.kind, names, evidence)
-        # Real processes may take long until a fault has begun. It still lasts as long as the plan says.
-        active.begun_ns = max(now_ns, self.world.now_ns())
+        # Injection takes time on real processes, so the duration counts from when it has finished.
+        active.begun_ns = max(now_ns, self.backend.now_ns())
         if fault.duration_ns == 0:
             self._end(index)
         elif fault.duration_ns > 0:

@@ -1,4 +1,4 @@
-"""Sites: the moments inside a program at which a fault can strike. Each is written as the event of a trigger::
+"""Sites: the moments inside a program at which a fault can be injected. Each is written as the event of a trigger::
 
     file:rename snapshots/*.tmp       a file operation below the node's folder has completed
     log:starting snapshot up to *     the node has printed a line that contains this text
@@ -23,10 +23,10 @@ CODE = (LINE, FUNCTION)
 PREFIXES = (FILE, LOG, *CODE)
 OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove")
 RENAMED_TO = " -> "
-MOST_SIGHTINGS = 2000
+SIGHTINGS_MAX = 2000
 """Limit on distinct (node, site) pairs between two surveys, in case a program prints text that masking cannot group."""
 SIGHTINGS_PER_MESSAGE = 280
-"""So many fit into one message between the processes of a box, however long their sites are."""
+"""This many sightings fit into one message between the processes of a box, however long their sites are."""
 LONGEST_TEMPLATE, SITE_BYTES_MAX = 100, 200
 SCANNED_CHARACTERS = 1000
 """Only this much of a log line is used to learn its template."""
@@ -47,11 +47,11 @@ class Sighting(NamedTuple):
 @runtime_checkable
 class SiteHost(Protocol):
     def sites_seen(self) -> list[Sighting]:
-        """What the nodes have reached since the previous call. The first call starts the survey."""
+        """Return the sites that the nodes have reached since the previous call. The first call starts counting."""
 
 
 def site_problem(site: str) -> str:
-    """Why the text after one of ``PREFIXES`` names no site; empty if it does."""
+    """Return an error message for an invalid site, or "". The site starts with one of ``PREFIXES``."""
     prefix, _, rest = site.partition(":")
     if not rest.strip("* "):
         return f"{prefix}: must be followed by what to wait for"
@@ -88,7 +88,7 @@ def file_site(operation: str, paths: tuple[str, ...]) -> str:
 
 
 def matches(pattern: str, text: str) -> bool:
-    """Whether the whole text fits a pattern in which ``*`` stands for anything. It takes linear time."""
+    """Whether the whole text fits a pattern in which ``*`` matches anything. It takes linear time."""
     first, *rest = pattern.split("*")
     if not rest or not text.startswith(first):
         return text == pattern
@@ -101,7 +101,7 @@ def matches(pattern: str, text: str) -> bool:
 
 
 class SiteWatcher:
-    """Sees the log lines and file operations of nodes. It counts their sites, and says which watched ones they match."""
+    """Counts the sites in the nodes' log lines and file operations, and finds the watched sites that they match."""
 
     def __init__(self) -> None:
         self._seen: dict[tuple[int, str], int] | None = None
@@ -147,7 +147,7 @@ class SiteWatcher:
         seen = self._seen
         if seen is not None and (node, site) in seen:
             seen[node, site] += 1
-        elif seen is not None and len(seen) < MOST_SIGHTINGS and 0 < len(site.encode()) <= SITE_BYTES_MAX:
+        elif seen is not None and len(seen) < SIGHTINGS_MAX and 0 < len(site.encode()) <= SITE_BYTES_MAX:
             seen[node, site] = 1
 
     def sites_seen(self) -> list[Sighting]:

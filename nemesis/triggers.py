@@ -1,20 +1,20 @@
 """Triggers: faults that begin when the cluster does something, instead of at a time.
 
-Grammar (words separated by blanks; parts in brackets may be left out)::
+Grammar (words are separated by spaces; parts in brackets are optional)::
 
     trigger = [which] [who] what ["slot" NUMBER] ["in a life"]
     which   = "first" | "1st" | "2nd" | "3rd" | "4th" …          default: first
     who     = "any" | "agent" NAME | a role                      default: any
     what    = a kind of event, see WATCHABLE; said:NAME; fault:NAME; or a site, see sites.py
 
-    first leader                     the first time anybody becomes leader
+    first leader                     the first time any node becomes leader
     2nd acceptor promised            the second promise given by acceptors, all of them counted together
     agent r1 applied slot 5          r1 applies slot 5
     3rd agent r0 appended            r0 has appended for the third time and has not synced yet
     3rd agent r0 appended in a life  the same, counted from r0's latest start
-    2nd agent n1 file:sync wal/*     a site may contain blanks, so nothing follows it
+    2nd agent n1 file:sync wal/*     a site may contain spaces, so nothing follows it
 
-A replica plays every role. ``which`` counts the events that fit the rest of the sentence, from the start of the run, or
+A replica plays every role. ``which`` counts the events that match the rest of the trigger, from the start of the run, or
 per incarnation with "in a life". Each trigger fires once.
 
 An event is observed at the moment it happens: before the messages it sends leave the host, and before the next effect
@@ -76,11 +76,11 @@ WATCHABLE: dict[str, str] = {
     "sent_accept": "a node sends an Accept (one event per receiver)",
     "sent_accepted": "a node sends a vote (Accepted; one event per receiver)",
 }
-"""Events that a trigger may name: steps of an agent, and the moments when it writes its log or sends a message."""
+"""Events that a trigger may name: a node's protocol steps, and the moments when it writes its log or sends a message."""
 
-FORESEEN = frozenset({"would_forget"})
-"""Events that only the simulator and lockstep can notice, since they try out what a power cut would do. On processes in real
-time they never happen; the record says so for each fault that waited for one."""
+SIMULATOR_ONLY = frozenset({"would_forget"})
+"""Events that only the simulator and lockstep report, because they try out what a power cut would do. In real time they never
+happen, and the record says so for each fault that waited for one."""
 
 SAID = "said:"
 """``said:NAME``: a node of a black-box system printed a line that matches ``log_events[NAME]``."""
@@ -90,7 +90,7 @@ FAILOVER, SERVED = "failover", "served"
 """Events that the scheduler derives: the leader has changed; a write has succeeded (only as ``until``)."""
 BLACK_BOX_ONLY = frozenset({"created", "renamed", "sent"})
 """Events that only the nodes of a system file report."""
-SEEN_FROM_OUTSIDE = frozenset({"started", "leader", "appended", "synced"}) | BLACK_BOX_ONLY
+BLACK_BOX_EVENTS = frozenset({"started", "leader", "appended", "synced"}) | BLACK_BOX_ONLY
 """The events above that black-box systems report too. For them, ``appended`` is a write to the disk, and ``synced`` a sync."""
 
 _IN_A_LIFE = ["in", "a", "life"]
@@ -98,7 +98,7 @@ _ORDINAL = re.compile(r"(\d+)(st|nd|rd|th)")
 
 
 class TriggerError(ValueError):
-    """A trigger that cannot be read. The text says which word is wrong, and what is allowed."""
+    """An invalid trigger. The message says which word is wrong, and what is allowed."""
 
 
 class Trigger(msgspec.Struct, frozen=True):
@@ -112,7 +112,7 @@ class Trigger(msgspec.Struct, frozen=True):
 
 
 def split_site(text: str) -> tuple[str, str]:
-    """The words of a trigger before its site, and the site; that is empty if the trigger names none."""
+    """Split a trigger into the words before its site, and the site, which is empty if there is none."""
     words = text.split()
     start = next((place for place, word in enumerate(words) if word.startswith(PREFIXES)), len(words))
     return " ".join(words[:start]), " ".join(words[start:])
@@ -124,7 +124,7 @@ def event_of(text: str | None) -> str:
 
 
 def parse_trigger(text: str) -> Trigger:
-    """Read a trigger; raises TriggerError."""
+    """Raises TriggerError."""
     head, site = split_site(text)
     if site and (problem := site_problem(site)):
         raise TriggerError(f"trigger {text!r}: {problem}")
@@ -176,13 +176,13 @@ class Triggers:
     """The triggers of one run. Only events whose kind is in ``watched_kinds`` need to be reported."""
 
     def __init__(self, triggers: Mapping[int, str], names: Mapping[int, str]) -> None:
-        """``triggers``: trigger by fault index; ``names``: agent name by id. Raises TriggerError."""
+        """``triggers``: fault index -> trigger. ``names``: node id -> name. Raises TriggerError."""
         self._names = dict(names)
         self._waiting: dict[str, dict[int, Trigger]] = {}
         self._left: dict[int, int] = {}
-        """How many fitting events are still missing, by fault index."""
-        self._lives: dict[int, Counter[int]] = {}
-        """Fault index -> node -> the number of matching events in its current incarnation, for triggers with "in a life"."""
+        """Fault index -> the number of matching events that are still needed."""
+        self._incarnation_counts: dict[int, Counter[int]] = {}
+        """Node -> fault index -> matching events in the node's current incarnation, for triggers with "in a life"."""
         self.watched_kinds: frozenset[str] = frozenset()
         """Kinds of event that some trigger still waits for."""
         for fault, text in triggers.items():
@@ -208,9 +208,9 @@ class Triggers:
             if trigger.agent and trigger.agent != self._names.get(agent):
                 continue
             if trigger.in_a_life:
-                life = self._lives.setdefault(agent, Counter())
-                life[fault] += 1
-                left = trigger.nth - life[fault]
+                counts = self._incarnation_counts.setdefault(agent, Counter())
+                counts[fault] += 1
+                left = trigger.nth - counts[fault]
             else:
                 self._left[fault] -= 1
                 left = self._left[fault]
@@ -220,12 +220,11 @@ class Triggers:
             self._forget(fault, kind)
         return fired
 
-    def begin_life(self, agent: int) -> None:
-        """Record that the node has restarted."""
-        self._lives.pop(agent, None)
+    def on_restart(self, agent: int) -> None:
+        self._incarnation_counts.pop(agent, None)
 
     def forget(self, fault: int) -> None:
-        """Wait no longer for the trigger of that fault."""
+        """Stop waiting for that fault's trigger."""
         for kind, waiting in list(self._waiting.items()):
             if fault in waiting:
                 self._forget(fault, kind)
@@ -237,5 +236,5 @@ class Triggers:
             self.watched_kinds -= {kind}
 
     def waiting(self) -> list[int]:
-        """Faults whose trigger has not come, in the order of the plan."""
+        """The faults whose trigger has not fired, in the order of the plan."""
         return sorted(fault for faults in self._waiting.values() for fault in faults)

@@ -14,12 +14,12 @@ from nemesis.plan_data import Plan
 from nemesis.sites import PREFIXES
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import (
+    BLACK_BOX_EVENTS,
     BLACK_BOX_ONLY,
     FAILOVER,
     FAULT,
     ROLES,
     SAID,
-    SEEN_FROM_OUTSIDE,
     SERVED,
     WATCHABLE,
     TriggerError,
@@ -385,8 +385,8 @@ def _observable(where: str, text: str | None, black_box: bool) -> Iterator[str]:
         kind = parse_trigger(text).kind if text else ""
     except TriggerError:
         return  # ``_trigger`` reports that
-    if black_box and kind in WATCHABLE and kind not in SEEN_FROM_OUTSIDE:
-        seen = _list([*sorted(SEEN_FROM_OUTSIDE), "said:NAME", "fault:NAME", *(f"{prefix}…" for prefix in PREFIXES)])
+    if black_box and kind in WATCHABLE and kind not in BLACK_BOX_EVENTS:
+        seen = _list([*sorted(BLACK_BOX_EVENTS), "said:NAME", "fault:NAME", *(f"{prefix}…" for prefix in PREFIXES)])
         yield f"{where}: {kind!r} cannot be observed in a --system; observable events are: {seen}"
     elif not black_box and kind == FAILOVER:
         yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"

@@ -30,7 +30,7 @@ class Order(msgspec.Struct, frozen=True):
     damaged: list[int]
     """Nodes that lost their data. They may refuse to serve."""
     hit: dict[str, list[int]]
-    """Kind of fault so far -> its targets."""
+    """Fault kind -> the nodes that faults of this kind have targeted so far."""
     first_fault_ns: int | None
 
 
@@ -63,7 +63,7 @@ class Verification:
         self._began_ns = self._stage_began_ns = self._limit_ns = 0
 
     def note_fault(self, active: Active) -> None:
-        """Take account of a fault that has ended."""
+        """Record a fault that has ended."""
         kind, name = active.fault.kind, str(active.params.get("name", ""))
         self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
         if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:
@@ -96,7 +96,7 @@ class Verification:
         self._host.order_clients(f"verify {msgspec.json.encode(self._order).decode()}")
 
     def poll(self) -> Evidence | None:
-        """The evidence, once the verification is over."""
+        """Return the evidence once the verification is over, and None before that."""
         now_ns, report = self._nodes.backend.now_ns(), self._report()
         if report.stage == "done":
             return self._finish(PASSED, report)

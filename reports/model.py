@@ -26,7 +26,7 @@ from harness.record.log_lines import LogLine, Logs
 from harness.record.results import SHRINK_FACTS, CheckResult, FaultResult, Results, ShrinkFacts, Verdict, read_results
 from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, joint_evidence, last_tries, read_rows
 from harness.systems.declared import NOTE, Declared
-from nemesis.evidence import landed
+from nemesis.evidence import took_effect
 from nemesis.faults import KINDS
 from reports.palette import DEVICE_COLOURS
 from reports.wording import joined, shown
@@ -388,7 +388,7 @@ def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tu
                 begin_ns=begin,
                 end_ns=end,
                 evidence=evidence,
-                landed=begin is not None and landed(edge.kind, edge.targets, evidence),
+                landed=begin is not None and took_effect(edge.kind, edge.targets, evidence),
                 operations_ok_inside=int(((done >= low) & (done <= high)).sum()),
                 operations_unknown_inside=int(((unknown >= low) & (unknown <= high)).sum()),
                 first_ok_after_begin_ns=_wait_until_next(done, begin),

@@ -454,7 +454,7 @@ NAMES = {
     "harness.record.availability": {"WINDOWS_AT_MOST": "MAX_WINDOWS"},
     "harness.record.merged": {"Say": "Formatter"},
     "harness.record.own_commit": _renamed("ANSWER_S=GIT_TIMEOUT_S outside_hooks=git_environment"),
-    "harness.record.rows": _now_in("nemesis.evidence", "NOT_LANDED landed"),
+    "harness.record.rows": _now_in("nemesis.evidence", "NOT_LANDED landed=took_effect"),
     "harness.regression.decision": {"TO_SEE": "MUST_DETECT", "VirtualMetric": "Metric", "WallMetric": "Metric"},
     "harness.regression.gate": {
         "HERE": "FOLDER",
@@ -481,6 +481,11 @@ NAMES = {
     | _now_in("harness.search.pool", "LocalExecutor")
     | _now_in("harness.search.tally", "DIGEST_BYTES")
     | _now_in("harness.search.tasks", "LITTLE_MEMORY run_task seeds"),
+    "harness.search.dask_cluster": _renamed("GONE_S=NO_WORKERS_S LOOK_S=POLL_S"),
+    "harness.search.interrupt": _renamed(
+        "held_back=deferred_interrupts let_through=unblock_interrupts ENDING=INTERRUPTS"
+    ),
+    "harness.search.pool": _renamed("PARENT_S=PARENT_POLL_S call_apart=call_in_new_worker"),
     "harness.search.replay": _now_in(
         "harness.paxos.runners", "REAL_ELECTION_NS free in_real_time in_worker lockstep simulated"
     ),
@@ -502,15 +507,20 @@ NAMES = {
     "harness.workloads.multi_op": {"MAY_OWE": "OVERDRAFT_LIMIT"},
     "harness.workloads.queue": {"TIDE": "PHASE_REQUESTS"},
     "harness.workloads.workload": {"offers": "missing_methods"},
-    "nemesis.adaptive_scheduler": {"PatientConductor": "AdaptiveScheduler"},
-    "nemesis.evidence": _now_in("nemesis.faults.messages", "NOBODY_TALKS"),
+    "nemesis.adaptive_scheduler": _now_in("harness._compat.conductors", "PatientConductor")
+    | _renamed("APART_NS=SPACING_NS LONGER=EXTENSION_FACTOR LOOK_AGAIN_NS=RECHECK_NS STAND_INS=FALLBACK_KINDS")
+    | _renamed("surer=more_effective"),
+    "nemesis.port": _renamed("World=FaultHost"),
+    "nemesis.triggers": _renamed("FORESEEN=SIMULATOR_ONLY SEEN_FROM_OUTSIDE=BLACK_BOX_EVENTS"),
+    "nemesis.evidence": _now_in("nemesis.faults.messages", "NOBODY_TALKS") | _renamed("landed=took_effect"),
     "nemesis.faults.disks": {"MET": "AFFECTED_CALLS"},
     "nemesis.faults.fault": _now_in("nemesis.faults.kind", "Kind"),
     "nemesis.links": _now_in("harness._compat.retired", "STAGES")
     | _now_in("nemesis.faults.messages", "CLIENTS touched")
     | _now_in("nemesis.faults.partition", "holes partition")
     | _now_in("nemesis.faults.throttle", "fewer_than_heartbeats"),
-    "nemesis.scheduler": {"Conductor": "Scheduler"} | _now_in("harness._compat.retired", "STAYS_BROKEN"),
+    "nemesis.scheduler": _now_in("harness._compat.conductors", "Conductor")
+    | _now_in("harness._compat.retired", "STAYS_BROKEN"),
     "nemesis.strategies.crash_at_each_write": {"TWO_LIVES_NS": "PAIR_NS"},
     "nemesis.strategies.fixed_scenarios": {
         "BLOWS": "SCENARIOS",
@@ -686,6 +696,9 @@ MEMBERS = {
     "harness.paxos.oracles.leaderships": {"Snapshots.heard": "are_reported"},
     "harness.runs.progress": _renamed("ServedDuringFaults.look=update"),
     "harness.workloads.workload": {"Workload.whole": "is_complete"},
+    "harness.search.pool": _renamed("Pool.give=submit Pool.take=collect"),
+    "nemesis.scheduler": _renamed("Scheduler.owes=needs_more_time Scheduler.world=backend"),
+    "nemesis.triggers": _renamed("Triggers.begin_life=on_restart"),
     "nemesis.faults.messages": {"Tally.evidence": "harness._compat.retired:evidence"},
     "paxos_impl.agent": _members("LocalRoles", self=_NEWS)
     | {

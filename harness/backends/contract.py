@@ -23,7 +23,7 @@ import msgspec
 from harness.errors import HarnessFault, UserError
 from harness.systems.system import Cluster, System
 from nemesis.plan import Plan
-from nemesis.port import EndsTheRun, Evidence, World
+from nemesis.port import EndsTheRun, Evidence, FaultHost
 
 Note = Callable[[str, tuple[str, ...], Evidence], None]
 """Records something that the plan did not ask for: (kind, node names, evidence). The row is stamped with ``record_ns()``."""
@@ -46,8 +46,8 @@ class WatchedEvent(msgspec.Struct, frozen=True):
     number: int
 
 
-class Backend(World, Protocol):
-    """What every run needs. The methods that inject faults are those of ``nemesis.port.World``."""
+class Backend(FaultHost, Protocol):
+    """What every run needs. The methods that inject faults are those of ``nemesis.port.FaultHost``."""
 
     # Capabilities. Whether the backend is deterministic is declared in the registry.
 

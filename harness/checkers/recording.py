@@ -16,7 +16,7 @@ from harness.checkers.linearizability.history import freeze, show_value
 from harness.record.log_lines import LogLine
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence
-from nemesis.evidence import landed
+from nemesis.evidence import took_effect
 
 LONGEST_TEXT = 300
 """The most characters of a log line or an operation that a violation quotes."""
@@ -200,7 +200,7 @@ class Recording:
         zero_ns, found = self._case.started_ns, []
         for begin, *later in rows.values():
             evidence = joint_evidence([begin, *later])
-            if begin.edge != "begin" or (later and not landed(begin.kind, begin.targets, evidence)):
+            if begin.edge != "begin" or (later and not took_effect(begin.kind, begin.targets, evidence)):
                 continue
             end_ns = later[-1].time_ns if later else self._case.ended_ns
             groups = self._sides(evidence.get("groups", ()))

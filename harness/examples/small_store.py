@@ -2,7 +2,7 @@
 
     python3 small_store.py ADDRESS FOLDER ADDRESS… [--no-sync] [--read-one]
 
-The first address is this node's own, and those after the folder are of all nodes. Clients and nodes speak JSON lines on port
+The first address is this node's own, and those after the folder list all nodes. Clients and nodes speak JSON lines on port
 7000. A value has a version, ``[number, random text]``; the highest one wins (Attiya, Bar-Noy, Dolev: "Sharing memory
 robustly in message-passing systems", 1995). Two flags plant bugs: ``--no-sync`` acknowledges writes that a power cut loses;
 ``--read-one`` answers reads without asking the others.
@@ -20,7 +20,7 @@ from typing import Any
 
 PORT = 7000
 PATIENCE_S = 1.5
-"""A node that finds no majority in this time says so."""
+"""A node that reaches no majority in this time answers with an error."""
 NOTHING = ([0, ""], None)
 
 
@@ -31,16 +31,16 @@ class Log:
         self.values: dict[str, tuple[list[Any], Any]] = {}
         self.sync = sync
         path = folder / "log"
-        whole = path.read_bytes() if path.exists() else b""
-        whole = whole[: whole.rfind(b"\n") + 1]  # a line that a crash cut off was never acknowledged
-        for line in whole.splitlines():
+        content = path.read_bytes() if path.exists() else b""
+        content = content[: content.rfind(b"\n") + 1]  # a line that a crash cut off was never acknowledged
+        for line in content.splitlines():
             key, version, value = json.loads(line)
             self.values[key] = (version, value)
         self.file = os.open(path, os.O_RDWR | os.O_CREAT, 0o644)
-        os.ftruncate(self.file, len(whole))
+        os.ftruncate(self.file, len(content))
         os.lseek(self.file, 0, os.SEEK_END)
         directory = os.open(folder, os.O_RDONLY)
-        os.fsync(directory)  # or a power cut could take the file's name
+        os.fsync(directory)  # otherwise a power cut could lose the new file
         os.close(directory)
 
     def get(self, key: str) -> tuple[list[Any], Any]:
@@ -56,7 +56,7 @@ class Log:
 
 
 class Peer:
-    """A connection to another node; a new one after any failure."""
+    """A connection to another node. It is reopened after any failure."""
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -87,7 +87,7 @@ class Server:
         self.background: set[asyncio.Task[Any]] = set()
 
     async def majority(self, question: list[Any]) -> list[Any]:
-        """The answers of more than half of all nodes, this one among them."""
+        """Send a request to all nodes, and return the answers of a majority that includes this node."""
         answers = [self.answer_now(question)]
         waiting = {asyncio.create_task(peer.ask(question)) for peer in self.peers}
         self.background |= waiting
@@ -96,13 +96,13 @@ class Server:
                 raise TimeoutError("no majority of the nodes answers")
             done, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
             answers += [task.result() for task in done if task.exception() is None]
-        for task in waiting:  # they go on, so that a slow node hears of the value too
+        for task in waiting:  # they continue, so that a slow node also receives the value
             task.add_done_callback(lambda task: task.cancelled() or task.exception())
         self.background = {task for task in self.background if not task.done()}
         return answers
 
     def answer_now(self, question: list[Any]) -> Any:
-        """What other nodes ask: the value held here, or to hold one."""
+        """Handle a request from another node: get the local value, or store one."""
         word, key, *rest = question
         return self.log.get(key) if word == "get" else self.log.put(key, *rest)
 
@@ -115,10 +115,8 @@ class Server:
         version, value = max(await self.majority(["get", key]), key=lambda answer: answer[0])
         if word == "write":
             version, value = [version[0] + 1, uuid.uuid4().hex], rest[0]
-        if version[0]:
-            await self.majority(
-                ["put", key, version, value]
-            )  # of a read too: the next one must not find an older value
+        if version[0]:  # a read writes its value back too, so that the next read cannot find an older one
+            await self.majority(["put", key, version, value])
         return value
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

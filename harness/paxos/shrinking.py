@@ -23,7 +23,7 @@ from harness.search.time_limit import Hang, time_limit
 from nemesis.draws import Draw, below, between, choice, sample
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members
-from nemesis.triggers import FORESEEN, WATCHABLE, ordinal, parse_trigger
+from nemesis.triggers import SIMULATOR_ONLY, WATCHABLE, ordinal, parse_trigger
 from paxos_impl.mutants.registry import MutantError
 from paxos_impl.parts import CORRECT
 
@@ -279,7 +279,7 @@ def _triggers_to_times(best: Best) -> Iterator[Move]:
     """Replace ``would_forget`` triggers by their times, because processes in real time cannot detect that event."""
     for index, fault in enumerate(best.plan.faults):
         begun = best.last.begun.get(index)
-        if fault.trigger is None or begun is None or parse_trigger(fault.trigger).kind not in FORESEEN:
+        if fault.trigger is None or begun is None or parse_trigger(fault.trigger).kind not in SIMULATOR_ONLY:
             continue
         # Slightly later, or the fault would precede the sync after which the restart was tried.
         target = f"agent:{','.join(begun.targets)}" if fault.target == "it" else fault.target

@@ -308,7 +308,7 @@ class Run:
         scheduler.start()
         try:
             while (now_ns := backend.now_ns()) < (planned_ns := scheduler.plan.duration_ns) or (
-                (scheduler.owes() or self._is_behind()) and now_ns < planned_ns + PATIENCE_NS
+                (scheduler.needs_more_time() or self._is_behind()) and now_ns < planned_ns + PATIENCE_NS
             ):
                 next_ns = scheduler.next_time_ns()
                 until_ns = planned_ns if now_ns < planned_ns else now_ns + OVERTIME_STEP_NS

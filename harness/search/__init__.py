@@ -1,1 +1,1 @@
-"""Search for plans that break a rule: campaigns of many schedules, and shrinking what they find."""
+"""Search for plans that break a rule: campaigns of many runs, and shrinking what they find."""

@@ -20,8 +20,8 @@ def named_backend(plan: Plan, name: str | None) -> str:
 
 
 def search_backend(plan: Plan, record: Path | None = None, asked: str | None = None) -> str:
-    """For replay and shrinking: the backend asked for; else the system's own simulator; else the backend of the run that is
-    recorded in the directory ``record``, or that a shrink has left there; else the real-time one."""
+    """Choose the backend for replay and shrinking. In order of preference: ``asked``; the system's own simulator; the backend
+    of the run, or of the shrunk run, in the directory ``record``; the real-time backend."""
     if asked is not None:
         return named_backend(plan, asked)
     simulator = next((entry for entry in backends_for(plan) if entry.own_loop), None)
@@ -30,7 +30,7 @@ def search_backend(plan: Plan, record: Path | None = None, asked: str | None = N
 
 
 def deterministic_backend(plan: Plan) -> str:
-    """For simulation. Raises UserError if the system has none."""
+    """Choose the backend for ``torture simulate``. Raises UserError if the system has no deterministic one."""
     for entry in backends_for(plan):
         if entry.deterministic:
             return entry.name

@@ -1,4 +1,4 @@
-"""Shrinking tactics for a system that is known only from outside.
+"""Shrinking tactics for a black-box system.
 
 A run costs roughly its duration, so the faults that remain are moved to the start and the plan ends soon after them.
 
@@ -25,7 +25,7 @@ from nemesis.plan import MILLISECOND, SECOND, Plan
 
 TRIES = 5
 WARM_UP_NS = SECOND
-"""Load before the first fault."""
+"""How long the load runs before the first fault."""
 AFTERWARDS_NS = SECOND
 GAP_NS = 2 * SECOND
 """Longest pause between faults that did not overlap."""
@@ -54,8 +54,9 @@ class BlackBoxTactics:
         return True
 
     def cut(self, best: Best) -> Iterator[Move]:
-        """Whole episodes come first: none at all; those up to the likely cause; one alone; the last few; all but one.
-        Last come ever longer prefixes, because a violation is often seen long after its cause."""
+        """Yield candidates without whole episodes (faults that were generated together): no faults; the episodes up to the
+        likely cause; one alone; the last few; all but one. Then yield ever longer prefixes of the plan, because a violation
+        is often seen long after its cause."""
         plan, suspects = best.plan, self.suspects(best)
         episodes = _episodes(best, suspects)
         if plan.faults:
@@ -68,7 +69,7 @@ class BlackBoxTactics:
         yield from self._prefixes(best, [count - (count >> shift) for shift in range(1, count.bit_length())])
 
     def _episode_subsets(self, best: Best, episodes: list[list[int]]) -> Iterator[tuple[str, list[int], int]]:
-        """Each with a name, and with what to add to the seed. An episode that aims at a site often works under any seed."""
+        """Yield (name, fault indexes, seed offset). An episode that aims at a site often works under any seed."""
 
         def name(episode: list[int]) -> str:
             return f"{best.plan.faults[episode[0]].from_ns}"
@@ -145,7 +146,7 @@ def _end_ns(best: Best, index: int) -> int:
 
 
 def _in_place(best: Best, kept: Sequence[int]) -> Plan:
-    """Only these faults. If later ones were dropped, the load ends soon after them."""
+    """The plan with only these faults, at their original times. If later ones were dropped, the load ends soon after."""
     plan, begun = best.plan, [index for index in kept if index in best.last.begun]
     faults = tuple(plan.faults[index] for index in begun)
     if not begun or in_order(best)[-1] in begun:
@@ -155,6 +156,7 @@ def _in_place(best: Best, kept: Sequence[int]) -> Plan:
 
 
 def _early(best: Best, kept: Sequence[int]) -> Plan:
+    """The plan with only these faults, moved to the start."""
     begun = best.last.begun
     spans = [(_timed(best.plan.faults[index], begun[index]), _end_ns(best, index)) for index in kept if index in begun]
     return _compacted(best.plan, spans)

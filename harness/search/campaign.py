@@ -1,7 +1,7 @@
 """Campaigns: many runs of any system on any backend, over many cores, with failures kept and grouped by rule.
 
 * Workers live as long as the campaign. The executor may be anything with the interface of ``concurrent.futures``.
-* If a worker dies, the tasks that were under way run again, each alone. If that fails too, the campaign ends and keeps what it
+* If a worker dies, the unfinished tasks run again, each alone. If that fails too, the campaign ends and keeps what it
   found, unless a planted bug is the cause: that is a finding.
 * On a deterministic backend a sample of the runs is repeated, and the digests are compared. For an in-memory simulator a
   mismatch is a bug of the harness and ends the campaign. For real programs it is a leak of nondeterminism: every recorded
@@ -15,6 +15,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
@@ -25,7 +26,7 @@ from harness.errors import HarnessFault, UserError
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.campaign_store import CampaignStore, discard
-from harness.search.interrupt import held_back
+from harness.search.interrupt import deferred_interrupts
 from harness.search.memory import CampaignMemory
 from harness.search.pool import WORKER_BYTES, Pool, local_executor
 from harness.search.runner import HANG_S, Runner, runner_for
@@ -79,13 +80,13 @@ def run_campaign(
     try:
         campaign.run(progress)
     finally:
-        kept.close(keep_scratch=campaign.trouble is not None)
+        kept.close(keep_scratch=campaign.error is not None)
     result = campaign.result(system)
     kept.write(result)
-    if campaign.trouble is not None and not result.failures:
+    if campaign.error is not None and not result.failures:
         before = f"{result.runs} runs before that broke no rule, " if result.runs else ""
-        kind = UserError if isinstance(campaign.trouble, UserError) else HarnessFault
-        raise kind(f"{campaign.trouble}; {before}see {kept.directory}") from campaign.trouble
+        kind = UserError if isinstance(campaign.error, UserError) else HarnessFault
+        raise kind(f"{campaign.error}; {before}see {kept.directory}") from campaign.error
     return result
 
 
@@ -98,46 +99,37 @@ class _Work(NamedTuple):
     scratch: Path | None
 
 
-class _Given(msgspec.Struct, frozen=True):
-    """A batch. If it repeats one task, ``digest`` is that of the first run."""
+class _Batch(msgspec.Struct, frozen=True):
+    """If the batch repeats one task, ``digest`` is that of the first run."""
 
     tasks: list[Task]
     digest: str = ""
 
 
+@dataclass
 class _Campaign:
     """The loop: keeps the workers busy, collects rows, repeats some runs, and survives workers that die."""
 
-    def __init__(
-        self,
-        tasks: Iterator[Task],
-        store: CampaignStore,
-        make: Callable[[], Executor],
-        work: _Work,
-        jobs: int,
-        seconds: float | None,
-        repeat_all: bool,
-        fail_fast: bool,
-        memory: CampaignMemory,
-    ) -> None:
-        self._memory = memory
-        self.state = CampaignState(work.runner.coverage_points)
-        self.interrupted = False
-        self.trouble: HarnessFault | UserError | None = None
-        self._tasks = tasks
-        self._store = store
-        self._make = make
-        self._work = work
-        self._runner = work.runner
-        self._seconds = seconds
-        self._repeat_all = repeat_all
-        self._fail_fast = fail_fast
+    _tasks: Iterator[Task]
+    _store: CampaignStore
+    _make: Callable[[], Executor]
+    _work: _Work
+    _jobs: int
+    _seconds: float | None
+    _repeat_all: bool
+    _fail_fast: bool
+    _memory: CampaignMemory
+
+    def __post_init__(self) -> None:
+        self._runner = self._work.runner
+        self.state = CampaignState(self._runner.coverage_points)
+        self.interrupted = self._exhausted = False
+        self.error: HarnessFault | UserError | None = None
         # A queued run starts even after the time limit, so slow runs are not queued.
-        self._batch, self._depth = (BATCH, 2 * jobs) if work.runner.in_memory else (1, jobs)
-        self._exhausted = False
+        self._batch, self._depth = (BATCH, 2 * self._jobs) if self._runner.in_memory else (1, self._jobs)
         self._errors = 0
         self._mismatches: list[tuple[Task, str]] = []
-        self._pool: Pool[_Given] = Pool(make)
+        self._pool: Pool[_Batch] = Pool(self._make)
 
     def run(self, progress: Progress | None) -> None:
         try:
@@ -150,10 +142,10 @@ class _Campaign:
         except KeyboardInterrupt:
             self.interrupted = True
         except (HarnessFault, UserError) as error:
-            self.trouble = error
-        for given, rows in self._pool.finished():
-            if not given.digest:
-                self._add_all(given.tasks, rows)
+            self.error = error
+        for batch, rows in self._pool.finished():
+            if not batch.digest:
+                self._add_all(batch.tasks, rows)
 
     def result(self, system: str) -> CampaignResult:
         state, wall_s = self.state, self.state.wall_s
@@ -172,7 +164,7 @@ class _Campaign:
             dict(state.situations),
             state.digest if self._runner.deterministic else "",
             tuple(self._store.unwritten),
-            str(self.trouble or ""),
+            str(self.error or ""),
             self._runner.backend,
             system,
             self._clusters(state.undecided),
@@ -203,7 +195,7 @@ class _Campaign:
         return tuple(lines)
 
     def _feed(self) -> bool:
-        """Keep every worker busy. Returns whether anything is under way."""
+        """Keep every worker busy. Returns whether any task is in progress."""
         over = self._seconds is not None and self.state.wall_s >= self._seconds
         over |= self._fail_fast and self.state.failures > 0
         while not self._exhausted and not over and len(self._pool) < self._depth:
@@ -212,57 +204,56 @@ class _Campaign:
             if not self._runner.in_memory:
                 batch = [replace(task, memory=self._memory.packed()) for task in batch]
             if batch:
-                self._pool.give(_Given(batch), run_batch, batch, *self._work)
+                self._pool.submit(_Batch(batch), run_batch, batch, *self._work)
         return len(self._pool) > 0
 
     def _collect(self, timeout_s: float) -> None:
         asked_s = time.monotonic()
-        done = self._pool.take(timeout_s)
+        done = self._pool.collect(timeout_s)
         waited_s = time.monotonic() - asked_s
         if waited_s > timeout_s + STOPPED_S:
             self.state.started_s += waited_s
-        trouble: HarnessFault | UserError | None = None
-        for given, result in done:
+        first_error: HarnessFault | UserError | None = None
+        for batch, result in done:
             try:
-                self._take_in(given, result)
+                self._add_result(batch, result)
             except (HarnessFault, UserError) as error:  # a batch that ended at the same time may have found something
-                trouble = trouble or error
-        if trouble is not None:
-            raise trouble
+                first_error = first_error or error
+        if first_error is not None:
+            raise first_error
         if self._errors >= ERRORS_IN_A_ROW:
             first = self.state.first[Verdict.ERROR][1]
             raise HarnessFault(f"{self._errors} runs in a row ended in an error; the first error: {first.sentence}")
 
-    def _take_in(self, given: _Given, result: Callable[[], list[RunRow]]) -> None:
+    def _add_result(self, batch: _Batch, result: Callable[[], list[RunRow]]) -> None:
         try:
             rows = result()
         except (HarnessFault, UserError):
             raise
         except (Exception, SystemExit):  # one of the tasks raised it, or the worker died: run each alone
-            if not given.digest:
-                for task in given.tasks:
+            if not batch.digest:
+                for task in batch.tasks:
                     self._add_all([task], [run_alone(task, *self._work, make=self._make)])
                 return
-            rows = [run_alone(given.tasks[0], *self._work, make=self._make)]
-        if given.digest:
-            self._compare(given.tasks[0], given.digest, rows[0])
+            rows = [run_alone(batch.tasks[0], *self._work, make=self._make)]
+        if batch.digest:
+            self._compare(batch.tasks[0], batch.digest, rows[0])
         else:
-            self._add_all(given.tasks, rows)
+            self._add_all(batch.tasks, rows)
 
     def _add_all(self, tasks: list[Task], rows: list[RunRow]) -> None:
         for task, row in zip(tasks, rows, strict=True):
-            with held_back():
+            with deferred_interrupts():
                 self.state.add(task, row)
                 self._store.add(task, row)
                 if row.learned:
                     self._memory.add(row.learned, task.seed)
                     self._store.save(self._memory)
             self._errors = self._errors + 1 if row.undecided == Verdict.ERROR else 0
-            if self._is_repeated(row) and not self.interrupted and self.trouble is None:
-                stored = (
-                    task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
-                )  # as replay runs it
-                self._pool.give(_Given([stored], row.digest), run_batch, [stored], *self._work)
+            if self._is_repeated(row) and not self.interrupted and self.error is None:
+                # Repeat the stored plan, as a replay would.
+                stored = task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
+                self._pool.submit(_Batch([stored], row.digest), run_batch, [stored], *self._work)
 
     def _is_repeated(self, row: RunRow) -> bool:
         if not row.digest or row.undecided == Verdict.ERROR:

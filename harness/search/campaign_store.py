@@ -1,6 +1,6 @@
 """A campaign's directory: one row for each run, and the run directories of a few runs that did not pass.
 
-If the disk refuses something, that is noted and the campaign goes on, because its verdict does not depend on the disk.
+If a write fails, that is noted and the campaign continues, because its verdict does not depend on the disk.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ import msgspec
 
 from harness.errors import UserError
 from harness.record.store import environment, link_latest, new_run_directory, write_environment
-from harness.search.interrupt import held_back
+from harness.search.interrupt import deferred_interrupts
 from harness.search.memory import CampaignMemory
 from harness.search.runner import Attempt, Runner
 from harness.search.tally import CampaignResult
 from harness.search.tasks import RunRow, Task, unpack
 
 KEPT_IN_REAL_TIME = 5
-"""Failures kept for each rule. On a deterministic backend one is kept, since a seed repeats the others."""
+"""How many failed runs are kept for each rule. A deterministic backend keeps one, since a seed repeats the others."""
 
 
 class CampaignStore:
@@ -30,14 +30,14 @@ class CampaignStore:
     def __init__(self, store: Path, name: str, seed: int, runner: Runner) -> None:
         self.directory = new_run_directory(store, name, seed)
         self.scratch = self.directory / "running"
-        """Where local workers record."""
+        """The directory in which local workers record their runs."""
         self.unwritten: list[str] = []
         self.first: dict[str, Path] = {}
         """Rule, or undecided verdict -> where its first run is kept."""
         self._runner = runner
         self._counts: Counter[str] = Counter()
-        self._waiting: list[tuple[Task, RunRow, Path]] = []
-        self._rows_refused = False
+        self._pending: list[tuple[Task, RunRow, Path]] = []
+        self._rows_failed = False
         try:
             write_environment(self.directory, environment())
             self.scratch.mkdir()
@@ -60,12 +60,12 @@ class CampaignStore:
         label = "failure-" + re.sub(r"[^\w.-]", "-", row.rule)[:120] if row.rule else group.lower()
         kept = self.directory / f"{label}-{row.seed}"
         self.first.setdefault(group, kept)
-        self._waiting.append((task, row, kept))
+        self._pending.append((task, row, kept))
         if not self._runner.in_memory:  # an in-memory run is kept by running it again, which can wait
-            self._keep_waiting()
+            self._keep_pending()
 
     def _write_row(self, row: RunRow) -> None:
-        if self._rows_refused:
+        if self._rows_failed:
             return
         line = msgspec.json.encode(row.stored()) + b"\n"
         try:
@@ -73,7 +73,7 @@ class CampaignStore:
         except OSError as error:
             problem = error.strerror
         if problem:
-            self._rows_refused = True
+            self._rows_failed = True
             self.unwritten.append(f"rows.jsonl: {problem}")
 
     def save(self, memory: CampaignMemory) -> None:
@@ -83,10 +83,10 @@ class CampaignStore:
             if (problem := f"the search's memory: {error.strerror}") not in self.unwritten:
                 self.unwritten.append(problem)
 
-    def _keep_waiting(self) -> None:
-        while self._waiting:
-            with held_back():
-                task, row, kept = self._waiting.pop(0)
+    def _keep_pending(self) -> None:
+        while self._pending:
+            with deferred_interrupts():
+                task, row, kept = self._pending.pop(0)
                 try:
                     attempt = Attempt(row.rule, row.sentence, directory=unpack(row, self.scratch).directory)
                     self._runner.keep(task.make_plan(), attempt, kept)
@@ -96,7 +96,7 @@ class CampaignStore:
     def close(self, *, keep_scratch: bool) -> None:
         """``keep_scratch``: an error message may refer to the logs of an unfinished run."""
         self._rows.close()
-        self._keep_waiting()
+        self._keep_pending()
         if not keep_scratch or not any(self.scratch.iterdir()):
             shutil.rmtree(self.scratch, ignore_errors=True)
 

@@ -19,10 +19,10 @@ from harness.errors import HarnessFault, UserError
 
 CONNECT_S = 10
 CLOSE_S = 5
-LOOK_S = 2.0
+POLL_S = 2.0
 """The interval at which workers are polled."""
-GONE_S = 20.0
-"""A cluster without workers for so long is given up; one worker that comes back sooner goes on."""
+NO_WORKERS_S = 20.0
+"""The campaign ends if the cluster has had no workers for this long."""
 Result = TypeVar("Result")
 
 
@@ -34,10 +34,10 @@ class DaskExecutor(Executor):
             from distributed import Client
         except ImportError as error:
             raise UserError("--cluster needs Dask: pip install distributed") from error
-        # It logs whole tracebacks of what is said here in a sentence.
+        # Dask logs whole tracebacks for errors that are reported here in one sentence.
         logging.getLogger("distributed").setLevel(logging.CRITICAL)
         logging.getLogger("distributed.client").setLevel(logging.CRITICAL)
-        if not re.search(r"://|:\d+$", address):  # Dask notices it late, and then waits for what never began
+        if not re.search(r"://|:\d+$", address):  # Dask would notice only after a long timeout
             raise UserError(f"--cluster {address!r} is not a scheduler's address, such as tcp://127.0.0.1:8786")
         try:
             self._client: Any = Client(address, timeout=CONNECT_S, set_as_default=False)
@@ -51,7 +51,7 @@ class DaskExecutor(Executor):
             self._client.close()
             raise UserError(f"the Dask scheduler at {address} has no workers; start some with `dask worker {address}`")
         self.address = address
-        # Not pure: the same schedule run twice is really run twice.
+        # Not pure, so that Dask runs a repeated task again instead of caching its result.
         self._executor: Executor = self._client.get_executor(pure=False)
         self._calls: set[Future[Any]] = set()
         self._lost = False
@@ -59,38 +59,37 @@ class DaskExecutor(Executor):
         threading.Thread(target=self._watch, daemon=True).start()
 
     def submit(self, fn: Callable[..., Result], /, *args: Any, **kwargs: Any) -> Future[Result]:
-        """The future fails with BrokenExecutor if the call is lost, and with HarnessFault, unlike Dask, if no worker is
-        left."""
-        there = self._executor.submit(fn, *args, **kwargs)
-        here: Future[Result] = Future()
-        self._calls.add(here)
-        there.add_done_callback(lambda _: self._pass_on(there, here))
-        here.add_done_callback(lambda _: there.cancel() if here.cancelled() else None)
+        """The future fails with BrokenExecutor if the call is lost, and with HarnessFault if no worker is left."""
+        remote = self._executor.submit(fn, *args, **kwargs)
+        local: Future[Result] = Future()
+        self._calls.add(local)
+        remote.add_done_callback(lambda _: self._pass_on(remote, local))
+        local.add_done_callback(lambda _: remote.cancel() if local.cancelled() else None)
         if self._lost:
-            self._give_up(here)
-        return here
+            self._give_up(local)
+        return local
 
-    def _pass_on(self, there: Future[Result], here: Future[Result]) -> None:
-        self._calls.discard(here)
-        with suppress(InvalidStateError):  # it was cancelled, or given up, meanwhile
-            if there.cancelled():
-                here.set_exception(BrokenExecutor(f"the Dask scheduler at {self.address} has lost a schedule"))
-            elif (error := there.exception()) is not None:
-                here.set_exception(error)
+    def _pass_on(self, remote: Future[Result], local: Future[Result]) -> None:
+        self._calls.discard(local)
+        with suppress(InvalidStateError):  # it was cancelled or has failed meanwhile
+            if remote.cancelled():
+                local.set_exception(BrokenExecutor(f"the Dask scheduler at {self.address} has lost a schedule"))
+            elif (error := remote.exception()) is not None:
+                local.set_exception(error)
             else:
-                here.set_result(there.result())
+                local.set_result(remote.result())
 
     def _watch(self) -> None:
-        """Give up all calls when there was no worker for ``GONE_S``."""
+        """Fail all calls once there has been no worker for ``NO_WORKERS_S``."""
         seen_s = time.monotonic()
-        while not self._closed.wait(LOOK_S):
+        while not self._closed.wait(POLL_S):
             try:
-                there = sum(self._client.nthreads().values())
-            except Exception:  # of many kinds, when the scheduler is gone
-                there = 0
-            if there:
+                threads = sum(self._client.nthreads().values())
+            except Exception:  # Dask raises many kinds when the scheduler is gone
+                threads = 0
+            if threads:
                 seen_s = time.monotonic()
-            elif time.monotonic() - seen_s >= GONE_S:
+            elif time.monotonic() - seen_s >= NO_WORKERS_S:
                 self._lost = True
                 for call in list(self._calls):
                     self._give_up(call)
@@ -98,17 +97,19 @@ class DaskExecutor(Executor):
 
     def _give_up(self, call: Future[Any]) -> None:
         with suppress(InvalidStateError):  # it has ended meanwhile
-            call.set_exception(HarnessFault(f"the Dask cluster at {self.address} has had no workers for {GONE_S:g} s"))
+            call.set_exception(
+                HarnessFault(f"the Dask cluster at {self.address} has had no workers for {NO_WORKERS_S:g} s")
+            )
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """What has not been run is cancelled unless it is waited for."""
+        """Calls that have not started are cancelled, unless the caller waits for them."""
         self._closed.set()
         self._executor.shutdown(wait=wait and not cancel_futures and not self._lost)
         self._client.close(timeout=CLOSE_S)
 
 
 def cluster_threads(address: str) -> int:
-    """How many schedules the cluster runs at once. Raises UserError as ``DaskExecutor`` does."""
+    """How many tasks the cluster runs at once. Raises UserError as ``DaskExecutor`` does."""
     executor = DaskExecutor(address)
     executor.shutdown()
     return executor.threads

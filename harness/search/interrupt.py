@@ -18,24 +18,24 @@ from types import FrameType
 
 from harness.record.results import EXIT_INTERRUPTED
 
-ENDING = (signal.SIGINT, signal.SIGTERM)
-ECHO_S = 1.0
+INTERRUPTS = (signal.SIGINT, signal.SIGTERM)
+DUPLICATE_S = 1.0
 """Signals this close together count as one: `timeout` and build servers signal both the process and its group."""
 _interrupted_s = float("-inf")
 
 
 @contextlib.contextmanager
 def interruptible() -> Iterator[None]:
-    """Around work that saves its results after KeyboardInterrupt. An echo of the signal does not disturb that, and the handlers
-    that ``stop_workers`` installs end with the block."""
+    """Wrap work that saves its results after KeyboardInterrupt. A duplicate signal is ignored, and the handlers that
+    ``stop_workers`` installs are removed after the block."""
     global _interrupted_s
     _interrupted_s = float("-inf")
     in_main = threading.current_thread() is threading.main_thread()
-    before = {number: signal.getsignal(number) for number in ENDING if in_main}
+    before = {number: signal.getsignal(number) for number in INTERRUPTS if in_main}
 
     def once(number: int, frame: FrameType | None) -> None:
         global _interrupted_s
-        if not _is_echo() and callable(handler := before[signal.Signals(number)]):
+        if not _is_duplicate() and callable(handler := before[signal.Signals(number)]):
             _interrupted_s = time.monotonic()
             handler(number, frame)
 
@@ -50,36 +50,36 @@ def interruptible() -> Iterator[None]:
                 signal.signal(number, handler)
 
 
-def _is_echo() -> bool:
-    return time.monotonic() - _interrupted_s < ECHO_S
+def _is_duplicate() -> bool:
+    return time.monotonic() - _interrupted_s < DUPLICATE_S
 
 
 @contextlib.contextmanager
-def held_back() -> Iterator[None]:
-    """An interrupt during the block takes effect after it. Needed around a fork: Python ignores exceptions in the hooks
-    that run there, so the interrupt would be lost. The forked process must call ``let_through`` to get signals again."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, ENDING)
+def deferred_interrupts() -> Iterator[None]:
+    """Defer interrupts until the block ends. A fork needs this: Python ignores exceptions in fork hooks, so an interrupt
+    there would be lost. The forked process must call ``unblock_interrupts``."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, INTERRUPTS)
     try:
         yield
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
-def let_through() -> None:
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, ENDING)
+def unblock_interrupts() -> None:
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, INTERRUPTS)
 
 
 def stop_workers(executor: Executor) -> None:
-    """After an interrupt: wait for nothing that was submitted. From now on another interrupt ends the program at once."""
+    """Kill the workers after an interrupt, without waiting for their tasks. Another interrupt then ends the program at once."""
     if threading.current_thread() is threading.main_thread():
-        signal.signal(signal.SIGINT, _leave)
-        signal.signal(signal.SIGTERM, _leave)
+        signal.signal(signal.SIGINT, _exit_now)
+        signal.signal(signal.SIGTERM, _exit_now)
     executor.shutdown(wait=False, cancel_futures=True)
     for worker in multiprocessing.active_children():
         worker.kill()
 
 
-def _leave(number: int, frame: FrameType | None) -> None:
-    """Worker processes end with this one. What was kept is on disk already."""
-    if not _is_echo():
+def _exit_now(number: int, frame: FrameType | None) -> None:
+    """Exit at once. The workers die with this process, and the results are already on disk."""
+    if not _is_duplicate():
         os._exit(EXIT_INTERRUPTED)

@@ -1,4 +1,4 @@
-"""A campaign's memory: the sites, strikes and covered lines of its runs so far.
+"""A campaign's memory: the sites that its runs have found, the faults tried at each (``strikes``), and the covered lines.
 
 Each task carries a copy, and each row brings back what its run has added, so workers share nothing else. A run stores concrete
 faults, so its plan replays without the memory.
@@ -62,13 +62,13 @@ class CampaignMemory:
         return msgspec.msgpack.encode(_Packet(self.sites, self.coverage))
 
     def add(self, learned: bytes, seed: int) -> None:
-        news = msgspec.msgpack.decode(learned, type=_Packet)
-        if self._resumed and news.coverage.programs:
+        added = msgspec.msgpack.decode(learned, type=_Packet)
+        if self._resumed and added.coverage.programs:
             self._resumed = False
-            if self.coverage.programs and not news.coverage.programs.keys() <= self.coverage.programs.keys():
-                self._forget_lines(news.coverage)
-        self.sites.add(news.sites)
-        self.coverage = self.coverage.merge(news.coverage)
+            if self.coverage.programs and not added.coverage.programs.keys() <= self.coverage.programs.keys():
+                self._forget_lines(added.coverage)
+        self.sites.add(added.sites)
+        self.coverage = self.coverage.merge(added.coverage)
         struck = [kinds for site, kinds in self.sites.strikes.items() if not site.startswith(CODE)]
         self.search.next_seed = max(self.search.next_seed, seed + 1)
         self.search.progress.append(

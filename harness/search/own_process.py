@@ -38,7 +38,8 @@ def call_in_own_process(function: Callable[..., Any], *arguments: Any) -> Any:
 
 
 def _serve() -> None:
-    """Until the parent closes the pipe. The standard streams are left to the functions."""
+    """Serve calls until the parent closes the pipe. The pipes are moved off the standard streams, which the functions may
+    use."""
     with os.fdopen(os.dup(0), "rb") as calls, os.fdopen(os.dup(1), "wb") as answers, contextlib.suppress(EOFError):
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         os.dup2(2, 1)

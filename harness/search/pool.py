@@ -1,9 +1,9 @@
-"""The pool of workers that run schedules: one for campaigns, the kill matrix and the gate.
+"""The worker pool that campaigns, shrinking, the kill matrix and the regression gate use.
 
 Rules
-* Whatever has the interface of ``concurrent.futures`` may do the work: processes of this machine, or a Dask cluster.
-* A worker that dies breaks its executor. The calls that were under way come back as lost, each once, since it is unknown which
-  of them killed it; the next calls go to a new executor.
+* Any ``concurrent.futures`` executor can do the work: local processes, or a Dask cluster.
+* A worker that dies breaks its executor. All calls in progress then fail with WorkerDied, since it is unknown which
+  of them killed it. Later calls go to a new executor.
 * After an interrupt the pool does not wait, but finished results can still be collected.
 * Running out of memory, processes or open files is a harness error, never a finding about the tested code.
 """
@@ -21,39 +21,37 @@ from concurrent.futures import BrokenExecutor, Executor, Future, ProcessPoolExec
 from contextlib import suppress
 from itertools import islice
 from multiprocessing.context import BaseContext, ForkContext, ForkProcess
-from types import TracebackType
 from typing import Any, Generic, Self, TypeVar
 
 from harness.errors import HarnessFault
-from harness.search.interrupt import held_back, let_through, stop_workers
+from harness.search.interrupt import deferred_interrupts, stop_workers, unblock_interrupts
 
 WORKER_BYTES = 4 << 30
-"""Address space of a worker. A schedule needs a few hundred MB; one that grows without bound must end, not the machine."""
+"""The limit on a worker's address space. A run needs a few hundred MB; the limit keeps a leak from exhausting the machine."""
 REAP_S = 5.0
-"""Longest wait for a dead worker to say how it ended."""
+"""The longest wait for a dead worker's exit code."""
 
-PARENT_S = 0.5
-"""Between two looks for the parent, on systems that end no process with it."""
+PARENT_POLL_S = 0.5
+"""How often a worker checks that its parent is alive, on systems without a parent-death signal."""
 
 Key = TypeVar("Key")
 
 
-class _Forks(ForkContext):
-    """Makes processes and remembers them. One that ends at once is gone before anybody could ask which there are."""
+class _RecordingContext(ForkContext):
+    """A fork context that remembers its processes, so that the exit code of one that dies at once can still be read."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.made: list[ForkProcess] = []
+        self.processes: list[ForkProcess] = []
 
     def Process(self, *arguments: Any, **options: Any) -> ForkProcess:  # type: ignore[override]
-        """The name that executors call."""
         process = ForkProcess(*arguments, **options)
-        self.made.append(process)
+        self.processes.append(process)
         return process
 
 
 class LocalExecutor(ProcessPoolExecutor):
-    """Processes of this machine, forked when the first task is submitted: no interrupt is lost over that."""
+    """Local worker processes. They are forked at the first ``submit``, with interrupts deferred so that none is lost."""
 
     def __init__(
         self,
@@ -62,20 +60,20 @@ class LocalExecutor(ProcessPoolExecutor):
         initializer: Callable[..., object] | None = None,
         initargs: tuple[Any, ...] = (),
     ) -> None:
-        """``mp_context`` is there for callers of earlier releases: processes are always forked."""
-        self._forks = _Forks()
-        super().__init__(max_workers, self._forks, initializer, initargs)
+        """``mp_context`` is ignored: processes are always forked."""
+        self._context = _RecordingContext()
+        super().__init__(max_workers, self._context, initializer, initargs)
 
     def submit(self, function: Callable[..., Any], /, *args: Any, **options: Any) -> Future[Any]:
-        with held_back():
+        with deferred_interrupts():
             return super().submit(function, *args, **options)
 
     def cause_of_death(self) -> str:
-        """How a worker ended that nobody ended; empty if none did, or it cannot be told."""
-        patience = time.monotonic() + REAP_S
-        for worker in self._forks.made:
+        """Describe how a worker died unexpectedly. Returns "" if none did, or if that is unknown."""
+        deadline_s = time.monotonic() + REAP_S
+        for worker in self._context.processes:
             # A thread of the executor may have reaped it, and not noted its exit code yet. So ``join`` would return too early.
-            while (code := worker.exitcode) is None and time.monotonic() < patience:
+            while (code := worker.exitcode) is None and time.monotonic() < deadline_s:
                 time.sleep(0.001)
             if code == -signal.SIGKILL:
                 return "killed by signal 9, as the system does when memory runs out"
@@ -87,11 +85,11 @@ class LocalExecutor(ProcessPoolExecutor):
 def local_executor(jobs: int, worker_bytes: int | None = WORKER_BYTES) -> LocalExecutor:
     """Forks, so the caller must have no threads yet. ``worker_bytes`` limits the address space of workers and their
     children."""
-    return LocalExecutor(jobs, initializer=_begin_worker, initargs=(os.getpid(), worker_bytes))
+    return LocalExecutor(jobs, initializer=_init_worker, initargs=(os.getpid(), worker_bytes))
 
 
-def _begin_worker(parent: int, most_bytes: int | None) -> None:
-    """A worker dies with its campaign, however that ends, and leaves Ctrl-C to it; SIGTERM ends it, as an executor expects."""
+def _init_worker(parent: int, most_bytes: int | None) -> None:
+    """Make the worker die with its parent, ignore Ctrl-C, and exit on SIGTERM as the executor expects. Limit its memory."""
     from harness.ipc.children import die_with_parent
 
     try:
@@ -100,19 +98,18 @@ def _begin_worker(parent: int, most_bytes: int | None) -> None:
         threading.Thread(target=_end_with_parent, args=(parent,), daemon=True).start()
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    let_through()
+    unblock_interrupts()
     if most_bytes is None:
         return
-    softest, hardest = resource.getrlimit(resource.RLIMIT_AS)
-    allowed = [limit for limit in (most_bytes, softest, hardest) if limit != resource.RLIM_INFINITY]
+    soft, hard = resource.getrlimit(resource.RLIMIT_AS)
+    allowed = [limit for limit in (most_bytes, soft, hard) if limit != resource.RLIM_INFINITY]
     with suppress(OSError, ValueError):  # macOS knows the limit and refuses to set it
-        resource.setrlimit(resource.RLIMIT_AS, (min(allowed), hardest))
+        resource.setrlimit(resource.RLIMIT_AS, (min(allowed), hard))
 
 
 def _end_with_parent(parent: int) -> None:
-    """For systems without a parent-death signal."""
     while os.getppid() == parent:
-        time.sleep(PARENT_S)
+        time.sleep(PARENT_POLL_S)
     os._exit(1)
 
 
@@ -121,7 +118,7 @@ class WorkerDied(Exception):
 
 
 class Pool(Generic[Key]):
-    """Gives calls to the workers and takes what came of them. To be left through ``with``: then no worker stays behind."""
+    """Submits calls to workers and collects their results. Use it as a context manager, so that no worker is left behind."""
 
     def __init__(self, make: Callable[[], Executor]) -> None:
         self._make = make
@@ -129,11 +126,11 @@ class Pool(Generic[Key]):
         self._pending: dict[Future[Any], tuple[Key, Executor]] = {}
 
     def __len__(self) -> int:
-        """The number of calls whose results have not been taken."""
+        """The number of calls whose results have not been collected."""
         return len(self._pending)
 
-    def give(self, key: Key, function: Callable[..., Any], *arguments: Any) -> None:
-        """Submit a call, whose result ``take`` returns with ``key``. Raises HarnessFault if no worker can be started."""
+    def submit(self, key: Key, function: Callable[..., Any], *arguments: Any) -> None:
+        """Submit a call, whose result ``collect`` returns with ``key``. Raises HarnessFault if no worker can be started."""
         try:
             executor = self._executor = self._executor or self._make()
             future = executor.submit(function, *arguments)
@@ -144,13 +141,13 @@ class Pool(Generic[Key]):
             raise HarnessFault(f"no worker process can be started: {error.strerror}; try fewer --jobs") from error
         self._pending[future] = key, executor
 
-    def take(self, timeout_s: float | None = None) -> Iterator[tuple[Key, Callable[[], Any]]]:
+    def collect(self, timeout_s: float | None = None) -> Iterator[tuple[Key, Callable[[], Any]]]:
         """Wait for finished calls: (key, a function that returns the result or raises the error, possibly WorkerDied)."""
         done, _ = concurrent.futures.wait(self._pending, timeout_s, concurrent.futures.FIRST_COMPLETED)
-        return self._taken(done)
+        return self._results(done)
 
-    def _taken(self, done: Iterable[Future[Any]]) -> Iterator[tuple[Key, Callable[[], Any]]]:
-        """One by one, so that an interrupt between two leaves the others where ``finished`` finds them."""
+    def _results(self, done: Iterable[Future[Any]]) -> Iterator[tuple[Key, Callable[[], Any]]]:
+        """Yield the results one by one, so that after an interrupt ``finished`` still finds the rest."""
         for future in done:
             key, executor = self._pending.pop(future)
             died = isinstance(future.exception(), BrokenExecutor)
@@ -159,17 +156,18 @@ class Pool(Generic[Key]):
     def run(
         self, calls: Iterable[tuple[Key, Callable[..., Any], Any]], jobs: int
     ) -> Iterator[tuple[Key, Callable[[], Any]]]:
-        """Give all ``calls`` (key, function, its argument), few more than ``jobs`` at once, and take what comes of them."""
+        """Run all ``calls`` (key, function, argument), with at most ``2 * jobs`` pending, and yield results as ``collect``
+        does."""
         waiting = iter(calls)
         while True:
             for call in islice(waiting, 2 * jobs - len(self)):
-                self.give(*call)
+                self.submit(*call)
             if not len(self):
                 return
-            yield from self.take()
+            yield from self.collect()
 
     def finished(self) -> list[tuple[Key, Any]]:
-        """After an interrupt: the results that are there."""
+        """The results of the calls that have succeeded and were not collected. Use it after an interrupt."""
         return [
             (key, future.result())
             for future, (key, _) in self._pending.items()
@@ -190,9 +188,7 @@ class Pool(Generic[Key]):
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         executor, self._executor = self._executor, None
         if executor is None:
             return
@@ -204,9 +200,9 @@ class Pool(Generic[Key]):
         executor.shutdown()
 
 
-def call_apart(make: Callable[[], Executor], function: Callable[..., Any], *arguments: Any) -> Any:
-    """Call it in an executor of its own. Raises what it raises; WorkerDied if the worker died."""
+def call_in_new_worker(make: Callable[[], Executor], function: Callable[..., Any], *arguments: Any) -> Any:
+    """Call the function in an executor of its own. Raises the function's exception, or WorkerDied."""
     with Pool[None](make) as pool:
-        pool.give(None, function, *arguments)
-        ((_, result),) = pool.take()
+        pool.submit(None, function, *arguments)
+        ((_, result),) = pool.collect()
         return result()

@@ -120,7 +120,7 @@ def kinds_of_rules(rules: Iterable[str]) -> frozenset[str]:
 
 
 def _ends_ns(violation: Violation, started_ns: int) -> list[int]:
-    """When the operations of its proof ended."""
+    """The end times of the operations in the violation's proof."""
     return [end_ns for operation in violation.operations if (end_ns := times_ns(operation, started_ns)[1])]
 
 

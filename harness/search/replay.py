@@ -29,7 +29,7 @@ REPLAY = "replay"
 
 class Try(msgspec.Struct, frozen=True):
     rule: str
-    """Of the first violation; empty if there is none."""
+    """The rule of the first violation; empty if there is none."""
     sentence: str
     """The violation in words; without one, a remark or nothing."""
     digest: str
@@ -124,7 +124,7 @@ def replay_plan(
             shutil.rmtree(run / REPLAY, ignore_errors=True)
             backend.keep(plan, attempt, run / REPLAY)
             kept = str(run / REPLAY)
-    steady = len({one.digest for one in results}) == 1
+    repeatable = len({one.digest for one in results}) == 1
     return ReplayResult(
         name,
         find_backend(plan, backend.backend).world,
@@ -132,10 +132,10 @@ def replay_plan(
         rule,
         digest if backend.deterministic else None,
         reproduced,
-        steady,
+        repeatable,
         backend.backend,
         changed,
-        mismatch if steady else backend.explain_mismatch(plan),
+        mismatch if repeatable else backend.explain_mismatch(plan),
         kept,
     )
 
@@ -161,7 +161,7 @@ def as_recorded(one: Try, rule: str | None, same: Callable[[str, str], bool] = s
     if rule is None:
         return bool(one.rules)
     if rule == "harness/worker" and "crash/exit" in one.rules:
-        return True  # what kills a worker in the simulator kills one agent's process in lockstep
+        return True  # a bug that kills the simulator's worker kills only one node's process in lockstep
     return any(same(rule, other) for other in one.rules) if rule else not one.rules
 
 

@@ -1,6 +1,6 @@
 """Finds out which faults a failure needs, by running its plan again without each of them.
 
-This is done only on a deterministic backend and for a short plan that somebody wrote. ``torture shrink`` does it for any plan.
+This is done only on a deterministic backend and for a short plan that the user wrote. ``torture shrink`` does it for any plan.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
     announce(f"rerunning without each fault, to find the cause (up to {len(candidates)} runs)")
     until_s = time.monotonic() + BUDGET_S
     recurs: dict[int, bool | None] = {}
-    with suppress(KeyboardInterrupt):  # the verdict stands
+    with suppress(KeyboardInterrupt):  # the verdict is already known
         for index, candidate in candidates.items():
             recurs[index] = _recurs(runner, candidate, failure.rule) if time.monotonic() < until_s else None
     needed, not_needed = (tuple(index for index in recurs if recurs[index] is outcome) for outcome in (False, True))
@@ -78,7 +78,7 @@ def _after_final_cut(directory: Path, time_ns: int) -> bool:
 
 
 def _recurs(runner: Runner, plan: Plan, rule: str) -> bool | None:
-    """None: the rerun says nothing, because it ended in an error or failed in another way."""
+    """Whether the failure recurs. None if the rerun ended in an error or failed in another way."""
     try:
         attempt = runner.attempt(plan, None)
     except (PlanError, UserError, HarnessFault):

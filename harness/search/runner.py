@@ -35,19 +35,19 @@ class Begun(msgspec.Struct, frozen=True):
 
 class Attempt(msgspec.Struct, frozen=True):
     rule: str
-    """Of the first violation; empty if there is none."""
+    """The rule of the first violation; empty if there is none."""
     sentence: str
     time_ns: int = 0
     """When the first violation was evident; 0 if unknown."""
     healed_ns: int = 0
     operations: int = 0
     begun: dict[int, Begun] = {}
-    """By index in the plan."""
+    """The faults that began, by their index in the plan."""
     violations: tuple[Violation, ...] = ()
     """The first violation of each rule, without its proof."""
     verdict: Verdict = Verdict.PASS
     digest: str = ""
-    """Of everything that happened; empty unless the backend is deterministic."""
+    """A hash of everything that happened; empty unless the backend is deterministic."""
     events: int = 0
     reached: dict[str, int] = {}
     """Coverage point -> how often the run reached it."""
@@ -76,7 +76,7 @@ class Runner(Protocol):
     in_memory: bool
     """Runs take milliseconds, start no programs and leave no record."""
     coverage_points: dict[str, str]
-    """Name -> description, of those that are known before any run."""
+    """Name -> description, for the coverage points that are known before any run."""
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
         """Run the plan. A record goes into a new directory below ``scratch``; with None it is discarded. ``generated``: the
@@ -89,7 +89,8 @@ class Runner(Protocol):
         """Make ``directory``, which does not exist yet, the checked run directory of that attempt."""
 
     def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
-        """Two runs of the plan had different digests: where they diverge. ``record``: one of them, if it was kept."""
+        """Describe where two runs of the plan diverge, after their digests differed. ``record``: one of them, if it was
+        kept."""
 
     def same_failure(self, rule: str, other: str) -> bool:
         """Whether a violation of ``other`` counts as a reproduction of a violation of ``rule``."""
@@ -117,9 +118,9 @@ Moves = Callable[[Best], Iterator[Move]]
 
 class Tactics(Protocol):
     tries: int
-    """Runs of one candidate before it is rejected."""
+    """How often a candidate is run before it is rejected."""
     final_runs: int
-    """Runs of the result, to see how reliably it fails."""
+    """How often the result is run again, to see how reliably it fails."""
     many_faults: int
     """The random search runs while more faults than this remain."""
     search_replays: tuple[int, int]

@@ -3,7 +3,7 @@
 The steps, in order:
 
 1. Cut what came after the violation.
-2. Leap: keep only the latest few faults.
+2. Keep only the latest few faults.
 3. If many faults remain, search for a few of them that fail under another seed.
 4. Leave out ever smaller groups of faults (delta debugging), then search again.
 5. Simplify what remains, for at most ``ROUNDS`` rounds.
@@ -90,10 +90,10 @@ class _Stop(Exception):
 
 
 class Shrinker:
-    """One shrink. ``plan`` and ``last`` are always the best so far, also after an interrupt.
+    """Shrinks one plan. ``plan`` and ``last`` are always the best plan so far and its run, even after an interrupt.
 
-    ``budget`` and ``seconds`` bound the search. ``progress`` is called with each smaller plan. Records of runs go below
-    ``scratch``, where that of ``last`` remains; by default none remains. ``as_recorded`` is an option of the Paxos simulator.
+    ``budget`` and ``seconds`` bound the search. ``progress`` is called with each smaller plan. Runs are recorded below
+    ``scratch``, and only the record of ``last`` is kept there. ``as_recorded`` is an option of the Paxos simulator.
     """
 
     def __init__(
@@ -195,7 +195,7 @@ class Shrinker:
         tactics = self._tactics
         draw = stream(f"{self.plan.seed}/shrink")
         self._sweep(tactics.cut)
-        self._leap()
+        self._drop_early_faults()
         self._search(draw, tactics.search_replays[0])
         self._leave_out_faults()
         self._search(draw, tactics.search_replays[1])
@@ -228,8 +228,8 @@ class Shrinker:
             failed.update(names[:taken])
             helped = True
 
-    def _leap(self) -> None:
-        """Only the latest few faults; else the later half, three quarters or seven eighths."""
+    def _drop_early_faults(self) -> None:
+        """Try to keep only the latest few faults, or else the later half, three quarters or seven eighths."""
         if self._keep_latest(range(FEW_FAULTS + 1), persist=False):
             return
         while (count := len(self.plan.faults)) > FEW_FAULTS:
@@ -328,9 +328,9 @@ class Shrinker:
             if self._jobs == 1:
                 results[place] = call
             else:
-                self._pool.give(place, call)
+                self._pool.submit(place, call)
         while len(self._pool):
-            results.update(self._pool.take())
+            results.update(self._pool.collect())
         return [self._outcome(results[place]) for place in range(len(plans))]
 
     def _outcome(self, result: Callable[[], Attempt]) -> Attempt:

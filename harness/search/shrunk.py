@@ -1,4 +1,4 @@
-"""What shrinking leaves behind: the plan, a pytest test that fails while the bug exists, and the plan's run."""
+"""Writes the results of shrinking: the plan, a pytest test that fails while the bug exists, and the plan's run."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ REAL_TIME_TRIES = 5
 
 
 def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
-    """Atomically, since it is rewritten after every improvement."""
+    """Write the plan atomically, since it is rewritten after every improvement."""
     write_atomically(path := directory / "shrunk.json", encode_plan(plan))
     return path
 
@@ -57,7 +57,7 @@ def write_shrink_facts(result: ShrinkResult, run: Path) -> None:
 
 
 def regression_test(result: ShrinkResult, plan_name: str) -> str:
-    story = "\n".join(f"    * {sentence}" for sentence in result.sentences) or "    * no fault is needed"
+    faults = "\n".join(f"    * {sentence}" for sentence in result.sentences) or "    * no fault is needed"
     tries = "" if runner_for(result.backend).deterministic else f", tries={REAL_TIME_TRIES}"
     used = result.plan.system
     copy = '\n    # The plan holds a copy of the system file. To test the current file, pass system="FILE".'
@@ -73,7 +73,7 @@ from harness import replay
 
 def test_plan_breaks_no_rule() -> None:
     """
-{_in_docstring(story)}
+{_in_docstring(faults)}
     """{copy if used and used.text else ""}
     result = replay(Path(__file__).with_name("{plan_name}"), backend="{result.backend}"{tries})
     assert [violation.sentence for violation in result.violations] == []

@@ -12,7 +12,7 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, Plan
 
 FEW_FAULTS = 3
-"""The shrinker's goal."""
+"""The shrinker aims for at most this many faults."""
 SHORT_NS = 2 * MILLISECOND
 
 
@@ -33,7 +33,7 @@ def without_one_fault(best: Best) -> Iterator[Move]:
 
 
 def simpler_faults(best: Best) -> Iterator[Move]:
-    """Named targets, fewer targets, default parameters, shorter durations."""
+    """Yield plans in which one fault is simpler: named or fewer targets, a default parameter, or a shorter duration."""
     for index, fault in enumerate(best.plan.faults):
         hit = best.last.begun[index].targets if index in best.last.begun else ()
         for name, simpler in _simpler(fault, hit):

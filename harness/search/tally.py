@@ -1,4 +1,4 @@
-"""The counts of a campaign: live, and final."""
+"""A campaign's statistics: the running counts, and the final result."""
 
 from __future__ import annotations
 
@@ -118,7 +118,7 @@ class CampaignState:
 
     @property
     def digest(self) -> str:
-        """Of all runs' digests. It is a sum, so that the order in which they end does not matter."""
+        """The combined digest of all runs. It is a sum, so that the order in which they end does not matter."""
         return (self._digests % (1 << 8 * DIGEST_BYTES)).to_bytes(DIGEST_BYTES).hex()
 
     def add(self, task: Task, row: RunRow) -> None:

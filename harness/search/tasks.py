@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import io
+import itertools
 import os
 import shutil
 import tarfile
@@ -29,7 +30,7 @@ from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.memory import learned_in, remembering
 from harness.search.own_process import call_in_own_process
-from harness.search.pool import WorkerDied, call_apart, local_executor
+from harness.search.pool import WorkerDied, call_in_new_worker, local_executor
 from harness.search.runner import HANG_S, Attempt, Runner, runner_for
 from nemesis.faults import target_class
 from nemesis.faults.verify import VERIFY
@@ -62,7 +63,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     strategy: str
     seed: int
     rule: str
-    """Of the first violation; empty if there is none."""
+    """The rule of the first violation; empty if there is none."""
     sentence: str
     violated_ns: int
     events: int
@@ -79,11 +80,11 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     """Coverage points that the run knew of and did not reach."""
     untested: tuple[str, ...] = ()
     plan: Plan | None = None
-    """As it was run, if that may differ from the task's."""
+    """The plan as it was run, if that may differ from the task's."""
     directory: str = ""
     """The record of a run that did not pass."""
     archive: bytes = b""
-    """The same from a worker on another machine, without the nodes' disks."""
+    """That record as a tar archive without the nodes' disks, if the worker is on another machine."""
     learned: bytes = b""
     """What the run adds to the campaign's memory."""
     processor_s: float = 0.0
@@ -96,11 +97,8 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def seeds(strategy: str, first: int, count: int | None, frame: Frame | None = None) -> Iterator[Task]:
-    """Tasks of one strategy with consecutive seeds; without end if ``count`` is None."""
-    seed = first
-    while count is None or seed < first + count:
-        yield Task(strategy, seed, frame or Frame())
-        seed += 1
+    """Tasks of one strategy with consecutive seeds; endless if ``count`` is None."""
+    return (Task(strategy, seed, frame or Frame()) for seed in itertools.islice(itertools.count(first), count))
 
 
 def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, scratch: Path | None = None) -> RunRow:
@@ -201,11 +199,11 @@ def run_alone(
     *,
     make: Callable[[], Executor] | None = None,
 ) -> RunRow:
-    """Run one task in an executor of its own, by default a process. If a planted bug kills the process or keeps the plan from
-    running, that becomes a row too. Raises HarnessFault if something else does."""
+    """Run one task in an executor of its own, by default a process. If a planted bug crashes the process, the row reports
+    that as a failure. Raises HarnessFault if the crash has another cause."""
     make = make or functools.partial(local_executor, 1)
     try:
-        rows: list[RunRow] = call_apart(make, run_batch, [task], hang_s, code, runner, scratch)
+        rows: list[RunRow] = call_in_new_worker(make, run_batch, [task], hang_s, code, runner, scratch)
         return rows[0]
     except HarnessFault:
         raise
@@ -226,7 +224,7 @@ def run_alone(
 
 def _can_be_run(plan: Plan, hang_s: float, make: Callable[[], Executor]) -> bool:
     try:
-        call_apart(make, run_batch, [Task(plan.strategy, plan.seed, plan=plan)], hang_s)
+        call_in_new_worker(make, run_batch, [Task(plan.strategy, plan.seed, plan=plan)], hang_s)
     except (Exception, SystemExit):
         return False
     return True

@@ -17,15 +17,17 @@ LOAD_S = 10.0
 
 
 class Hang(BaseException):
-    """What ran did not end in time. No Exception: the worlds take those for crashes of the agent that raised them."""
+    """The block did not end in time. It is not an Exception, because backends treat those as crashes of a node."""
 
 
 @contextlib.contextmanager
 def time_limit(seconds: float) -> Iterator[None]:
-    """Raise Hang in the block after so much real time. By a signal, which also ends waiting calls; outside the main thread (the
-    workers of a cluster are threads) as an exception thrown into the thread, which ends Python code only.
+    """Raise Hang in the block after ``seconds`` of real time.
 
-    The time passes in short ticks, of which a process that is stopped (Ctrl-Z, a laptop asleep) misses all but one."""
+    In the main thread this uses a signal, which also interrupts blocking calls. In other threads, such as a Dask worker's, it
+    uses an asynchronous exception, which interrupts only Python code. Time is counted in short ticks, so the time for which
+    the process is stopped (Ctrl-Z, a sleeping laptop) counts as one tick.
+    """
     tick_s = min(LONGEST_TICK_S, seconds / 10)
     ticks = math.ceil(seconds / tick_s)
     if threading.current_thread() is threading.main_thread():
@@ -65,7 +67,7 @@ def time_limit(seconds: float) -> Iterator[None]:
 
 @contextlib.contextmanager
 def loading(what: str) -> Iterator[None]:
-    """Around loading a user's file: an endless loop in it becomes a UserError."""
+    """Wrap the loading of a user's file, so that an endless loop in it becomes a UserError."""
     try:
         with time_limit(LOAD_S):
             yield

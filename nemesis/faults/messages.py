@@ -145,7 +145,7 @@ class OnLinks(Steps):
         """Whether the fault affected at least one message. A throttle may also drop messages."""
         return bool(evidence.get(self._on_messages.shows) or evidence.get("dropped")) or NOBODY_TALKS in evidence
 
-    def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
+    def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
         """A retry affects all links, with a high probability."""
         kept = {name: value for name, value in fault.params.items() if name not in ("peer", "way")}
         if "probability" in params:

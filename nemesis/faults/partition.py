@@ -48,7 +48,7 @@ class _Steps(OnLinks):
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
         return active.targets
 
-    def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
+    def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
         return replace(fault, target="leader", params={"shape": "isolate"})
 
 

@@ -9,7 +9,7 @@ import msgspec
 
 from nemesis.draws import Draw, below
 from nemesis.faults.fault import Fault
-from nemesis.port import AgentView, Evidence, NotSupported, Parameter, World
+from nemesis.port import AgentView, Evidence, FaultHost, NotSupported, Parameter
 
 if TYPE_CHECKING:
     from nemesis.processes import ProcessFaults, Victim
@@ -41,7 +41,7 @@ class Nodes:
     whatever order they began. Taking a node down ends its pauses.
     """
 
-    def __init__(self, backend: World, client_links: bool, restarting: Callable[[int], None]) -> None:
+    def __init__(self, backend: FaultHost, client_links: bool, restarting: Callable[[int], None]) -> None:
         self.backend = backend
         self.client_links = client_links
         """Whether link faults also affect the links to clients."""
@@ -119,7 +119,7 @@ class Steps:
         """
         return []
 
-    def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
+    def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
         """A variant of an ineffective fault that almost certainly takes effect. ``params``: the fault's, with defaults."""
         return fault
 

@@ -46,8 +46,8 @@ def fewer_than_heartbeats(heartbeat_ns: int) -> int:
 
 
 class _Steps(OnLinks):
-    def surer(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
-        fault = super().surer(fault, params, heartbeat_ns)
+    def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
+        fault = super().more_effective(fault, params, heartbeat_ns)
         per_second = min(int(params["per_second"]), fewer_than_heartbeats(heartbeat_ns))
         return replace(fault, params=fault.params | {"per_second": per_second})
 

@@ -41,7 +41,7 @@ class LivePlan(ChainedScheduler):
 
     def cut_off(self, indexes: Iterable[int]) -> None:
         """End those of these faults that have no duration, and stop waiting for their triggers."""
-        time_ns, faults, waiting = self.world.now_ns() + SOON_NS, list(self.plan.faults), self.waiting()
+        time_ns, faults, waiting = self.backend.now_ns() + SOON_NS, list(self.plan.faults), self.waiting()
         for index in indexes:
             fault = faults[index]
             if index in waiting:
@@ -64,4 +64,4 @@ class LivePlan(ChainedScheduler):
     def names_at(self, from_ns: int) -> dict[str, str]:
         """Alias -> node. For a time that is still to come, it assumes that the leader stays."""
         draw = stream(f"{self.plan.seed}/aliases/{from_ns}")
-        return self._names_at.get(from_ns) or aliases.assign(self.world.agents(), self.world.leader(), draw)
+        return self._aliases_at.get(from_ns) or aliases.assign(self.backend.agents(), self.backend.leader(), draw)

@@ -17,14 +17,14 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
-from nemesis.chained_scheduler import GRID_NS, REPORTED_NS
+from nemesis.chained_scheduler import GRID_NS, REPORT_DELAY_NS
 from nemesis.draws import choice, sample, stream
-from nemesis.evidence import landed
+from nemesis.evidence import took_effect
 from nemesis.faults import Fault
 from nemesis.faults.clients import DONE
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.port import Evidence, World
+from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import Record
 from nemesis.sites import CODE
 from nemesis.storm import follow_ups
@@ -39,7 +39,7 @@ from nemesis.triggers import FAILOVER, FAULT, SERVED, event_of
 from nemesis.verification import PASSED
 
 WARM_UP_NS = 400 * MILLISECOND
-OUTAGE_NS = REPORTED_NS + 4 * GRID_NS
+OUTAGE_NS = REPORT_DELAY_NS + 4 * GRID_NS
 """A longer pause in the service of a system that names no leader is taken for a failover."""
 LONGEST_EXTENSION_NS = 180 * SECOND
 """A run is extended by at most this and the waits for the first failover."""
@@ -91,7 +91,7 @@ class StormScheduler(LivePlan):
     def __init__(
         self,
         plan: Plan,
-        world: World,
+        backend: FaultHost,
         record: Record,
         offer: Offer,
         served: Callable[[], bool] = lambda: True,
@@ -101,13 +101,13 @@ class StormScheduler(LivePlan):
         """``served``: whether an operation has succeeded during a fault. ``known``: the campaign's memory. ``on_end`` gets what
         this run has added to it."""
         assert plan.storm is not None
-        super().__init__(replace(plan, storm=None), world, record)
+        super().__init__(replace(plan, storm=None), backend, record)
         self._storm, self._offer, self._served, self._on_end = plan.storm, offer, served, on_end
         self._planned_ns = plan.duration_ns
         self._follows_leader = True
-        self._names = [view.name for view in world.agents()]
+        self._names = [view.name for view in backend.agents()]
         self._knowledge = Knowledge(known)
-        self._survey = Survey(world, self._knowledge)
+        self._survey = Survey(backend, self._knowledge)
         usual = [kind for kind in offer.kinds if kind not in {*ONLY_ON_REQUEST, *offer.excluded, *self._storm.without}]
         self._requested = [kind for kind in self._storm.kinds if kind in offer.kinds and kind != "upgrade"]
         rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
@@ -139,10 +139,10 @@ class StormScheduler(LivePlan):
             self._now_ns, self._tick_ns = now_ns, (now_ns // GRID_NS + 1) * GRID_NS
             while not self.verification.failed and self._awaited():
                 self._awaited = next(self._steps, lambda: False)
-        if self.owes():
-            self.last_until(self.world.now_ns() + 2 * GRID_NS)
+        if self.needs_more_time():
+            self.last_until(self.backend.now_ns() + 2 * GRID_NS)
 
-    def owes(self) -> bool:
+    def needs_more_time(self) -> bool:
         limit_ns = self._planned_ns + LONGEST_EXTENSION_NS + 2 * self._offer.failover_ns
         return self._extending and self._now_ns < limit_ns and not self.verification.failed
 
@@ -151,33 +151,35 @@ class StormScheduler(LivePlan):
             self._on_end(self._knowledge.learned)
         super().heal_all(broken)
 
-    def _begin(self, index: int, now_ns: int, it: int | None) -> None:
+    def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         if (running := self._running) is not None:
-            self._note_begin(running, index, it)
-        super()._begin(index, now_ns, it)
+            self._note_begin(running, index, trigger_node)
+        super()._begin(index, now_ns, trigger_node)
 
-    def _note_begin(self, running: _Running, index: int, it: int | None) -> None:
+    def _note_begin(self, running: _Running, index: int, trigger_node: int | None) -> None:
         fault, site = self.plan.faults[index], event_of(self.plan.faults[index].trigger)
-        targets = self._targets(index, it)[0]
+        targets = self._targets(index, trigger_node)[0]
         running.restarts += len(targets) * (fault.kind in CRASHES)
         if fault.name == STRIKE and running.struck is None:
-            running.struck = it if it in targets or not targets else targets[0]
+            running.struck = trigger_node if trigger_node in targets or not targets else targets[0]
             if not site.startswith(CODE):  # the other sites were alternatives
                 self.cut_off(one for one in sorted(self.waiting()) if self.plan.faults[one].name == STRIKE)
         if fault.name in (STRIKE, FOLLOW_UP) and site and not site.startswith(FAULT):
             label = running.episode.strike_label if site.startswith(CODE) else fault.kind
             self._knowledge.add(Memory(strikes={site: {label: 1}}))
-        elif fault.name == FOLLOW_UP and fault.kind in CRASHES and it is not None:
+        elif fault.name == FOLLOW_UP and fault.kind in CRASHES and trigger_node is not None:
             # Further stalls would only delay its recovery.
             stalls = (one for one in self.waiting() if self.plan.faults[one].name == STRIKE)
-            self.cut_off(one for one in sorted(stalls) if f"agent {self._names[it]} " in str(self._fault(one).trigger))
+            self.cut_off(
+                one for one in sorted(stalls) if f"agent {self._names[trigger_node]} " in str(self._fault(one).trigger)
+            )
 
     def _end(self, index: int) -> None:
         active = self._active.get(index)
         super()._end(index)
         if active is None or index in self._active:
             return
-        if landed(active.fault.kind, active.names, active.evidence):
+        if took_effect(active.fault.kind, active.names, active.evidence):
             self._took_effect.add(active.fault.kind)
         for node, outcome in active.evidence.get("outcomes", {}).items() if active.fault.kind == ACTION else ():
             name = str(active.params["name"])
@@ -286,7 +288,7 @@ class StormScheduler(LivePlan):
         return Episode(self._offer, self._kinds, len(self._names), self._knowledge, draw)
 
     def _next_start_ns(self) -> int:
-        return (self.world.now_ns() // MILLISECOND + 2) * MILLISECOND
+        return (self.backend.now_ns() // MILLISECOND + 2) * MILLISECOND
 
     def _start(self, episode: Episode) -> _Running:
         from_ns = self._next_start_ns()
@@ -300,7 +302,7 @@ class StormScheduler(LivePlan):
     def _extend(self, running: _Running) -> None:
         """Add the faults that have been written since. Their times count from now."""
         episode = running.episode
-        running.indexes += self.append(episode.faults, running.from_ns, self.world.now_ns() + SOON_NS, episode.label)
+        running.indexes += self.append(episode.faults, running.from_ns, self.backend.now_ns() + SOON_NS, episode.label)
         episode.faults.clear()
 
     def _play(self, episode: Episode, follow_up: str = "") -> Steps:
@@ -369,7 +371,7 @@ class StormScheduler(LivePlan):
     def _roles(self, names: dict[str, str], subject: str) -> dict[int, str]:
         roles = {}
         if self._offer.names_leader:
-            leader = self.world.leader()
+            leader = self.backend.leader()
             roles = {} if leader is None else {leader: SUCCESSOR}
             roles[self._names.index(names[LEADER])] = LEADING
         return roles | ({self._names.index(names[subject]): SUBJECT} if subject else {})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Protocol, runtime_checkable
 
-from nemesis.port import World
+from nemesis.port import FaultHost
 from nemesis.sites import CODE, LOG, SiteHost
 from nemesis.storm.memory import LINES_KNOWN, OTHER, STEADY, Knowledge, Observation
 
@@ -18,39 +18,39 @@ class CodeHost(Protocol):
 
 
 class Survey:
-    def __init__(self, world: World, knowledge: Knowledge) -> None:
-        self._world = world
+    def __init__(self, backend: FaultHost, knowledge: Knowledge) -> None:
+        self._backend = backend
         self._knowledge = knowledge
         self._context = ""
         self._with_lines = False
 
     def begin(self, context: str, *, lines: bool = True) -> None:
         """Forget what was seen so far. Each line costs a breakpoint, so lines are surveyed ever more rarely."""
-        world, memory = self._world, self._knowledge.known
-        if isinstance(world, SiteHost):
-            world.sites_seen()
+        backend, memory = self._backend, self._knowledge.known
+        if isinstance(backend, SiteHost):
+            backend.sites_seen()
         count = memory.observed.get(context, 0)
         self._context, self._with_lines = context, False
-        if lines and context and isinstance(world, CodeHost) and count & (count + 1) == 0:
+        if lines and context and isinstance(backend, CodeHost) and count & (count + 1) == 0:
             known = (
                 {*memory.sites.get(STEADY, ()), *memory.sites.get(context, ())} if count or context != STEADY else ()
             )
-            world.survey_code({site for site in known if site.startswith(CODE)})
+            backend.survey_code({site for site in known if site.startswith(CODE)})
             self._with_lines = True
 
     def end(self, roles: Mapping[int, str], *, election: bool = False) -> None:
         """``roles``: of the nodes that have one. ``election``: exactly one leader has replaced another, undisturbed."""
-        world, seen = self._world, []
+        backend, seen = self._backend, []
         if not self._context:
             return
-        if isinstance(world, SiteHost):
-            seen = [Observation(one.site, roles.get(one.node, OTHER), one.times) for one in world.sites_seen()]
+        if isinstance(backend, SiteHost):
+            seen = [Observation(one.site, roles.get(one.node, OTHER), one.times) for one in backend.sites_seen()]
         if election:
             self._knowledge.observe_election([one for one in seen if one.site.startswith(LOG)])
-        if self._with_lines and isinstance(world, CodeHost):
-            hits = dict.fromkeys((node, site) for _, node, site in world.code_hits())
+        if self._with_lines and isinstance(backend, CodeHost):
+            hits = dict.fromkeys((node, site) for _, node, site in backend.code_hits())
             seen += (Observation(site, roles.get(node, OTHER), 1) for node, site in hits)
-            world.survey_code(None)
+            backend.survey_code(None)
             if hits:
                 self._knowledge.note(LINES_KNOWN)
         self._knowledge.observe(self._context, seen)

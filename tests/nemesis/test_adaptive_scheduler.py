@@ -7,8 +7,8 @@ from typing import Any
 
 from hypothesis import given, settings
 
-from nemesis.adaptive_scheduler import LONGER, TRIES, AdaptiveScheduler, surer
-from nemesis.evidence import BEGUN_AGAIN, landed
+from nemesis.adaptive_scheduler import EXTENSION_FACTOR, TRIES, AdaptiveScheduler, more_effective
+from nemesis.evidence import BEGUN_AGAIN, took_effect
 from nemesis.faults import KINDS, Fault
 from nemesis.hypothesis_plans import plans
 from nemesis.plan import SECOND, Cluster, Plan, validate
@@ -60,7 +60,7 @@ class Run:
         if unsupported:
             self.world.broken[unsupported] = NotSupported("not on this machine")
         self.conductor = AdaptiveScheduler(plan, self.world, self._record, served)
-        while self.world.now < plan.duration_ns or (self.conductor.owes() and self.world.now < 60 * SECOND):
+        while self.world.now < plan.duration_ns or (self.conductor.needs_more_time() and self.world.now < 60 * SECOND):
             self.conductor.advance(self.world.now)
             self.world.step()
         self.took_ns = self.world.now
@@ -85,7 +85,7 @@ class Run:
         return joint
 
 
-def test_what_lands_is_carried_out_to_the_letter() -> None:
+def test_plan_whose_faults_take_effect_runs_unchanged() -> None:
     faults = (
         Fault("kill", "agent:r1", at_ns=100 * MS, duration_ns=200 * MS),
         Fault("drop", "all", at_ns=500 * MS, duration_ns=300 * MS, params={"probability": 1.0}),
@@ -96,14 +96,14 @@ def test_what_lands_is_carried_out_to_the_letter() -> None:
     assert run.took_ns == SECOND
 
 
-def test_a_kill_waits_until_somebody_is_up() -> None:
+def test_kill_waits_until_a_target_is_up() -> None:
     everyone = Fault("kill", "all", at_ns=100 * MS, duration_ns=500 * MS)
     run = Run(everyone, Fault("kill", "one", at_ns=200 * MS, duration_ns=100 * MS))
     assert run.edges(1) == [(600, "begin"), (700, "end")]
     assert run.faults == (everyone, Fault("kill", "one", at_ns=600 * MS, duration_ns=100 * MS))
 
 
-def test_nobody_is_waited_for_who_stays_down_until_the_end() -> None:
+def test_fault_does_not_wait_for_a_permanently_down_node() -> None:
     run = Run(
         Fault("kill", "all", at_ns=100 * MS, duration_ns=-1),
         Fault("pause", "one", at_ns=200 * MS, duration_ns=100 * MS),
@@ -112,7 +112,7 @@ def test_nobody_is_waited_for_who_stays_down_until_the_end() -> None:
     assert run.took_ns < 60 * SECOND
 
 
-def test_a_link_fault_that_meets_nothing_lasts_longer() -> None:
+def test_link_fault_that_affects_no_message_is_extended() -> None:
     quiet = Fault("delay", "agent:r1", at_ns=100 * MS, duration_ns=300 * MS)
     run = Run(quiet, talk=lambda now_ns: everybody(now_ns) if now_ns > 450 * MS else [])
     assert run.edges(0) == [(100, "begin"), (500, "end")]
@@ -120,24 +120,24 @@ def test_a_link_fault_that_meets_nothing_lasts_longer() -> None:
     assert run.evidence(0)["delayed"] > 0
 
 
-def test_a_link_on_which_nothing_is_ever_sent_is_given_up_for_surer_ones() -> None:
+def test_fault_on_an_idle_link_is_retried_on_other_links() -> None:
     """Only r0 and r1 talk; the fault is on the links of r2."""
     silent = Fault("drop", "agent:r2", at_ns=100 * MS, duration_ns=200 * MS, params={"probability": 0.3})
     run = Run(silent, talk=lambda now_ns: [(0, 1), (1, 0)])
-    assert run.edges(0)[:3] == [(100, "begin"), (100 + LONGER * 200, "end"), (500, "note")]
+    assert run.edges(0)[:3] == [(100, "begin"), (100 + EXTENSION_FACTOR * 200, "end"), (500, "note")]
     assert run.rows[2][5] == {BEGUN_AGAIN: "no message was sent on its links"}
     assert run.faults[0] == Fault("drop", "all", at_ns=500 * MS, duration_ns=200 * MS, params={"probability": 0.5})
-    assert landed("drop", ("r0",), run.evidence(0))
+    assert took_effect("drop", ("r0",), run.evidence(0))
 
 
-def test_where_nothing_is_sent_at_all_the_tries_come_to_an_end() -> None:
+def test_retries_are_bounded_when_there_is_no_traffic() -> None:
     run = Run(Fault("partition", "leader", at_ns=0, duration_ns=100 * MS), talk=lambda now_ns: [])
     assert [edge for _, edge in run.edges(0)].count("begin") == TRIES
     assert run.evidence(0)["untouched"] == "no message was sent on its links"
     assert run.took_ns < 5 * SECOND
 
 
-def test_what_this_machine_cannot_do_is_replaced_by_what_it_can() -> None:
+def test_unsupported_fault_is_replaced_by_a_supported_kind() -> None:
     run = Run(
         Fault("hog", "agent:r1", at_ns=0, duration_ns=100 * MS, params={"hogs": 3}),
         Fault("pause", "agent:r2", at_ns=500 * MS, duration_ns=100 * MS),
@@ -147,13 +147,13 @@ def test_what_this_machine_cannot_do_is_replaced_by_what_it_can() -> None:
     assert run.rows[2][5] == {BEGUN_AGAIN: "not on this machine"}
 
 
-def test_without_anything_to_replace_it_the_record_says_why_not() -> None:
+def test_unsupported_fault_without_a_replacement_is_recorded_with_the_reason() -> None:
     run = Run(Fault("hog", "agent:r1", at_ns=0, duration_ns=100 * MS), unsupported="slow")
     assert run.evidence(0) == {"unsupported": "not on this machine"}
     assert run.took_ns == SECOND
 
 
-def test_a_trigger_that_does_not_come_is_not_waited_for_behind_the_planned_time() -> None:
+def test_fault_starts_without_its_trigger_after_the_planned_end() -> None:
     run = Run(
         Fault("kill", "it", trigger="9th leader", duration_ns=100 * MS),
         Fault("pause", "agent:r1", trigger="2nd snapshot", after_ns=MS, duration_ns=100 * MS),
@@ -168,7 +168,7 @@ def test_a_trigger_that_does_not_come_is_not_waited_for_behind_the_planned_time(
     assert "did not fire" in run.evidence(2)["not_begun"], "without a bug nobody would forget"
 
 
-def test_the_last_fault_goes_on_until_somebody_was_served_meanwhile() -> None:
+def test_last_fault_is_extended_until_an_operation_succeeds() -> None:
     served: list[int] = []
     run = Run(
         Fault("pause", "agent:r0", at_ns=0, duration_ns=100 * MS),
@@ -183,7 +183,7 @@ def test_the_last_fault_goes_on_until_somebody_was_served_meanwhile() -> None:
 
 @settings(max_examples=150)
 @given(plans(kinds=tuple(KINDS), longest_ns=SECOND))
-def test_every_drawn_plan_comes_to_its_end_and_what_was_run_is_a_plan(plan: Plan) -> None:
+def test_every_generated_plan_terminates_and_the_adapted_plan_is_valid(plan: Plan) -> None:
     run = Run(plan=plan)
     assert not run.conductor.errors
     assert run.world.untouched() and not run.conductor.active()
@@ -191,15 +191,15 @@ def test_every_drawn_plan_comes_to_its_end_and_what_was_run_is_a_plan(plan: Plan
     validate(Plan(duration_ns=max(run.took_ns, last_ns + 1), cluster=plan.cluster, faults=run.faults))
 
 
-def test_surer_faults_keep_their_kind_and_length_and_are_valid() -> None:
+def test_retried_faults_keep_their_kind_and_duration_and_are_valid() -> None:
     for kind in KINDS.values():
         fault = Fault(kind.name, "one", at_ns=0, duration_ns=7 * MS)
-        better = surer(fault, 50 * MS)
+        better = more_effective(fault, 50 * MS)
         assert (better.kind, better.duration_ns) == (kind.name, 7 * MS)
         assert (better == fault) == (kind.device != "link")
         validate(Plan(faults=(better,)))
 
 
-def test_a_users_plan_is_owed_nothing_behind_its_time() -> None:
+def test_user_plan_is_never_extended() -> None:
     plan = Plan(faults=(Fault("kill", "it", trigger="9th leader"),))
-    assert not Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None).owes()
+    assert not Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None).needs_more_time()

@@ -170,7 +170,7 @@ class Stage:
         return found
 
 
-def test_a_plan_is_carried_out_in_the_order_of_time() -> None:
+def test_faults_run_in_time_order() -> None:
     stage = Stage(
         Fault("kill", "agent:r1", at_ns=30 * MS, duration_ns=50 * MS),
         Fault("pause", "agent:r2", at_ns=10 * MS, duration_ns=5 * MS),
@@ -188,7 +188,7 @@ def test_a_plan_is_carried_out_in_the_order_of_time() -> None:
     assert stage.conductor.next_time_ns() is None
 
 
-def test_nothing_happens_before_its_time() -> None:
+def test_no_fault_begins_early() -> None:
     stage = Stage(Fault("kill", "agent:r1", at_ns=30 * MS, duration_ns=MS))
     stage.conductor.advance(30 * MS - 1)
     assert stage.world.calls == []
@@ -236,13 +236,13 @@ def test_a_kill_ends_the_pause_of_the_process_it_kills() -> None:
     assert not stage.world.stopped
 
 
-def test_a_kill_of_no_length_restarts_at_once() -> None:
+def test_kill_with_zero_duration_restarts_at_once() -> None:
     stage = Stage(Fault("kill", "agent:r1", at_ns=5 * MS))
     stage.until(5 * MS)
     assert stage.world.calls == [("kill", [1]), ("restart", [1])]
 
 
-def test_random_targets_are_drawn_among_those_that_are_up() -> None:
+def test_random_targets_are_chosen_among_running_nodes() -> None:
     for seed in range(20):
         stage = Stage(
             Fault("kill", "agent:r0,r1", at_ns=0, duration_ns=-1),
@@ -263,7 +263,7 @@ def test_random_targets_do_not_change_when_another_fault_leaves_the_plan() -> No
         assert [row[3] for row in both.rows if row[2] == "kill"] == [row[3] for row in alone.rows]
 
 
-def test_a_trigger_hits_the_agent_that_did_it() -> None:
+def test_triggered_fault_hits_the_node_that_fired_the_trigger() -> None:
     stage = Stage(Fault("kill", "it", trigger="2nd acceptor promised", duration_ns=10 * MS))
     assert stage.conductor.watched_kinds == {"promised"}
     stage.conductor.observe(0, "replica", "promised", 0, 3 * MS)
@@ -275,7 +275,7 @@ def test_a_trigger_hits_the_agent_that_did_it() -> None:
     assert stage.conductor.next_time_ns() == 14 * MS
 
 
-def test_others_are_all_but_the_agent_that_triggered() -> None:
+def test_target_others_excludes_the_triggering_node() -> None:
     stage = Stage(Fault("pause", "others", trigger="first leader", duration_ns=MS))
     stage.conductor.observe(1, "replica", "leader", 1, 0)
     assert stage.calls("pause") == [("pause", [0, 2])]
@@ -292,21 +292,21 @@ def test_a_fault_may_begin_some_time_after_its_trigger() -> None:
     assert stage.evidence("begin", 0)["triggered_by"] == "r2"
 
 
-def test_a_trigger_that_came_too_late_is_noted() -> None:
+def test_trigger_that_fired_too_late_is_recorded() -> None:
     stage = Stage(Fault("kill", "it", trigger="leader", after_ns=5 * MS))
     stage.conductor.observe(0, "replica", "leader", 0, 3 * MS)
     stage.conductor.heal_all()
     assert [(row[0], row[4]) for row in stage.rows] == [("note", {"not_begun": "trigger 'leader' fired too late"})]
 
 
-def test_a_trigger_that_never_came_is_noted_once() -> None:
+def test_trigger_that_never_fired_is_recorded_once() -> None:
     stage = Stage(Fault("kill", "it", trigger="9th leader"))
     stage.conductor.heal_all()
     stage.conductor.heal_all()
     assert [(row[0], row[4]) for row in stage.rows] == [("note", {"not_begun": "trigger '9th leader' did not fire"})]
 
 
-def test_what_a_world_cannot_do_is_evidence() -> None:
+def test_unsupported_fault_is_recorded_in_the_evidence() -> None:
     stage = Stage(Fault("disk_full", "agent:r1", at_ns=0, duration_ns=MS))
     stage.world.broken["disk_fault"] = NotSupported("no such disk here")
     stage.until(MS)
@@ -314,14 +314,14 @@ def test_what_a_world_cannot_do_is_evidence() -> None:
     assert stage.conductor.errors == []
 
 
-def test_an_unsupported_corruption_still_restarts_the_agent_it_killed() -> None:
+def test_unsupported_corruption_still_restarts_the_killed_node() -> None:
     stage = Stage(Fault("corrupt", "agent:r1", at_ns=0, duration_ns=MS))
     stage.world.broken["disk_fault"] = NotSupported("cannot")
     stage.until(0)
     assert stage.world.up[1]
 
 
-def test_an_agent_that_a_disk_error_stopped_comes_back_when_it_ends() -> None:
+def test_node_stopped_by_a_disk_error_restarts_when_the_fault_ends() -> None:
     stage = Stage(
         Fault("sync_error", "agent:r1,r2", at_ns=0, duration_ns=20 * MS),
         Fault("kill", "agent:r2", at_ns=10 * MS, duration_ns=-1),
@@ -332,7 +332,7 @@ def test_an_agent_that_a_disk_error_stopped_comes_back_when_it_ends() -> None:
     assert stage.world.up == {0: True, 1: True, 2: False}
 
 
-def test_heal_all_undoes_everything_even_if_one_undoing_fails() -> None:
+def test_heal_all_heals_the_other_faults_if_one_fails() -> None:
     stage = Stage(*(Fault(kind, "agent:r1", at_ns=0, duration_ns=-1) for kind in KINDS))
     stage.until(0)
     assert len(stage.conductor.active()) == sum(
@@ -350,7 +350,7 @@ def test_heal_all_undoes_everything_even_if_one_undoing_fails() -> None:
     assert stage.rows == rows
 
 
-def test_heal_all_goes_on_after_it_was_interrupted() -> None:
+def test_heal_all_resumes_after_an_interrupt() -> None:
     stage = Stage(
         Fault("kill", "agent:r0", at_ns=0, duration_ns=-1), Fault("pause", "agent:r1", at_ns=0, duration_ns=-1)
     )
@@ -363,7 +363,7 @@ def test_heal_all_goes_on_after_it_was_interrupted() -> None:
     assert stage.world.untouched()
 
 
-def test_a_fault_that_failed_to_begin_is_undone_all_the_same() -> None:
+def test_fault_that_failed_to_begin_is_still_healed() -> None:
     stage = Stage(Fault("pause", "all", at_ns=0, duration_ns=MS))
     stage.world.broken["pause"] = OSError("no such process")
     stage.until(MS)
@@ -383,7 +383,7 @@ def test_a_partition_records_its_groups_and_what_it_dropped() -> None:
     assert stage.evidence("end", 0) == {"links": 12, "messages": 1, "dropped": 1}
 
 
-def test_client_links_are_touched_only_if_the_plan_says_so() -> None:
+def test_client_links_are_faulted_only_if_the_plan_says_so() -> None:
     fault = Fault("drop", "agent:r0", at_ns=0, duration_ns=MS)
     quiet = Stage(fault)
     quiet.until(0)
@@ -403,7 +403,7 @@ def test_client_links_are_touched_only_if_the_plan_says_so() -> None:
         ("replace", "leader", [MemberChange(add=4, remove=0)]),
     ],
 )
-def test_an_operator_adds_who_is_no_member_and_removes_who_is_one(
+def test_membership_change_adds_a_non_member_and_removes_a_member(
     change: str, target: str, asked: list[MemberChange]
 ) -> None:
     world = ToyWorld(Cluster(nodes=3, spares=2))
@@ -421,9 +421,7 @@ EVENTS = st.lists(st.tuples(st.integers(0, 2), st.sampled_from(list(WATCHABLE)),
 
 @settings(max_examples=150, deadline=None)
 @given(plans(kinds=tuple(KINDS)), EVENTS)
-def test_whatever_the_plan_all_that_began_ends_and_the_world_is_as_it_was(
-    plan: Plan, events: list[tuple[int, str, int]]
-) -> None:
+def test_any_plan_ends_with_all_faults_healed(plan: Plan, events: list[tuple[int, str, int]]) -> None:
     world = ToyWorld(plan.cluster)
     rows: list[tuple[str, int]] = []
     conductor = Scheduler(plan, world, lambda edge, fault, *row: rows.append((edge, fault)))
@@ -475,7 +473,7 @@ def test_a_minority_may_stay_broken_until_the_next_heal() -> None:
     ],
     ids=["those hit last", "a damaged disk counts as lost", "the slow are of use"],
 )
-def test_never_more_stay_broken_than_the_others_can_do_without(kinds: dict[str, str], left: set[int]) -> None:
+def test_nodes_left_broken_never_exceed_the_fault_tolerance(kinds: dict[str, str], left: set[int]) -> None:
     faults = tuple(Fault(kind, target, at_ns=at, duration_ns=-1) for at, (kind, target) in enumerate(kinds.items()))
     plan = Plan(cluster=Cluster(nodes=5), faults=faults)
     conductor = Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None)
@@ -500,7 +498,7 @@ CUT = {"probability": 1.0}
     ],
     ids=["a link", "one way", "a poor link", "a few messages", "no peer", "itself", "clients", "many links"],
 )
-def test_a_link_stays_cut_if_the_others_can_do_without_its_peer(
+def test_link_stays_cut_if_a_quorum_remains_without_one_endpoint(
     target: str, params: dict[str, Any], left: set[int]
 ) -> None:
     plan = Plan(cluster=Cluster(nodes=3), faults=(Fault("drop", target, at_ns=0, duration_ns=-1, params=params),))
@@ -527,7 +525,7 @@ def test_a_link_stays_cut_if_the_others_can_do_without_its_peer(
         ("agent:a0,a1,a2", "l0", []),
     ],
 )
-def test_a_proposer_that_may_lead_is_not_the_end_that_counts(target: str, peer: str, left: list[str]) -> None:
+def test_cut_link_does_not_count_a_possible_leader_as_the_broken_node(target: str, peer: str, left: list[str]) -> None:
     """A leader that no learner hears leads for ever, and no learner that lacks a vote ever asks for the value."""
     faults = (Fault("drop", target, at_ns=0, duration_ns=-1, params={**CUT, "peer": peer}),)
     plan = Plan(cluster=Cluster(deployment="classic"), faults=faults)
@@ -537,7 +535,7 @@ def test_a_proposer_that_may_lead_is_not_the_end_that_counts(target: str, peer: 
     assert [view.name for view in world.agents() if view.id in conductor.minority()] == left
 
 
-def test_never_more_links_stay_cut_than_the_others_can_do_without() -> None:
+def test_links_left_cut_never_exceed_the_fault_tolerance() -> None:
     faults = tuple(
         Fault("drop", "agent:r0", at_ns=at, duration_ns=-1, params={**CUT, "peer": f"r{at}"}) for at in (1, 2, 3)
     )
@@ -549,7 +547,7 @@ def test_never_more_links_stay_cut_than_the_others_can_do_without() -> None:
     assert conductor.active() == [1, 2]
 
 
-def test_half_of_those_that_do_not_vote_may_stay_broken() -> None:
+def test_half_of_the_non_voters_may_stay_broken() -> None:
     cluster = Cluster(deployment="classic", proposers=2, acceptors=3, learners=3)
     plan = Plan(cluster=cluster, faults=(Fault("pause", "all", at_ns=0, duration_ns=-1),))
     world = ToyWorld(plan.cluster)

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nemesis.sites import MOST_SIGHTINGS, SiteWatcher, file_site, log_site, matches
+from nemesis.sites import SIGHTINGS_MAX, SiteWatcher, file_site, log_site, matches
 from nemesis.triggers import TriggerError, parse_trigger
 
 
@@ -24,7 +24,7 @@ from nemesis.triggers import TriggerError, parse_trigger
         (["\tat org.example.Main.run(Main.java:5)", "12 34", ""], ""),
     ],
 )
-def test_lines_of_one_statement_have_one_template(lines, site):
+def test_log_lines_from_one_statement_share_a_template(lines, site):
     assert {log_site(line) for line in lines} == {site}
 
 
@@ -65,14 +65,14 @@ def test_a_rename_matches_by_either_name(site):
 @pytest.mark.parametrize(
     ("trigger", "advice"), [("file:renam x", "rename"), ("log: *", "followed"), ("n1 log:x", "agent")]
 )
-def test_a_mistake_in_a_site_is_named(trigger, advice):
+def test_invalid_site_gives_a_specific_error(trigger, advice):
     with pytest.raises(TriggerError, match=advice):
         parse_trigger(trigger)
 
 
-def test_a_survey_of_random_text_is_bounded():
+def test_number_of_sites_learned_from_random_text_is_bounded():
     watcher = SiteWatcher()
     watcher.sites_seen()
     letters = str.maketrans("0123456789", "abcdefghij")
     watcher.log_lines(0, "\n".join(f"key {number}".translate(letters) for number in range(3000)).encode())
-    assert len(watcher.sites_seen()) == MOST_SIGHTINGS
+    assert len(watcher.sites_seen()) == SIGHTINGS_MAX

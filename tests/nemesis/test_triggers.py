@@ -20,7 +20,7 @@ from nemesis.triggers import WATCHABLE, Trigger, TriggerError, Triggers, parse_t
         ("2nd agent n1 synced in a life", Trigger("synced", 2, agent="n1", in_a_life=True)),
     ],
 )
-def test_triggers_read_as_english(text: str, meaning: Trigger) -> None:
+def test_valid_triggers_are_parsed(text: str, meaning: Trigger) -> None:
     assert parse_trigger(text) == meaning
 
 
@@ -37,34 +37,34 @@ def test_triggers_read_as_english(text: str, meaning: Trigger) -> None:
         ("first any agent r1 leader", "cannot read 'any agent r1'"),
     ],
 )
-def test_what_cannot_be_read_says_which_word_and_what_is_allowed(text: str, complaint: str) -> None:
+def test_invalid_trigger_error_names_the_word_and_the_allowed_values(text: str, complaint: str) -> None:
     with pytest.raises(TriggerError, match=complaint):
         parse_trigger(text)
 
 
-def test_every_kind_of_the_trace_can_be_waited_for() -> None:
+def test_every_trace_event_can_be_a_trigger() -> None:
     # No agent does these: the network writes down what it carried and what was told with it, the disk what it did.
     of_the_world = {"message", "told_promise", "told_vote", "told_snapshot", "sync_begun", "sync_ended", "power_lost"}
     of_the_world |= {"disk_damaged", "state_rotted", "state_rotten"}
     assert set(EVENT_KINDS) - of_the_world <= set(WATCHABLE)
 
 
-def test_each_trigger_fires_once_when_its_count_is_full() -> None:
+def test_each_trigger_fires_once_at_its_nth_event() -> None:
     triggers = Triggers({4: "2nd acceptor promised", 7: "agent r1 promised"}, {0: "r0", 1: "r1"})
     seen = [triggers.observe(agent, "replica", "promised", 0) for agent in (0, 0, 0, 1, 1)]
     assert seen == [[], [4], [], [7], []]
 
 
-def test_in_a_life_counts_for_each_agent_and_anew_when_it_is_started_again() -> None:
+def test_per_incarnation_trigger_counts_per_node_and_resets_on_restart() -> None:
     triggers = Triggers({0: "appended in a life", 1: "2nd appended in a life", 2: "3rd appended"}, {})
     assert triggers.observe(0, "replica", "appended", 0) == [0]
-    triggers.begin_life(0)
+    triggers.on_restart(0)
     assert triggers.observe(0, "replica", "appended", 0) == []
     assert triggers.observe(1, "replica", "appended", 0) == [2]
     assert triggers.observe(0, "replica", "appended", 0) == [1]
 
 
-def test_a_slot_and_a_role_narrow_what_counts() -> None:
+def test_slot_and_role_filter_the_counted_events() -> None:
     triggers = Triggers({0: "2nd learner applied slot 5"}, {})
     assert triggers.observe(0, "learner", "applied", 4) == []
     assert triggers.observe(0, "acceptor", "applied", 5) == []
@@ -72,7 +72,7 @@ def test_a_slot_and_a_role_narrow_what_counts() -> None:
     assert triggers.observe(1, "replica", "applied", 5) == [0]
 
 
-def test_a_kind_is_watched_until_its_last_trigger_has_come() -> None:
+def test_event_kind_is_watched_until_its_last_trigger_has_fired() -> None:
     triggers = Triggers({0: "leader", 1: "2nd leader", 2: "appended"}, {})
     assert triggers.watched_kinds == {"leader", "appended"}
     triggers.observe(0, "replica", "leader", 0)

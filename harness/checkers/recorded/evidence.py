@@ -6,7 +6,7 @@ fault, if its target was running.
 
 Three cases do not change the verdict: other faults had already taken down all its targets or dropped all its messages; it
 belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire only if there is a
-bug (``triggers.FORESEEN``).
+bug (``triggers.SIMULATOR_ONLY``).
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult, FaultResult, Verdict
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.describe import describe
-from nemesis.evidence import NOT_LANDED, landed
+from nemesis.evidence import NOT_LANDED, took_effect
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.verify import VERIFY
-from nemesis.triggers import FORESEEN, parse_trigger
+from nemesis.triggers import SIMULATOR_ONLY, parse_trigger
 
 NAME = "evidence"
 ABOUT = "Every planned fault took effect, and operations succeeded while faults were active."
@@ -98,7 +98,7 @@ def _result(
         begin_ns=begin_ns,
         end_ns=end_ns,
         evidence=evidence,
-        landed=begin is not None and landed(fault.kind, targets, evidence),
+        landed=begin is not None and took_effect(fault.kind, targets, evidence),
         operations_ok_inside=_inside(ok, window),
         operations_unknown_inside=_inside(unknown, window),
         first_ok_after_begin_ns=_first_after(ok, begin_ns),
@@ -127,7 +127,7 @@ def _why_no_effect(fault: FaultResult) -> str:
 
 
 def _fires_only_on_bug(fault: Fault) -> bool:
-    return fault.trigger is not None and parse_trigger(fault.trigger).kind in FORESEEN
+    return fault.trigger is not None and parse_trigger(fault.trigger).kind in SIMULATOR_ONLY
 
 
 def _may_have_no_effect(fault: Fault, result: FaultResult) -> bool:

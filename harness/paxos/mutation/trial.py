@@ -22,7 +22,7 @@ from harness.errors import HarnessFault
 from harness.paxos.mutation.aim import strategy_for
 from harness.paxos.mutation.override_calls import MethodCalls, counting, total
 from harness.record.results import Violation
-from harness.search.pool import WorkerDied, call_apart
+from harness.search.pool import WorkerDied, call_in_new_worker
 from harness.search.tasks import LITTLE_MEMORY, code_hash
 from harness.search.time_limit import Hang, time_limit
 from nemesis.plan import Plan
@@ -204,7 +204,7 @@ def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
     for skip in range(task.skip, task.skip + task.budget):
         seed = task.base * SEEDS_APART + skip
         try:
-            trial: Trial = call_apart(partial(make, 1), run_trial, replace(task, skip=skip, budget=1))
+            trial: Trial = call_in_new_worker(partial(make, 1), run_trial, replace(task, skip=skip, budget=1))
         except WorkerDied as error:
             how = f"the process that ran this schedule died{f' ({error})' if str(error) else ''}"
             mutants = find(task.mutant) if task.mutant else []
@@ -226,7 +226,7 @@ def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
 def _survives_unmodified(plan: Plan, make: Callable[[int], Executor]) -> bool:
     """Whether a process can run the plan on the unmodified code without dying."""
     try:
-        call_apart(partial(make, 1), _run_unmodified, plan)
+        call_in_new_worker(partial(make, 1), _run_unmodified, plan)
     except WorkerDied:
         return False
     return True

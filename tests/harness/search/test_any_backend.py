@@ -91,12 +91,12 @@ def test_every_failure_is_repeated_and_only_the_first_is_kept(tmp_path: Path, re
     assert result.situations == {"failover": 4, "never": 0}
 
 
-def test_on_request_every_run_is_repeated(tmp_path: Path) -> None:
+def test_repeat_all_repeats_every_run(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails), 9, repeat_all=True)
     assert (result.runs, result.failures, result.reruns, result.mismatches) == (9, 3, 9, ())
 
 
-def test_on_request_a_campaign_ends_at_its_first_failure(tmp_path: Path) -> None:
+def test_fail_fast_ends_a_campaign_at_its_first_failure(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails), 9, fail_fast=True)
     assert (result.runs, result.failures, result.reruns) == (1, 1, 1)
 
@@ -106,14 +106,14 @@ def test_in_real_time_nothing_is_repeated_and_more_failures_are_kept(tmp_path: P
     assert (result.reruns, result.digest, len(folders(result))) == (0, "", 3)
 
 
-def test_a_mismatch_is_reported_and_the_campaign_goes_on(tmp_path: Path) -> None:
+def test_digest_mismatch_is_reported_and_the_campaign_continues(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(leaks), 3)
     assert (result.runs, len(result.mismatches)) == (3, 3)
     assert result.mismatches[0].endswith("explained")
 
 
 @pytest.mark.parametrize(("outcome", "exit_code"), [("INCONCLUSIVE", 3), ("ERROR", 70)])
-def test_runs_without_a_verdict_are_no_pass(tmp_path: Path, outcome: str, exit_code: int) -> None:
+def test_campaign_of_inconclusive_runs_does_not_pass(tmp_path: Path, outcome: str, exit_code: int) -> None:
     result = campaign(tmp_path, StandIn(by_name), 3, replace(BASE, name=outcome))
     assert (result.verdict, result.exit_code, folders(result)) == (outcome, exit_code, {f"{outcome.lower()}-1"})
 
@@ -123,7 +123,7 @@ def test_errors_in_a_row_end_a_campaign(tmp_path: Path) -> None:
         campaign(tmp_path, StandIn(by_name), 1000, replace(BASE, name="ERROR"))
 
 
-def test_a_thread_gets_one_process_until_that_dies() -> None:
+def test_thread_reuses_its_child_process_until_it_dies() -> None:
     first = call_in_own_process(os.getpid)
     assert call_in_own_process(os.getpid) == first != os.getpid()
     with pytest.raises(ValueError, match="invalid literal"):
@@ -189,7 +189,7 @@ def test_an_interrupted_shrink_saves_the_best_plan_so_far(tmp_path: Path, monkey
     assert {path.name for path in tmp_path.iterdir()} == {"shrunk.json", "test_shrunk.py", "shrunk"}
 
 
-def test_the_faults_of_a_scenario_move_to_the_start_together() -> None:
+def test_shrinking_moves_the_faults_of_a_scenario_to_the_start_together() -> None:
     def scenario(start_s: int, kind: str) -> tuple[Fault, Fault]:
         times = {"from_ns": start_s * SECOND, "duration_ns": SECOND}
         return (

@@ -123,7 +123,7 @@ def rows_of(directory: str) -> list[RunRow]:
     return [msgspec.json.decode(line, type=RunRow) for line in Path(directory, "rows.jsonl").read_bytes().splitlines()]
 
 
-def test_a_campaign_stores_a_row_a_run_and_a_summary(tmp_path: Path) -> None:
+def test_campaign_stores_one_row_per_run_and_a_summary(tmp_path: Path) -> None:
     result = run_campaign(iter(small(seed) for seed in range(20)), store=tmp_path, jobs=2)
     assert (result.runs, result.failures, result.reruns) == (20, 0, 1)
     assert (result.verdict, result.exit_code) == (Verdict.PASS, 0)
@@ -136,7 +136,7 @@ def test_a_campaign_stores_a_row_a_run_and_a_summary(tmp_path: Path) -> None:
     assert (tmp_path / "campaign" / "latest").resolve() == Path(result.directory)
 
 
-def test_a_campaign_counts_in_how_many_schedules_a_situation_came_up(tmp_path: Path) -> None:
+def test_campaign_counts_the_runs_that_reach_each_coverage_point(tmp_path: Path) -> None:
     result = run_campaign(seeds("portfolio", 0, 6), store=tmp_path, jobs=1)
     assert list(result.situations) == list(SITUATIONS)
     assert max(result.situations.values()) <= 6
@@ -160,14 +160,14 @@ def test_rows_and_digest_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> 
     assert other.digest != alone.digest
 
 
-def test_what_is_not_to_be_drawn_is_given() -> None:
+def test_fixed_options_apply_to_every_generated_plan() -> None:
     load = Workload(clients=3, rate=60.0, keys=2)
     frame = Frame(duration_ns=350_000_000, settle_ns=1_300_000_000, workload=load)
     plan = Task("portfolio", 1, frame).make_plan()
     assert (plan.duration_ns, plan.settle_ns, plan.workload) == (350_000_000, 1_300_000_000, load)
 
 
-def test_failures_are_clustered_and_the_first_of_each_kind_is_kept_and_judged(tmp_path: Path) -> None:
+def test_failures_are_grouped_by_rule_and_the_first_of_each_is_kept_and_checked(tmp_path: Path) -> None:
     tasks = [small(0), failing(1), failing(2), small(3)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=1)
     assert (result.failures, result.verdict, result.exit_code) == (2, Verdict.FAIL, 1)
@@ -183,9 +183,7 @@ def test_failures_are_clustered_and_the_first_of_each_kind_is_kept_and_judged(tm
     assert cluster.rule in {violation.rule for check in judged.checks for violation in check.violations}
 
 
-def test_a_worker_that_dies_is_a_finding_and_nothing_else_is_lost(
-    tmp_path: Path, planted: Callable[[str], Plant]
-) -> None:
+def test_worker_crash_is_a_failure_and_other_results_are_kept(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     tasks = [small(seed, planted("DIES") if seed == 11 else None) for seed in range(24)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=2)
     assert result.runs == 24
@@ -197,7 +195,7 @@ def test_a_worker_that_dies_is_a_finding_and_nothing_else_is_lost(
     assert result.exit_code == 1
 
 
-def test_a_schedule_that_hangs_is_a_finding(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
+def test_hanging_run_is_a_failure(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     tasks = [small(0), small(1, planted("HANGS")), small(2)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=1, hang_s=3.0)
     (cluster,) = result.clusters
@@ -206,7 +204,7 @@ def test_a_schedule_that_hangs_is_a_finding(tmp_path: Path, planted: Callable[[s
     assert result.runs == 3
 
 
-def test_a_schedule_that_cannot_be_run_is_a_finding(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
+def test_run_that_a_planted_bug_aborts_is_a_failure(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     result = run_campaign(iter([small(0), small(1, planted("RAISES"))]), store=tmp_path, jobs=1)
     (cluster,) = result.clusters
     assert (cluster.rule, cluster.count) == ("harness/worker", 1)
@@ -220,7 +218,7 @@ def test_a_schedule_that_cannot_be_run_is_a_finding(tmp_path: Path, planted: Cal
         ("UNMADE", "harness/worker", "SystemExit: 5"),
     ],
 )
-def test_an_exit_of_the_tested_code_ends_its_schedule_and_not_the_campaign(
+def test_exit_in_tested_code_ends_its_run_but_not_the_campaign(
     tmp_path: Path, planted: Callable[[str], Plant], bug: str, rule: str, sentence: str
 ) -> None:
     result = run_campaign(iter([small(0), small(1, planted(bug))]), store=tmp_path, jobs=1)
@@ -229,7 +227,7 @@ def test_an_exit_of_the_tested_code_ends_its_schedule_and_not_the_campaign(
 
 
 @pytest.mark.parametrize("why", [MemoryError(), OSError(24, "Too many open files")])
-def test_trouble_of_the_machine_is_no_finding_and_hides_none(
+def test_machine_errors_are_not_failures_and_do_not_hide_failures(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, why: Exception
 ) -> None:
     simulate = simulation.simulate
@@ -247,7 +245,7 @@ def test_trouble_of_the_machine_is_no_finding_and_hides_none(
     assert "seed 3" in result.trouble and type(why).__name__ in result.trouble
 
 
-def test_memory_that_runs_out_in_a_step_of_an_agent_is_not_the_agents_doing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_memory_error_in_a_node_step_is_not_blamed_on_the_node(monkeypatch: pytest.MonkeyPatch) -> None:
     def too_much(*_: object) -> None:
         raise MemoryError
 
@@ -256,7 +254,7 @@ def test_memory_that_runs_out_in_a_step_of_an_agent_is_not_the_agents_doing(monk
         simulation.simulate(small(0).make_plan())
 
 
-def test_two_digests_of_one_plan_break_the_harness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_different_digests_for_one_plan_are_a_harness_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SimulatedNetwork, "_new_stream", lambda *_: random.SystemRandom().random)
     with pytest.raises(
         HarnessFault, match=r"seed 5 gave digest \w+ and then \w+: .*not deterministic; (event \d+|one run)"
@@ -264,14 +262,12 @@ def test_two_digests_of_one_plan_break_the_harness(tmp_path: Path, monkeypatch: 
         run_campaign(iter([small(5)]), store=tmp_path, jobs=1)
 
 
-def test_two_digests_under_a_bug_of_the_users_own_are_his_mistake(
-    tmp_path: Path, planted: Callable[[str], Plant]
-) -> None:
+def test_nondeterministic_user_planted_bug_is_a_user_error(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     with pytest.raises(UserError, match=r":RANDOM is not deterministic \(strategy small, seed 5\): .* self"):
         run_campaign(iter([small(5, planted("RANDOM"))]), store=tmp_path, jobs=1)
 
 
-def test_an_interrupt_keeps_and_judges_what_there_is(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
+def test_interrupt_keeps_and_checks_the_finished_runs(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     def endless() -> Iterator[Task]:
         yield from [failing(0), *(small(seed) for seed in range(1, 15)), small(15, planted("CTRL_C"))]
         yield from (small(seed) for seed in range(16, 1_000_000))
@@ -303,18 +299,18 @@ def test_a_time_limit_ends_an_endless_campaign(tmp_path: Path) -> None:
     assert result.exit_code == 0
 
 
-def test_nothing_run_is_no_pass(tmp_path: Path) -> None:
+def test_empty_campaign_does_not_pass(tmp_path: Path) -> None:
     result = run_campaign(iter([]), store=tmp_path, jobs=1)
     assert (result.verdict, result.exit_code) == (Verdict.INCONCLUSIVE, 3)
 
 
-def test_other_code_is_refused(tmp_path: Path) -> None:
+def test_worker_rejects_a_different_code_hash(tmp_path: Path) -> None:
     assert len(run_batch([small(0)], code=code_hash())) == 1
     with pytest.raises(HarnessFault, match="other code"):
         run_batch([small(0)], code="0" * 64)
 
 
-def test_a_planted_bug_of_a_file_travels_by_its_text(planted: Callable[[str], Plant], tmp_path: Path) -> None:
+def test_planted_bug_from_a_file_is_sent_as_source_text(planted: Callable[[str], Plant], tmp_path: Path) -> None:
     """As it runs on a machine that has no such file, or another one by that name."""
     plant = planted("EXITS")
     path = tmp_path / "planted.py"
@@ -327,12 +323,12 @@ def test_a_planted_bug_of_a_file_travels_by_its_text(planted: Callable[[str], Pl
         run_batch([small(0, other)])
 
 
-def test_the_first_difference_is_named() -> None:
+def test_first_difference_between_two_runs_is_reported() -> None:
     assert first_difference([1, 2, 3], [1, 5, 3]) == "event 1: 2 in one run, 5 in the other"
     assert first_difference([1, 2, 3], [1, 2]) == "one run has 3 events, the other 2; the first 2 are equal"
 
 
-def test_consecutive_seeds_make_the_tasks() -> None:
+def test_tasks_get_consecutive_seeds() -> None:
     made = list(seeds("swarm", 7, 3, Frame(deployment="classic", nodes=5)))
     assert [task.seed for task in made] == [7, 8, 9]
     assert {task.make_plan().cluster.acceptors for task in made} == {5}

@@ -99,7 +99,7 @@ def rows_of(directory: str) -> list[RunRow]:
 
 
 @pytest.mark.slow
-def test_a_campaign_on_a_cluster_gives_the_rows_of_this_machine(address: str, tmp_path: Path) -> None:
+def test_dask_campaign_gives_the_same_rows_as_a_local_one(address: str, tmp_path: Path) -> None:
     assert cluster_threads(address) == 2
     tasks = [small(seed) for seed in range(20)]
     there = run_campaign(iter(tasks), store=tmp_path, jobs=2, make_executor=lambda: DaskExecutor(address))
@@ -109,7 +109,7 @@ def test_a_campaign_on_a_cluster_gives_the_rows_of_this_machine(address: str, tm
 
 
 @pytest.mark.slow
-def test_the_command_takes_the_address(
+def test_command_accepts_a_dask_scheduler_address(
     address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -122,7 +122,7 @@ def test_the_command_takes_the_address(
     assert Path(told["clusters"][0]["run_directory"], "results.json").exists()
 
 
-def test_planted_bugs_travel_by_id_and_those_of_a_file_by_their_text(
+def test_bundled_planted_bugs_are_sent_by_id_and_user_files_as_text(
     address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The workers stand in another directory: they cannot see the file."""
@@ -140,7 +140,7 @@ def test_planted_bugs_travel_by_id_and_those_of_a_file_by_their_text(
     assert not any(row.rule.startswith("harness/") for row in rows_of(result.directory))
 
 
-def test_a_planted_bug_with_another_source_is_refused_there(address: str, tmp_path: Path) -> None:
+def test_dask_worker_rejects_a_planted_bug_with_different_source(address: str, tmp_path: Path) -> None:
     other = Plant("P01", "0" * 64)
     result = run_campaign(
         iter([small(0), small(1, other)]), store=tmp_path, jobs=2, make_executor=lambda: DaskExecutor(address)
@@ -150,9 +150,7 @@ def test_a_planted_bug_with_another_source_is_refused_there(address: str, tmp_pa
     assert "not the one the plan was made with" in cluster.first.sentence
 
 
-def test_a_schedule_that_hangs_on_a_worker_is_a_finding(
-    address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_run_that_hangs_on_a_worker_is_a_failure(address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     Path("bugs.py").write_text(BUGS)
     hangs = Plant("bugs.py:HANGS", hash_of(find("bugs.py:HANGS")), files_of("bugs.py:HANGS"))
@@ -166,19 +164,21 @@ def test_a_schedule_that_hangs_on_a_worker_is_a_finding(
     assert [row.rule for row in rows_of(result.directory)] == ["", "harness/hang"]
 
 
-def test_workers_with_other_code_are_refused(address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_workers_with_different_code_are_rejected(
+    address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("harness.search.campaign.code_hash", lambda: "0" * 64)
     with pytest.raises(HarnessFault, match=r"runs other code than this machine .* install the same version there"):
         run_campaign(iter([small(0)]), store=tmp_path, jobs=2, make_executor=lambda: DaskExecutor(address))
 
 
 @pytest.mark.slow
-def test_no_scheduler_is_the_users_mistake() -> None:
+def test_unreachable_scheduler_is_a_user_error() -> None:
     with pytest.raises(UserError, match=r"no Dask scheduler answers at tcp://127.0.0.1:1: .*`dask scheduler`"):
         DaskExecutor("tcp://127.0.0.1:1")
 
 
-def test_an_address_that_is_none_is_the_users_mistake() -> None:
+def test_malformed_address_is_a_user_error() -> None:
     with pytest.raises(UserError, match="no Dask scheduler answers"):
         DaskExecutor("nonsense://nowhere")
 
@@ -220,8 +220,8 @@ def test_a_cluster_that_has_lost_all_workers_ends_the_campaign_with_what_it_foun
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("distributed.Client", Client)
-    monkeypatch.setattr(dask_cluster, "LOOK_S", 0.01)
-    monkeypatch.setattr(dask_cluster, "GONE_S", 0.05)
+    monkeypatch.setattr(dask_cluster, "POLL_S", 0.01)
+    monkeypatch.setattr(dask_cluster, "NO_WORKERS_S", 0.05)
     losing = DaskExecutor("tcp://127.0.0.1:1")
     with pytest.raises(HarnessFault, match=r"has had no workers for 0\.05 s; see .*campaign"):
         run_campaign(iter([small(0)]), store=tmp_path, jobs=1, make_executor=lambda: losing)
@@ -229,7 +229,7 @@ def test_a_cluster_that_has_lost_all_workers_ends_the_campaign_with_what_it_foun
     assert "has had no workers" in json.loads(summary.read_text())["trouble"]
 
 
-def test_a_call_that_the_scheduler_has_lost_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_call_lost_by_the_scheduler_fails_instead_of_hanging(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("distributed.Client", Client)
     losing = DaskExecutor("tcp://127.0.0.1:1")
     call = losing.submit(int)

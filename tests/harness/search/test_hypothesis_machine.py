@@ -39,7 +39,7 @@ class TestSnapshots(machine_of(BUSY).TestCase):  # type: ignore[misc]
     "examples", [pytest.param(60, marks=pytest.mark.slow), pytest.param(300, marks=pytest.mark.nightly)]
 )
 @pytest.mark.parametrize("plan", [SMALL, CLASSIC, BUSY], ids=["collapsed", "classic", "snapshots"])
-def test_a_thorough_search_finds_nothing(plan: object, examples: int) -> None:
+def test_hypothesis_finds_no_violation_in_the_correct_paxos(plan: object, examples: int) -> None:
     thorough = settings(CHEAP, max_examples=examples, stateful_step_count=50)
     run_state_machine_as_test(machine_of(plan), settings=thorough)  # type: ignore[arg-type]
 
@@ -53,7 +53,7 @@ def test_planted_bugs_are_found(bug: str) -> None:
         )
 
 
-def test_an_undisturbed_run_ends_as_a_calm_plan() -> None:
+def test_run_without_faults_yields_a_plan_without_faults() -> None:
     world = SteppedSimulation(SMALL)
     world.begin()
     world.advance(500 * MILLISECOND)
@@ -65,7 +65,7 @@ def test_an_undisturbed_run_ends_as_a_calm_plan() -> None:
     assert [process.incarnation for process in world.processes] == [2, 2, 2]
 
 
-def test_what_was_broken_is_healed_at_the_end() -> None:
+def test_all_faults_are_healed_at_the_end() -> None:
     machine = ClusterMachine()
     machine.begin(warm_ms=400)
     machine.kill(0, back=False)

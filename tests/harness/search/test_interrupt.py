@@ -24,18 +24,18 @@ except KeyboardInterrupt:
 """
 
 
-def test_an_interrupt_during_a_fork_comes_behind_it() -> None:
+def test_interrupt_during_a_fork_is_deferred_until_after_it() -> None:
     run = subprocess.run([sys.executable, "-c", DURING_A_FORK], capture_output=True, text=True, timeout=60, check=False)
     assert (run.stdout, run.stderr) == ("heard\n", "")
 
 
-def test_workers_have_no_signal_held_back() -> None:
+def test_workers_have_no_blocked_signals() -> None:
     with local_executor(1) as executor:
         assert executor.submit(signal.pthread_sigmask, signal.SIG_BLOCK, ()).result() == set()
 
 
 def test_a_signal_that_arrives_twice_interrupts_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.search.interrupt.ECHO_S", 600.0)
+    monkeypatch.setattr("harness.search.interrupt.DUPLICATE_S", 600.0)
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         with interruptible():

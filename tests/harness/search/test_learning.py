@@ -41,7 +41,7 @@ def campaign(tmp_path_factory):
 
 @pytest.mark.slow
 @needs_virtual_time
-def test_a_campaign_learns_the_steps_of_a_compaction_and_strikes_between_them(campaign):
+def test_campaign_learns_the_steps_of_a_compaction_and_injects_faults_between_them(campaign):
     assert campaign.verdict == "FAIL" and not campaign.mismatches
     memory = read_sites(Path(campaign.directory))
     assert {"file:rename snapshot-*.tmp -> snapshot", "log:compacting * keys"} <= memory.observable_sites()

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from harness.errors import HarnessFault
-from harness.search.pool import WORKER_BYTES, LocalExecutor, Pool, WorkerDied, call_apart, local_executor
+from harness.search.pool import WORKER_BYTES, LocalExecutor, Pool, WorkerDied, call_in_new_worker, local_executor
 
 
 def twice_or_death(number: int) -> int:
@@ -22,7 +22,7 @@ def twice_or_death(number: int) -> int:
     return 2 * number
 
 
-def test_all_calls_are_answered_and_few_are_lost_with_a_worker() -> None:
+def test_every_call_returns_and_a_worker_crash_fails_only_a_few() -> None:
     answered, lost = {}, []
     with Pool[int](partial(local_executor, 2)) as pool:
         for number, result in pool.run(((number, twice_or_death, number) for number in range(40)), jobs=2):
@@ -39,18 +39,18 @@ def test_all_calls_are_answered_and_few_are_lost_with_a_worker() -> None:
     ("end", "told"),
     [(partial(os._exit, 9), "exit code 9"), (partial(signal.raise_signal, signal.SIGUSR1), "killed by signal 10")],
 )
-def test_it_tells_how_a_worker_ended(end: Callable[[], Any], told: str) -> None:
+def test_pool_reports_how_a_worker_died(end: Callable[[], Any], told: str) -> None:
     with pytest.raises(WorkerDied, match=told):
-        call_apart(partial(local_executor, 1), end)
+        call_in_new_worker(partial(local_executor, 1), end)
 
 
 def test_a_worker_takes_no_more_memory_than_the_user_allows() -> None:
     def limits() -> tuple[int, int]:
         resource.setrlimit(resource.RLIMIT_AS, (WORKER_BYTES // 2, WORKER_BYTES // 2))
-        limit: tuple[int, int] = call_apart(partial(local_executor, 1), resource.getrlimit, resource.RLIMIT_AS)
+        limit: tuple[int, int] = call_in_new_worker(partial(local_executor, 1), resource.getrlimit, resource.RLIMIT_AS)
         return limit
 
-    assert call_apart(partial(local_executor, 1), resource.getrlimit, resource.RLIMIT_AS)[0] == WORKER_BYTES
+    assert call_in_new_worker(partial(local_executor, 1), resource.getrlimit, resource.RLIMIT_AS)[0] == WORKER_BYTES
     read, write = os.pipe()
     if os.fork() == 0:  # a limit that was lowered stays so
         os.write(write, repr(limits()).encode())
@@ -61,10 +61,10 @@ def test_a_worker_takes_no_more_memory_than_the_user_allows() -> None:
     os.close(write)
 
 
-def test_a_machine_that_starts_no_process_is_in_trouble(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failure_to_start_a_worker_is_a_harness_error(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> None:
         raise OSError(errno.EAGAIN, "Resource temporarily unavailable")
 
     monkeypatch.setattr(LocalExecutor, "submit", refuse)
     with pytest.raises(HarnessFault, match=r"no worker process can be started: Resource .*; try fewer --jobs"):
-        call_apart(partial(local_executor, 1), int)
+        call_in_new_worker(partial(local_executor, 1), int)

@@ -74,7 +74,7 @@ def test_exit_codes(result: ReplayResult, exit_code: int) -> None:
     assert result.exit_code == exit_code
 
 
-def test_a_bare_plan_is_run_and_its_digest_told(tmp_path: Path) -> None:
+def test_plan_without_a_record_is_run_and_its_digest_reported(tmp_path: Path) -> None:
     path = tmp_path / "plan.json"
     path.write_bytes(encode_plan(plan_of()))
     result = replay(path, tries=2)
@@ -101,7 +101,7 @@ def test_a_run_that_passed_is_reproduced_if_it_passes(tmp_path: Path) -> None:
     assert (result.exit_code, result.reproduced) == (0, 1)
 
 
-def test_another_digest_than_the_recorded_one_is_not_as_recorded(tmp_path: Path) -> None:
+def test_replay_with_a_different_digest_is_not_a_reproduction(tmp_path: Path) -> None:
     write_simulated_run(plan_of("P01"), tmp_path)
     write_plan(tmp_path, plan_of("P01", seed=2))
     result = replay(tmp_path)
@@ -109,20 +109,20 @@ def test_another_digest_than_the_recorded_one_is_not_as_recorded(tmp_path: Path)
     assert result.exit_code == 3
 
 
-def test_a_planted_bug_of_another_source_is_refused(tmp_path: Path) -> None:
+def test_planted_bug_with_changed_source_is_rejected(tmp_path: Path) -> None:
     plan = msgspec.structs.replace(plan_of(), mutant=Plant("P01", "0" * 64))
     with pytest.raises(ValueError, match="not the one the plan was made with"):
         replay_plan(plan, name="plan")
 
 
-def test_unknown_worlds_and_no_tries_are_the_users_mistake() -> None:
+def test_unknown_backend_and_zero_tries_are_user_errors() -> None:
     with pytest.raises(UserError, match="unknown backend"):
         replay_plan(plan_of(), name="plan", world="real")
     with pytest.raises(UserError, match="at least one"):
         replay_plan(plan_of(), name="plan", tries=0)
 
 
-def test_a_schedule_over_which_a_worker_died_is_replayed_in_a_process_of_its_own(tmp_path: Path) -> None:
+def test_run_that_killed_a_worker_is_replayed_in_a_separate_process(tmp_path: Path) -> None:
     bugs = tmp_path / "bugs.py"
     bugs.write_text(
         "import os, signal\n"
@@ -142,7 +142,7 @@ def test_a_schedule_over_which_a_worker_died_is_replayed_in_a_process_of_its_own
         assert (result.exit_code, result.reproduced) == (0, 1)
 
 
-def test_a_run_on_free_processes_is_compared_by_its_results(tmp_path: Path) -> None:
+def test_real_time_replay_is_compared_by_its_results(tmp_path: Path) -> None:
     timing = Timing(
         heartbeat_ns=30 * MILLISECOND,
         election_timeout_ns=200 * MILLISECOND,
@@ -169,7 +169,7 @@ def test_a_plan_in_virtual_time_is_stretched_to_real_time() -> None:
     assert in_real_time(slow).timing.scale == 1.0
 
 
-def test_what_was_never_judged_has_no_record(tmp_path: Path) -> None:
+def test_unchecked_run_has_no_recorded_verdict(tmp_path: Path) -> None:
     write_plan(tmp_path, plan_of())
     assert recorded(tmp_path) == (None, None)
     write_environment(tmp_path, {"rule": "", "digest": "d"})
@@ -178,9 +178,7 @@ def test_what_was_never_judged_has_no_record(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", ["", "A02", "S07", "A21", "C21", "L26", "N01", "P01", "P26", "T20"])
-def test_judged_from_its_directory_a_simulated_run_gets_the_verdict_it_had_while_it_ran(
-    tmp_path: Path, mutant: str
-) -> None:
+def test_offline_check_of_a_simulated_run_matches_its_online_verdict(tmp_path: Path, mutant: str) -> None:
     """What the oracles saw online, and at the end of the run, the offline checkers see too."""
     plant = Plant(mutant, hash_of(find(mutant))) if mutant else None
     broken = passed = 0

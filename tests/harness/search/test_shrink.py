@@ -51,7 +51,7 @@ def clean(plan: Plan) -> bool:
     return not simulate(plan, parts=CORRECT).violations
 
 
-def test_a_bug_that_needs_one_kill_is_left_with_one_fault_at_most() -> None:
+def test_bug_that_needs_one_kill_shrinks_to_at_most_one_fault() -> None:
     plan = plan_of(*FORGETS, mutant="A02", final_power_cut=False)
     broken = simulate(plan, stop_at_first=True).violations[0]
     result = shrink(plan)
@@ -64,7 +64,7 @@ def test_a_bug_that_needs_one_kill_is_left_with_one_fault_at_most() -> None:
     assert clean(result.plan)
 
 
-def test_the_run_gets_smaller_too() -> None:
+def test_shrinking_reduces_the_run_as_well_as_the_faults() -> None:
     workload = Workload(clients=8, keys=5)
     plan = plan_of(*FORGETS, mutant="A02", cluster=Cluster(nodes=5), workload=workload)
     small = shrink(plan).plan
@@ -86,7 +86,7 @@ def test_every_accepted_step_breaks_the_rule_and_passes_on_the_unmodified_code()
         assert clean(step)
 
 
-def test_what_also_breaks_the_unmodified_code_is_not_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_candidate_that_also_fails_without_the_planted_bug_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     """An unmodified code that fails whenever a fault is missing: nothing may be left out."""
     plan = plan_of(*FORGETS[5:], mutant="A02", final_power_cut=False)
     attempt = SimulatorTactics._simulate
@@ -136,7 +136,7 @@ class Mute(Acceptor):
 
 
 @pytest.mark.slow
-def test_a_lack_of_progress_is_shrunk_without_touching_its_bound(tmp_path: Path) -> None:
+def test_shrinking_a_liveness_failure_keeps_its_time_bound(tmp_path: Path) -> None:
     (tmp_path / "mute.py").write_text(MUTE)
     plan = plan_of(*FORGETS, mutant=f"{tmp_path}/mute.py:MUTE", final_power_cut=False)
     result = shrink(plan)
@@ -147,14 +147,14 @@ def test_a_lack_of_progress_is_shrunk_without_touching_its_bound(tmp_path: Path)
     assert clean(result.plan)
 
 
-def test_a_plan_that_does_not_fail_is_told() -> None:
+def test_shrinking_reports_a_plan_that_does_not_fail() -> None:
     plan = plan_of(*NOISE)
     result = shrink(plan)
     assert (result.rule, result.exit_code, result.replays) == (None, 3, 1)
     assert result.plan == plan
 
 
-def test_the_budget_of_replays_is_kept() -> None:
+def test_shrinking_stays_within_its_replay_budget() -> None:
     result = shrink(plan_of(*FORGETS, mutant="A02"), budget=5)
     assert result.replays == 5
     assert not result.minimal
@@ -168,14 +168,14 @@ def test_shrinking_is_deterministic() -> None:
     assert one.replays == other.replays
 
 
-def test_a_trigger_names_a_telling_event_before_the_fault_and_counts_it() -> None:
+def test_shrinking_turns_a_fault_time_into_a_counted_event_trigger() -> None:
     before = [(1, "leader", "r0"), *((2 + number, "applied", "r1") for number in range(30)), (40, "prepare", "r1")]
     assert _trigger_candidates(before) == ["first agent r1 prepare"]
     assert _trigger_candidates([*before, (41, "leader", "r0")]) == ["first agent r1 prepare", "2nd agent r0 leader"]
 
 
 @pytest.mark.slow
-def test_the_test_that_is_left_fails_as_long_as_the_bug_is_there(tmp_path: Path) -> None:
+def test_generated_regression_test_fails_while_the_bug_exists(tmp_path: Path) -> None:
     result = shrink(plan_of(*FORGETS, mutant="A02"), budget=20)
     plan_path, test_path = write_shrunk(result, tmp_path)
     assert load_plan(plan_path) == result.plan
@@ -188,7 +188,7 @@ def test_the_test_that_is_left_fails_as_long_as_the_bug_is_there(tmp_path: Path)
     assert fixed.returncode == 0, fixed.stdout
 
 
-def test_the_test_that_is_left_is_python_whatever_a_sentence_says() -> None:
+def test_generated_regression_test_is_valid_python_for_any_message() -> None:
     result = ShrinkResult(Plan(), "rule", 'a """quoted""" \\ sentence', 1, 1, 1, 0.0, True, ('kill """r0"""',))
     compile(regression_test(result, "shrunk.json"), "test_shrunk.py", "exec")
 

@@ -14,13 +14,13 @@ import pytest
 from harness.search.time_limit import Hang, time_limit
 
 
-def test_what_never_ends_is_stopped() -> None:
+def test_endless_loop_is_stopped() -> None:
     with pytest.raises(Hang), time_limit(0.05):
         while True:
             pass
 
 
-def test_afterwards_nothing_is_armed() -> None:
+def test_timer_is_disarmed_after_the_block() -> None:
     before = signal.getsignal(signal.SIGALRM)
     with time_limit(50.0):
         assert signal.getitimer(signal.ITIMER_REAL)[0] > 0
@@ -28,7 +28,7 @@ def test_afterwards_nothing_is_armed() -> None:
     assert signal.getsignal(signal.SIGALRM) is before
 
 
-def test_what_runs_in_another_thread_is_stopped_too() -> None:
+def test_endless_loop_in_another_thread_is_stopped() -> None:
     stopped = []
 
     def work() -> None:
@@ -45,7 +45,7 @@ def test_what_runs_in_another_thread_is_stopped_too() -> None:
     assert stopped
 
 
-def test_code_that_survives_its_own_errors_does_not_survive_the_limit() -> None:
+def test_code_that_catches_exceptions_is_still_stopped() -> None:
     with pytest.raises(Hang), time_limit(0.05):
         while True:
             try:

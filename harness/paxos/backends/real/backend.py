@@ -33,7 +33,7 @@ from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.plan import Plan, encode_plan
 from nemesis.port import Evidence, MemberChange, NotSupported
 from nemesis.processes import Victim
-from nemesis.triggers import FORESEEN
+from nemesis.triggers import SIMULATOR_ONLY
 from paxos_impl.marker import FIRST_MARKER
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 from paxos_impl.process.host import EXIT_MEANINGS, EXIT_RECORD, EXIT_STOPPED, EXIT_STORAGE, EXIT_VIOLATION
@@ -247,7 +247,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def watch(self, kinds: Iterable[str]) -> None:
         """Hold agents at exactly these events. ``would_forget`` is not available on this backend."""
-        bits = sum(WATCH_BITS[kind] for kind in frozenset(kinds) - FORESEEN)
+        bits = sum(WATCH_BITS[kind] for kind in frozenset(kinds) - SIMULATOR_ONLY)
         for panel in self._panels:
             panel.words[Word.WATCHED] = bits
 

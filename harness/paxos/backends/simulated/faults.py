@@ -18,7 +18,7 @@ from paxos_impl.messages import NO_BALLOT
 
 
 class SimulatedNemesis:
-    """Implements ``nemesis.port.World``."""
+    """Implements ``nemesis.port.FaultHost``."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self.cluster = cluster

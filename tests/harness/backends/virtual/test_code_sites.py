@@ -99,7 +99,7 @@ def test_a_stall_exposes_a_race_and_its_evidence_names_the_line(run):
     assert not broken(run(stall(f"5th line:counter.c:{line('BETWEEN_READINGS')}"), checked=True))
 
 
-def test_a_stalled_node_can_be_killed_and_its_restart_has_breakpoints(run):
+def test_stalled_node_can_be_killed_and_breakpoints_work_after_its_restart(run):
     kill = {"kind": "kill", "target": "all", "at": "100ms", "duration": "50ms"}
     result = run(stall("2nd log:value *"), kill, stall("function:recover", "10ms"))
     assert not broken(result) and [one.landed for one in result.results.faults] == [True, True, True]

@@ -64,7 +64,7 @@ def passed(output):
 
 
 @pytest.mark.parametrize("module", MODULES)
-def test_what_passes_on_linux_passes_in_virtual_time(module, python, cluster, tmp_path):
+def test_cpython_tests_that_pass_on_linux_pass_in_virtual_time(module, python, cluster, tmp_path):
     command, home = (python, "-I", RUNNER, module), tmp_path / "native"
     home.mkdir()
     native = subprocess.run(

@@ -24,7 +24,7 @@ def run(cluster, name):
     return cluster.finish(0)
 
 
-def test_a_power_cut_loses_exactly_what_no_sync_has_covered(cluster):
+def test_power_cut_loses_exactly_the_unsynced_writes(cluster):
     cluster.simulation.set_disk_condition(0, "slow_sync", 20_000_000)
     run(cluster, "change_files")
     identity = "evaluate", "[(one.st_ino, one.st_mode) for one in map(os.stat, ['folder', 'folder/below', 'socket'])]"
@@ -43,7 +43,7 @@ def test_mapped_writes_mix_with_writes_truncations_and_syncs_as_in_a_page_cache(
     assert run(cluster, "show_wrong_files") == ["60 []"]
 
 
-def test_an_io_error_fails_so_many_changes_and_changes_nothing(cluster):
+def test_io_error_fails_the_given_number_of_operations_without_changing_data(cluster):
     cluster.simulation.prepare_disk(0, {"file": "old"}, empty=False)
     cluster.simulation.set_disk_condition(0, "fail_operations", 8)
     assert run(cluster, "meet_io_errors") == [f"{[errno.EIO] * 8} old 0"]
@@ -51,25 +51,25 @@ def test_an_io_error_fails_so_many_changes_and_changes_nothing(cluster):
 
 
 @pytest.mark.parametrize("name", LIKE_LINUX)
-def test_in_virtual_time(cluster, name):
+def test_program_behaves_in_virtual_time_as_on_linux(cluster, name):
     assert run(cluster, name) == []
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", LIKE_LINUX)
-def test_on_linux(name, tmp_path, virtual_time):
+def test_program_behaves_as_expected_on_linux(name, tmp_path, virtual_time):
     ended = subprocess.run([sys.executable, "-S", PROGRAMS, name], cwd=tmp_path, capture_output=True, timeout=60)
     assert ended.returncode == 0, ended.stderr.decode()
 
 
-def test_a_full_disk_gives_enospc_and_statfs_tells_the_truth(new_cluster):
+def test_full_disk_gives_enospc_and_statfs_reports_it(new_cluster):
     assert run(new_cluster(disk_mb=16), "fill_disk") == []
 
 
 @pytest.mark.parametrize(
     ("name", "limit"), [("leak", "memory_mb"), ("leak_shared", "memory_mb"), ("map_too_much", "disk_mb")]
 )
-def test_a_node_that_exceeds_a_limit_ends_the_run_and_is_named(new_cluster, name, limit):
+def test_exceeding_a_limit_ends_the_run_with_the_node_name(new_cluster, name, limit):
     with pytest.raises(CannotRun, match=f"n1 has used up its 48 MB .* `{limit}`"):
         run(new_cluster(**{limit: 48}), name)
 

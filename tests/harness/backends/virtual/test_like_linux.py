@@ -16,11 +16,11 @@ def assert_all_passed(lines):
     assert outcomes == dict.fromkeys(NAMES, ""), "".join(f"{name}: {text}\n" for name, text in outcomes.items() if text)
 
 
-def test_on_linux(virtual_time, tmp_path):
+def test_program_behaves_as_expected_on_linux(virtual_time, tmp_path):
     ended = subprocess.run(COMMAND, cwd=tmp_path, capture_output=True, text=True, timeout=600, check=True)
     assert_all_passed(ended.stdout.splitlines())
 
 
-def test_in_virtual_time(cluster):
+def test_program_behaves_in_virtual_time_as_on_linux(cluster):
     cluster.start_command(0, COMMAND)
     assert_all_passed(cluster.finish(0))

@@ -175,7 +175,7 @@ def test_the_start_date_sets_the_clock_and_the_times_of_files(new_cluster):
     assert line == "{'2031-05-06 07:00'}"
 
 
-def test_today_is_stored_as_a_time_that_has_not_passed(tmp_path):
+def test_start_date_today_is_stored_as_a_fixed_time_not_in_the_past(tmp_path):
     before = datetime.now(UTC).replace(microsecond=0)
     (plan,) = plans(tmp_path, attribute='start_date = "today"')
     assert (

@@ -62,7 +62,7 @@ def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, t
     assert str(STORE.with_name("small_store.py")) in first.results.environment["programs"]
 
 
-def test_a_program_that_stops_at_a_refused_call_is_no_failure(tmp_path):
+def test_exit_after_an_unsupported_syscall_is_not_a_failure(tmp_path):
     (tmp_path / "server.py").write_text("import ctypes\nassert ctypes.CDLL(None).syscall(425, 1, 0) >= 0\n")
     (tmp_path / "system.py").write_text(SYSTEM.format(script=str(tmp_path / "server.py")))
     with pytest.raises(CannotRun, match=r"n1 .* io_uring_setup.* torture run"):
@@ -124,7 +124,7 @@ def test_a_bundled_system_runs_and_replays_exactly(name, tmp_path):
     assert again.results.environment["digest"] == first.results.environment["digest"]
 
 
-def test_the_memory_addresses_of_clients_repeat(tmp_path):
+def test_client_memory_addresses_are_the_same_in_every_run(tmp_path):
     client = "def read(self, key): return self.ask(f'{id([key])}-{id(bytes(len(key) * 999))}') or self.ask(key)"
     one = plan_with(tmp_path, client=client)
     digests = {run(one, tmp_path / "store" / ("long" * size)).results.environment["digest"] for size in (1, 9, 30)}

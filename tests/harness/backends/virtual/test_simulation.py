@@ -27,7 +27,7 @@ def digest(cluster):
     return cluster.simulation.finish(str(cluster.directory / "data"))["digest"]
 
 
-def test_no_call_is_in_two_classes():
+def test_no_syscall_is_classified_twice():
     modelled = {x86_64.NAMES[number] for number in HANDLERS}
     assert set(x86_64.NUMBERS) >= PASSED | ABSENT
     assert not (PASSED & ABSENT or PASSED & modelled or ABSENT & modelled)
@@ -52,7 +52,7 @@ def test_a_warm_bytecode_cache_changes_nothing(new_cluster, tmp_path):
     assert digests[0] == digests[1]
 
 
-def test_a_run_does_not_depend_on_the_steps_in_which_it_is_made(new_cluster):
+def test_run_does_not_depend_on_the_step_size(new_cluster):
     whole, sliced = new_cluster(), new_cluster()
     for cluster, steps in ((whole, 1), (sliced, 400)):
         cluster.start(0, "serve")
@@ -69,7 +69,7 @@ def test_the_seed_decides_how_threads_interleave(new_cluster):
     assert len({new_cluster(seed).run(0, "race")[0] for seed in range(3)}) > 1
 
 
-def test_an_hour_of_sleep_or_a_loop_on_the_clock_just_passes(cluster):
+def test_virtual_time_advances_through_long_sleeps_and_clock_polling(cluster):
     cluster.run(0, "execute", "time.sleep(3600)", "end = time.time() + 0.05", "while time.time() < end: pass")
     assert cluster.now_ns / 1e9 - 1000 == pytest.approx(3600, abs=1)
 
@@ -114,7 +114,7 @@ def test_a_node_without_power_is_silent_until_it_is_back(talking):
 @pytest.mark.parametrize(
     ("fault", "answers"), [("hold", ["b 5", "c 6"]), ("starve", ["b 5", "c 6"]), ("reset", ["ECONNRESET"])]
 )
-def test_faults_of_one_connection_or_thread(talking, fault, answers):
+def test_faults_on_one_connection_or_thread_take_effect(talking, fault, answers):
     assert "n1" in talking.simulation.inject(7, fault, [0], {}, 1)
     talking.advance(4.4)
     talking.simulation.undo(7)
@@ -130,7 +130,7 @@ def test_a_jump_moves_only_the_wall_clock_of_its_node_and_drift_moves_both(clust
 
 
 @pytest.mark.parametrize("unsynced", ["lost", "kept"])
-def test_a_power_cut_takes_back_what_no_sync_has_covered(cluster, unsynced):
+def test_power_cut_discards_unsynced_writes(cluster, unsynced):
     cluster.start(0, "write_then_wait")
     cluster.advance(1)
     cluster.simulation.cut_power(0, unsynced, "")
@@ -141,7 +141,7 @@ def test_a_power_cut_takes_back_what_no_sync_has_covered(cluster, unsynced):
     assert elsewhere == ["/tmp/scratch"]
 
 
-def test_a_failed_sync_is_reported_once_to_each_descriptor_and_a_full_disk_refuses(cluster):
+def test_failed_sync_is_reported_once_per_descriptor_and_full_disk_rejects_writes(cluster):
     cluster.simulation.set_disk_condition(0, "sync_error", 1)
     opened = "[os.open('f', os.O_CREAT | os.O_RDWR) for _ in 'ab']"
     assert value(cluster, f"[os.write(fd, b'x') and error_of(os.fsync, fd) for fd in {opened} * 2]") == [5, 5, 0, 0]
@@ -157,14 +157,14 @@ def test_a_failed_sync_is_reported_once_to_each_descriptor_and_a_full_disk_refus
     )
 
 
-def test_a_node_stops_at_a_watched_moment(cluster):
+def test_node_stops_at_a_watched_event(cluster):
     cluster.start(0, "execute", "open('a', 'w').close()", "os.rename('a', 'b')", "print('went on')")
     cluster.advance(1, lambda: cluster.events, watched=["renamed"])
     assert (cluster.events, cluster.lines(0)) == ([(0, "renamed")], [])
     assert cluster.finish(0) == ["went on"]
 
 
-def test_only_a_new_name_is_reported_as_created(cluster):
+def test_only_a_new_file_is_reported_as_created(cluster):
     cluster.start(0, "execute", "open('a', 'w').close()", "open('a', 'w').close()", "print('went on')")
     cluster.advance(1, lambda: cluster.events, watched=["created"])
     assert (cluster.events, cluster.lines(0)) == ([(0, "created")], [])
@@ -191,24 +191,24 @@ def test_a_node_finds_its_own_address_by_name_and_by_interface(cluster):
     )
 
 
-def test_a_refused_call_fails_and_is_remembered(cluster):
+def test_unsupported_syscall_fails_and_is_recorded(cluster):
     assert value(cluster, f"libc.syscall({x86_64.NUMBERS['io_uring_setup']}, 1, 0), ctypes.get_errno()") == (-1, 38)
     assert cluster.refused == ["io_uring_setup"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("step", [0, 1], ids=["spins", "computes"])
-def test_a_loop_without_calls_ends_the_run_and_names_the_node(cluster, step):
+def test_endless_loop_without_syscalls_ends_the_run_and_names_the_node(cluster, step):
     with pytest.raises(CannotRun, match=r"of n2 .* system call.* torture run"):
         cluster.run(1, "execute", "count = 0", f"while True: count += {step}")
 
 
-def test_a_lock_that_yields_before_it_sleeps_is_not_held_up(cluster):
+def test_lock_that_yields_before_sleeping_is_not_delayed(cluster):
     timed = "began = time.monotonic(); [os.sched_yield() for _ in range(1000)]; print(time.monotonic() - began)"
     assert float(cluster.run(0, "execute", timed)[0]) < 0.02  # of virtual time
 
 
-def test_a_spin_lock_lets_its_holder_run_and_the_run_repeats(new_cluster):
+def test_spin_lock_lets_its_holder_run_deterministically(new_cluster):
     clusters = new_cluster(), new_cluster()
     for cluster in clusters:
         cluster.run(0, "spin")

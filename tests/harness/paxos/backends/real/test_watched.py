@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from nemesis.triggers import BLACK_BOX_ONLY, FORESEEN, WATCHABLE
+from nemesis.triggers import BLACK_BOX_ONLY, SIMULATOR_ONLY, WATCHABLE
 from paxos_impl.process.panel import WATCHED_KINDS
 
 
 def test_every_trigger_except_would_forget_works_on_real_processes() -> None:
-    assert sorted(WATCHED_KINDS) == sorted(WATCHABLE.keys() - FORESEEN - BLACK_BOX_ONLY)
+    assert sorted(WATCHED_KINDS) == sorted(WATCHABLE.keys() - SIMULATOR_ONLY - BLACK_BOX_ONLY)

@@ -1,0 +1,18 @@
+"""The schedulers under their released names, which called the backend ``world``."""
+
+from collections.abc import Callable
+
+from nemesis.adaptive_scheduler import AdaptiveScheduler
+from nemesis.plan import Plan
+from nemesis.port import FaultHost
+from nemesis.scheduler import Record, Scheduler
+
+
+class Conductor(Scheduler):
+    def __init__(self, plan: Plan, world: FaultHost, record: Record) -> None:
+        super().__init__(plan, world, record)
+
+
+class PatientConductor(AdaptiveScheduler, Conductor):
+    def __init__(self, plan: Plan, world: FaultHost, record: Record, served: Callable[[], bool]) -> None:
+        super().__init__(plan, world, record, served)
