@@ -27,9 +27,9 @@ Message = TypeVar("Message")
 
 
 class LinkProxy(Generic[Message]):
-    """The active link faults, and the messages that they delay. ``orders`` maps additional commands to their handlers."""
+    """The active link faults, and the messages that they delay. ``commands`` maps additional commands to their handlers."""
 
-    def __init__(self, seed: int, orders: Mapping[str, Callable[..., Evidence | None]]) -> None:
+    def __init__(self, seed: int, commands: Mapping[str, Callable[..., Evidence | None]]) -> None:
         self.links = Links(seed)
         self.delayed: list[tuple[int, int, Message]] = []
         self._number = 0
@@ -37,7 +37,7 @@ class LinkProxy(Generic[Message]):
             "add_links": lambda rules: self.links.add(msgspec.convert(rules, list[LinkRule])),
             "remove_links": self.links.remove,
             "links_so_far": self.links.so_far,
-            **orders,
+            **commands,
         }
 
     def execute(self, word: str, *arguments: Any) -> Evidence:

@@ -224,7 +224,7 @@ class BlackBoxProcedure:
             if run.plan.heal == "majority":  # some nodes were still broken at the first verification
                 self.verify()
 
-    def _final_reads(self, order: str = "read_back") -> Evidence:
+    def _final_reads(self, command: str = "read_back") -> Evidence:
         """Send the workload's final reads to every node, and repeat them while the system may still be converging."""
         run, backend = self._run, self._backend
         quiet_ends_ns, pause_ns = backend.now_ns() + int(self._quiet_s * SECOND), REREAD_PAUSE_NS
@@ -233,7 +233,7 @@ class BlackBoxProcedure:
         while True:
             late = self._system.final_reads_once or backend.now_ns() >= quiet_ends_ns
             run.note("last_questions", run.names, {})
-            backend.order_clients(order)
+            backend.order_clients(command)
             answered = self._until_all_answered()
             if late or backend.clients.nothing_is_missing():
                 return {"read_back": answered, "last_reads": backend.clients.final_reads()}

@@ -35,6 +35,7 @@ from harness.backends.boxes.namespaces import die_with_parent, set_process_name
 from harness.backends.link_proxy import LinkProxy, answer_frames
 from harness.backends.maelstrom.program import FINAL_READS, Program
 from harness.clients.processes import run_load
+from harness.ipc.children import print_to
 from harness.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
 from harness.ipc.seq_queue import SeqQueue
 from harness.maelstrom.messages import (
@@ -152,8 +153,8 @@ class Latencies:
         link = (source, target)
         if link not in self._draws:
             self._draws[link] = stream(f"{self._seed}/latency/{source}>{target}")
-        drawn = self._draws[link]()
-        return int(self.mean_ns * (2 * drawn if self._distribution == "uniform" else -math.log(1 - drawn)))
+        sample = self._draws[link]()
+        return int(self.mean_ns * (2 * sample if self._distribution == "uniform" else -math.log(1 - sample)))
 
 
 class Host:
@@ -546,9 +547,7 @@ def load_process(setup: Setup, line: SeqQueue) -> int:
     try:
         die_with_parent()
         if os.getppid() == host:
-            log = os.open(Path(setup.directory) / "logs" / "clients.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-            os.dup2(log, 1)
-            os.dup2(log, 2)
+            print_to(Path(setup.directory) / "logs" / "clients.log")
             set_process_name("clients")
             with suppress(EOFError):
                 run_load(line, setup.plan, setup.cluster, line.get().decode(), setup.directory)

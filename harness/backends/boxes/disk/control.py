@@ -102,9 +102,6 @@ class DiskControl:
         """Return each file site reached since the previous call, with its count."""
         return [(site, times) for _, site, times in self.ask("sites_seen")]
 
-    def ping(self) -> None:
-        self.ask("ping")
-
     def go_on(self, kind: str = "", number: int = 0) -> None:
         """Release the request that is held at this event, or at any if none is named. No effect if it is not held any more."""
         self.ask("go_on", kind, number)

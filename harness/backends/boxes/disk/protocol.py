@@ -110,7 +110,7 @@ KEEP_CACHE = 2
 DATA_ONLY = 1
 """Flag of a sync: it is an fdatasync."""
 IOCTL = Struct("=QII")
-"""handle, flags, command; more follows that we do not need"""
+"""handle, flags, command; the remaining fields are unused"""
 IOCTL_DONE = bytes(16)
 SYNC_ALL = 0x7401
 """A private ioctl, _IO('t', 1), that stands for syncfs(2). The kernel does not pass that call on to a FUSE server."""
@@ -127,7 +127,7 @@ RENAME2 = Struct("=QII")
 LINK = Struct("=Q")
 """the node that gets another name; the name follows"""
 READ = Struct("=QQI")
-"""handle, offset, size; more follows that we do not need"""
+"""handle, offset, size; the remaining fields are unused"""
 WRITE = Struct("=QQIIQII")
 """handle, offset, size, flags of the write, lock owner, flags of the open file, padding; the bytes follow"""
 WRITE_FROM_MAPPING = 1

@@ -154,10 +154,10 @@ class RemoteNode:
     def applied_slot(self) -> int:
         return self._applied
 
-    def _request(self, order: Request) -> None:
+    def _request(self, request: Request) -> None:
         """Execute a request effect by effect. A trigger may kill the agent in the middle."""
         process = self.process
-        answer = process.ask(order)
+        answer = process.ask(request)
         while True:
             self.apply_effects(answer)
             if answer.done:

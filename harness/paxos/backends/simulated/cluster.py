@@ -9,7 +9,7 @@ import contextlib
 from collections.abc import Callable
 from functools import partial
 from math import floor
-from typing import Any, TypedDict
+from typing import Any, TypedDict, Unpack
 
 from harness.errors import NOT_THE_TESTED_CODE
 from harness.paxos.backends.simulated.clients import SimulatedLoad, SimulatedOperators
@@ -77,36 +77,17 @@ class Options(TypedDict, total=False):
 class SimulatedCluster:
     """The agents, with their network and clients. The nemesis sets ``watched`` and ``trigger``."""
 
-    def __init__(
-        self,
-        plan: Plan,
-        *,
-        record: bool = False,
-        oracles: bool = True,
-        as_recorded: bool = False,
-        parts: Parts | None = None,
-        stop_at_first: bool = False,
-        keep_notes: bool = False,
-        make_process: MakeProcess | None = None,
-    ) -> None:
+    def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         self.plan = plan
         self.loop = EventLoop()
-        self.observer = observer = Observer(
-            plan,
-            self.loop,
-            record=record,
-            oracles=oracles,
-            as_recorded=as_recorded,
-            stop_at_first=stop_at_first,
-            keep_notes=keep_notes,
-        )
+        parts, make = options.pop("parts", None), options.pop("make_process", None) or self.make_process
+        self.observer = observer = Observer(plan, self.loop, **options)  # type: ignore[misc]
         self.steps = 0
         self.watched: frozenset[str] = frozenset()
         """The kinds of event that a trigger waits for."""
         self.trigger: Callable[[SimulatedProcess, str, int], None] = lambda process, kind, slot: None
         """Called at a watched event. Raises ``Died`` if a fault kills the agent."""
         parts = make_parts(plan) if parts is None else parts
-        make = make_process or self.make_process
         self.processes = [make(spec, make_config(plan, spec.id, founded=True), parts) for spec in agent_specs(plan)]
         self._by_address = dict(enumerate(self.processes))
         if plan.costs is None:
@@ -126,12 +107,12 @@ class SimulatedCluster:
             observer.handler,
             observer.found,
             observer.oracles.wanted,
-            judges=oracles and not as_recorded,
-            records=record,
+            judges=observer.checks and not observer.as_recorded,
+            records=observer.recording is not None,
         )
         self._block = observer.block
         self._on_sync_begun, self._on_sync_ended = observer.handler("sync_begun"), observer.handler("sync_ended")
-        if record:
+        if observer.recording is not None:
             self.network.on_message = observer.record_message
         if any(fault.trigger is not None and "appended" in fault.trigger for fault in plan.faults):
             for process in self.processes:

@@ -78,7 +78,7 @@ def _make_oracles(
 
 
 class Observer:
-    """The options are those of ``cluster.Options``."""
+    """``cluster.Options`` describes the options."""
 
     def __init__(
         self,

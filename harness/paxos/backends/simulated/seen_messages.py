@@ -124,22 +124,22 @@ class SeenMessages:
                 MembersReply: self._report_change,
             }
             self._arrives |= {
-                Accept: self._hear_leader,
-                Heartbeat: self._hear_leader,
+                Accept: self._on_received_leader,
+                Heartbeat: self._on_received_leader,
                 Learn: self._note_commit_source,
-                Request: self._hear_request,
-                Promise: self._hear_promise,
-                Accepted: self._hear_vote,
-                Vote: self._hear_vote,
-                CatchUp: self._hear_catch_up,
-                Truncated: self._hear_cut,
-                Applied: self._hear_applied,
-                SnapshotPage: self._hear_page,
-                ChangeMembers: self._hear_change,
-                StateChecksum: self._hear_checksum,
+                Request: self._on_received_request,
+                Promise: self._on_received_promise,
+                Accepted: self._on_received_vote,
+                Vote: self._on_received_vote,
+                CatchUp: self._on_received_catch_up,
+                Truncated: self._on_received_cut,
+                Applied: self._on_received_applied,
+                SnapshotPage: self._on_received_page,
+                ChangeMembers: self._on_received_change,
+                StateChecksum: self._on_received_checksum,
             }
             if "heard_snapshot" in handlers:
-                self._arrives[HeartbeatReply] = self._hear_snapshot
+                self._arrives[HeartbeatReply] = self._on_received_snapshot
 
     def _report(
         self,
@@ -189,8 +189,8 @@ class SeenMessages:
         if message is process.last_sent:
             return  # the same heartbeat, to another agent
         process.last_sent = message
-        heard = self._recent_senders(process) if self._is_fresh(process) else None
-        self._report("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, heard])
+        senders = self._recent_senders(process) if self._is_fresh(process) else None
+        self._report("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, senders])
         self._report_what_is_wanted()
 
     def _recent_senders(self, process: SimulatedProcess) -> list[int]:
@@ -256,15 +256,15 @@ class SeenMessages:
         kind = type(message)
         if kind not in _UNPROMPTED:
             process.heard_ns[sender[0]] = self.loop.now_ns
-        hear = self._arrives.get(kind)
-        if hear is not None:
-            hear(process, sender, message)
+        report = self._arrives.get(kind)
+        if report is not None:
+            report(process, sender, message)
 
     def _is_current_incarnation(self, sender: Sender) -> bool:
         """An agent ignores a node's messages from before its restart, once it has heard the new incarnation."""
         return sender[1] == self.processes[sender[0]].incarnation
 
-    def _hear_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
+    def _on_received_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:
         process.led_ns = self.loop.now_ns
         if sender[0] != process.commit_source:
             self._note_commit_source(process, sender, message)
@@ -279,43 +279,43 @@ class SeenMessages:
             process.commit_source = sender[0]
             process.commit_source_changes += 1
 
-    def _hear_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
+    def _on_received_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
         self._report("request", process, extra=(message.command.client, message.command.seq))
 
-    def _hear_change(self, process: SimulatedProcess, sender: Sender, message: ChangeMembers) -> None:
+    def _on_received_change(self, process: SimulatedProcess, sender: Sender, message: ChangeMembers) -> None:
         self._report("heard_change", process, value=(message.add, message.remove), extra=(message.client, message.seq))
 
-    def _hear_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
+    def _on_received_checksum(self, process: SimulatedProcess, sender: Sender, message: StateChecksum) -> None:
         reported = (sender[0], message.checksum)
         self._report(
             "heard_checksum", process, slot=message.slot, value=self._is_current_incarnation(sender), extra=reported
         )
 
-    def _hear_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
+    def _on_received_snapshot(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
         if sender[0] in self._learners and self._is_current_incarnation(sender):
             self._report("heard_snapshot", process, slot=message.durable, extra=sender[0])
 
-    def _hear_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
+    def _on_received_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
         behind = None if message.last or not message.votes else message.votes[-1].slot + 1
         since = None if message.since == NO_BALLOT else message.since
         self._report("heard_promise", process, message.ballot, message.start, since, (sender[0], behind))
 
-    def _hear_vote(self, process: SimulatedProcess, sender: Sender, message: Accepted | Vote) -> None:
+    def _on_received_vote(self, process: SimulatedProcess, sender: Sender, message: Accepted | Vote) -> None:
         self._on_heard_vote(
             process.id, process.incarnation, self.loop.now_ns, message.ballot, message.slot, None, sender[0]
         )
 
-    def _hear_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
+    def _on_received_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
         if self._is_current_incarnation(sender):
             self._report("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._is_fresh(process)))
 
-    def _hear_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
+    def _on_received_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
         self._report("heard_applied", process, slot=message.slot)
 
-    def _hear_page(self, process: SimulatedProcess, sender: Sender, message: SnapshotPage) -> None:
+    def _on_received_page(self, process: SimulatedProcess, sender: Sender, message: SnapshotPage) -> None:
         self._report("heard_page", process, slot=message.slot)
 
-    def _hear_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
+    def _on_received_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
         if self._is_current_incarnation(sender):
             self._report("heard_cut", process, message.ballot, message.floor)
             self._report_what_is_wanted()
