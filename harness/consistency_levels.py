@@ -16,7 +16,6 @@ LEVELS = {level: level for level in WEAKER} | {"regular": READ_AFTER_WRITE}
 """Every accepted name -> its level."""
 WEAK = WEAKER[LINEARIZABLE]
 MODELS = ("register", "cas-register", "set")
-"""The models that have these levels."""
 ISOLATION = ("strict-serializable", "serializable", "snapshot-isolation", "read-committed", "read-uncommitted")
 """The levels of transactions, which ``harness/checkers/transactions/`` checks."""
 

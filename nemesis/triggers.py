@@ -224,7 +224,6 @@ class Triggers:
         self._incarnation_counts.pop(agent, None)
 
     def forget(self, fault: int) -> None:
-        """Stop waiting for that fault's trigger."""
         for kind, waiting in list(self._waiting.items()):
             if fault in waiting:
                 self._forget(fault, kind)

@@ -63,7 +63,6 @@ class Verification:
         self._began_ns = self._stage_began_ns = self._limit_ns = 0
 
     def note_fault(self, active: Active) -> None:
-        """Record a fault that has ended."""
         kind, name = active.fault.kind, str(active.params.get("name", ""))
         self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
         if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:

@@ -132,7 +132,6 @@ class RunModel:
 
     @cached_property
     def log_events(self) -> dict[str, list[LogLine]]:
-        """The lines that match each of the system's ``log_events``."""
         return {name: [line for line, _ in self.logs.search(one)] for name, one in self.declared.log_events.items()}
 
     def node_name(self, number: int) -> str:

@@ -29,9 +29,8 @@ def memory_directory() -> Iterator[Path]:
     lock = os.open(made, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        made = made.rename(
-            base / made.name.replace(".new-", LOCKED)
-        )  # renamed only after locking, so that an unlocked directory of that name is a leftover
+        # Renamed only after locking, so that an unlocked directory of that name is a leftover.
+        made = made.rename(base / made.name.replace(".new-", LOCKED))
         yield made
     finally:
         shutil.rmtree(made, ignore_errors=True)

@@ -99,7 +99,6 @@ class OutputLog:
             self._unfinished.clear()
 
     def note(self, line: str) -> None:
-        """Append a line from the harness."""
         self._append(line.encode() + b"\n")
 
     def close(self) -> None:

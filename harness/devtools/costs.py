@@ -236,8 +236,6 @@ def sync_ns_per_kb(directory: Path) -> int:
 
 
 class Measured(msgspec.Struct, frozen=True):
-    """The fitted costs, and the measurements of all rounds."""
-
     costs: Costs
     loads: list[Load]
 

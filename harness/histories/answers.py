@@ -51,9 +51,8 @@ def apply_completion(
     if op.value is None:
         op.value = value
     elif completed_value and (f != "cas" or (isinstance(value, tuple) and len(value) == 2)):
-        version_filled_in = (
-            isinstance(value, tuple) and len(value) == 2 and op.value == (None, value[1])
-        )  # [version value]
+        # The value may be a pair, [version value].
+        version_filled_in = isinstance(value, tuple) and len(value) == 2 and op.value == (None, value[1])
         if not version_filled_in:
             note(f"{f} {show_value(op.value)} completes as {show_value(value)}; the completion's value is used")
         op.value = value

@@ -82,7 +82,6 @@ ALIASES = {
     for alias in aliases.split()
 }
 NEMESIS_NAMES = frozenset({":nemesis", "nemesis"})
-"""The process names that mean the nemesis."""
 TYPES = ("invoke", "ok", "fail", "info")
 NEMESIS = "nemesis"
 """The process of fault events."""

@@ -134,7 +134,6 @@ def _is_event(form: dict[str, Any]) -> bool:
 
 
 def _strip_colon(value: Any) -> Any:
-    """A keyword without its colon."""
     return value.removeprefix(":") if isinstance(value, str) else value
 
 

@@ -220,9 +220,8 @@ def _concatenate(parts: list[Ints | None]) -> Ints | None:
 def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
     """The indexes of each operation's invocation and completion; -1 if it never completed."""
     fits_int16 = processes.min() >= 0 and processes.max() < 1 << 15
-    order = np.argsort(
-        processes.astype(np.int16) if fits_int16 else processes, kind="stable"
-    )  # sorting int16 is much faster
+    # Sorting int16 is much faster.
+    order = np.argsort(processes.astype(np.int16) if fits_int16 else processes, kind="stable")
     sorted_kinds, sorted_processes = kinds[order], processes[order]
     same_client_next = np.append(sorted_processes[1:] == sorted_processes[:-1], False)
     invokes = sorted_kinds == _INVOKE

@@ -18,14 +18,11 @@ LOCKS = frozenset({"acquire", "release"})
 
 
 class Block(NamedTuple):
-    """Consecutive events."""
-
     events: list[Event]
     line: int = 0
     """The first event's line, if there is one event per line; 0 if each has its own."""
 
     def numbered_events(self) -> list[Event]:
-        """The events, each with its line number set."""
         if self.line:
             for line, event in enumerate(self.events, self.line):
                 event.line = line
@@ -122,7 +119,6 @@ class Pairing:
         self._rank = rank
 
     def _times(self, events: list[Event]) -> Iterable[int]:
-        """Each event's time on the chosen clock."""
         clock = self.reading.clock
         if clock == "place":
             return range(self._rank, self._rank + len(events))

@@ -93,8 +93,6 @@ def read_history(
 
 
 class ReadOptions(NamedTuple):
-    """The user's options for a file."""
-
     format: Format
     key_field: str | None
     fails: Fails | None

@@ -48,10 +48,8 @@ class ReplyParser:
         name = name or next((name for name in self.fields.all("result") if row.get(name) is not None), "")
         result = frozen(row.get(name))
         if isinstance(result, tuple) and len(result) == 2 and (tag := self.status_in(result[0], "read")):
-            stated, result = (
-                max(stated, tag, key=BY_SPECIFICITY.index),
-                result[1],
-            )  # ["ok", 5], as Erlang and Go return it
+            # ["ok", 5], as Erlang and Go return it
+            stated, result = max(stated, tag, key=BY_SPECIFICITY.index), result[1]
         status = self.status_in(result, f)
         if is_flag(result) and f == "read" and result not in self.written and self.fields.get(row, "value") is not None:
             status = "ok" if result else "no"

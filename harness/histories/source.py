@@ -231,7 +231,6 @@ class HistorySource:
 
     @property
     def name(self) -> str:
-        """The name used in messages."""
         return self.parts[0].name if len(self.parts) == 1 else str(self.path)
 
     def _parts(self) -> list[Part]:

@@ -22,7 +22,6 @@ class Children(Generic[Label]):
 
     def __init__(self) -> None:
         self.labels: dict[int, Label] = {}
-        """The labels by pid."""
         self.wake, self._wake_far = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.signal(signal.SIGCHLD, lambda *_: None)
         signal.set_wakeup_fd(self._wake_far, warn_on_full_buffer=False)

@@ -14,8 +14,6 @@ ABSENT, UNCHANGED = object(), object()
 
 
 class Refusal(Exception):
-    """An error reply."""
-
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)
         self.body = {"type": "error", "code": code, "text": text}

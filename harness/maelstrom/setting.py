@@ -17,7 +17,6 @@ LOGGED = ("no", "send", "recv", "both")
 
 class Setting(msgspec.Struct, frozen=True):
     workload: str
-    """The workload's name in Maelstrom."""
     command: tuple[str, ...]
     """The program of a node, and its arguments."""
     topology: str = "grid"

@@ -192,7 +192,6 @@ def _faults_end_ns(best: Best) -> int:
 
 
 def _without_some_faults(best: Best, draw: Draw) -> Plan:
-    """Remove one to three of the faults."""
     faults = best.plan.faults
     out = sample(draw, range(len(faults)), between(draw, 1, 3))
     kept = tuple(fault for index, fault in enumerate(faults) if index not in out)

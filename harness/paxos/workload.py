@@ -89,7 +89,6 @@ class MixedWorkload:
         self._multi_key: dict[str, Workload] = {
             f: MULTI_KEY[f](draw, f"{writer}{f[0]}") for f in workload.mix if f in MULTI_KEY and workload.mix[f] > 0
         }
-        """The generators of the multi-key functions."""
         self._guarded = GuardedCommands(draw)
         self._appended: Counter[int] = Counter()
         """List number -> values that this generator has appended."""

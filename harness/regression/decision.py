@@ -73,8 +73,6 @@ class Comparison(msgspec.Struct, frozen=True):
 
 
 class Broken(msgspec.Struct, frozen=True):
-    """A run that broke a rule."""
-
     what: str
     """Identifies the run, such as "plan 3, salt 0"."""
     rule: str

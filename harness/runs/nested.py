@@ -35,9 +35,8 @@ RUN_CLASS = "harness.runs.run:Run"
 def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
     """Returns the failures of the harness, and the facts for env.json. Raises UserError as a run does."""
     must_be_supported()
-    if (
-        adaptive
-    ):  # adapting makes calls of its own, so a trial settles the plan, and the run that is kept just follows it
+    # Adapting makes system calls of its own, so a trial run fixes the plan, and the recorded run follows that plan.
+    if adaptive:
         with TemporaryDirectory(dir=directory) as trial:
             write_plan(Path(trial), plan)
             _run_once(plan, backend, Path(trial), adaptive=True)

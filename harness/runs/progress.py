@@ -21,7 +21,6 @@ class Status(msgspec.Struct, frozen=True):
     operations: dict[str, int]
     """By type: invoke, ok, fail, info; and shed, in_flight."""
     active: tuple[str, ...]
-    """Kinds of the faults that are active."""
     up: tuple[str, ...]
     down: tuple[str, ...]
     leader: str | None

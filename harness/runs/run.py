@@ -190,7 +190,6 @@ class Run:
         self.abandoned = False
         """Set by the procedure if waiting for the system to settle would be pointless."""
         self.errors: list[str] = []
-        """Failures of the harness."""
         self.refusal: UserError | None = None
         """Why the system did not come up, or why the backend cannot run it."""
         self._faults = faults

@@ -59,7 +59,6 @@ class PlanOptions(msgspec.Struct, frozen=True):
     mix: str | None = None
     """The operations' shares, as F=SHARE,…"""
     virtual: bool = False
-    """The plan is for a backend with virtual time."""
 
 
 def system_used(asked: PlanOptions) -> SystemUsed:
@@ -199,6 +198,5 @@ def _with_only(plan: Plan, wanted: set[str], asked: PlanOptions) -> Plan:
 
 
 def run_name(system: str) -> str:
-    """The directory name of this system's runs in the store."""
     name = Path(system.partition(".py")[0]).name
     return name if is_name(name) else "system"

@@ -88,7 +88,6 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     learned: bytes = b""
     """What the run adds to the campaign's memory."""
     processor_s: float = 0.0
-    """The processor time of the run and its checks, in all processes."""
 
     def stored(self) -> RunRow:
         return replace(

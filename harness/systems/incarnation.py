@@ -39,7 +39,6 @@ class Process(msgspec.Struct, frozen=True):
 
 class Incarnation(msgspec.Struct, frozen=True):
     processes: tuple[Process, ...]
-    """The processes, which are started together."""
     files: dict[str, str]
     """The files to write and sync in the node's folder before the start: name -> text."""
     user: int

@@ -251,7 +251,6 @@ CLIENTS: dict[str, type[Client]] = {
     "txn-list-append": Transactions,
     "txn-rw-register": Transactions,
 }
-"""The client class for each of Maelstrom's workloads."""
 WORKLOADS: dict[str, str] = {
     "echo": "echo",
     "unique-ids": "unique-ids",

@@ -113,8 +113,6 @@ def _master(node: Node, timeout_s: float = 5.0) -> str:
 
 
 class Connection:
-    """A connection that speaks the protocol of Redis."""
-
     def __init__(self, address: str, port: int, timeout_s: float = 5.0) -> None:
         self._socket = socket.create_connection((address, port), timeout=timeout_s)
         self._file = self._socket.makefile("rb")

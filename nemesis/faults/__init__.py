@@ -78,7 +78,6 @@ KINDS[verify.VERIFY] = verify.KIND
 
 KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]
 DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
-"""The counters in the evidence of a healed disk fault."""
 
 TARGETS: dict[str, str] = {
     "one": "one random node",

@@ -44,7 +44,6 @@ class Nodes:
     def __init__(self, backend: FaultHost, client_links: bool, restarting: Callable[[int], None]) -> None:
         self.backend = backend
         self.client_links = client_links
-        """Whether link faults also affect the links to clients."""
         self.down: dict[int, set[int]] = {}
         """Node -> the faults that keep it down."""
         self.paused: dict[int, set[int]] = {}
@@ -80,7 +79,6 @@ class Nodes:
         return evidence | ({"still_down": self.names(held)} if held else {})
 
     def release(self, active: Active) -> None:
-        """Release the targets of a fault that has ended."""
         for holds in (self.down, self.paused):
             for one in active.targets:
                 if one in holds:

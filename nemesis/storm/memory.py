@@ -19,7 +19,6 @@ PLAYED = "stimulus: "
 """Followed by a stimulus, the key in ``Memory.tried`` that counts its episodes."""
 TIMES_KEPT = 15
 MOST_SITES = 30_000
-"""Limit on the sites of one context."""
 
 
 class Memory(msgspec.Struct, omit_defaults=True):

@@ -13,8 +13,6 @@ Role = Literal["node", "process", "helper", "switch", "disk"]
 
 
 class NodeSetup(msgspec.Struct, frozen=True):
-    """A node's address and folders."""
-
     name: str
     address: str
     folder: str

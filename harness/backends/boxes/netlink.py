@@ -36,7 +36,6 @@ def remove_device(name: str) -> None:
 
 
 def set_queue_length(name: str, packets: int) -> None:
-    """Set the length of the device's transmit queue."""
     body = _LINK + _text(_LINK_NAME, name) + _attribute(_LINK_QUEUE, struct.pack("I", packets))
     _request(_NEW_LINK, body, 0, f"cannot set the queue length of {name}")
 

@@ -54,9 +54,8 @@ def make_hub() -> int:
     detour = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
     fcntl.ioctl(detour, _TUNSETIFF, struct.pack("16sH22x", DETOUR.encode(), _IFF_TUN | _IFF_NO_PI))
     for name in ("all", DETOUR):
-        (settings / "conf" / name / "rp_filter").write_text(
-            "0"
-        )  # packets return from the detour with other hosts' addresses
+        # Packets return from the detour with other hosts' addresses.
+        (settings / "conf" / name / "rp_filter").write_text("0")
     _set(_SET_MTU, DETOUR, struct.pack("i", MTU_BYTES))
     netlink.set_queue_length(DETOUR, QUEUE_PACKETS)
     _set_up(DETOUR)

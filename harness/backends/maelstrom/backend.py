@@ -58,8 +58,6 @@ SILENT = "it has not answered init with init_ok"
 
 
 class ProcessGroup(Tree):
-    """A process and its descendants."""
-
     def members(self) -> list[psutil.Process]:
         return [self.process, *super().members()]
 

@@ -33,9 +33,8 @@ def check_limits(machine: Machine) -> None:
         return
     size, on_disk = machine.virtual.memory_mb << 20, disk.space.occupied()
     if disk.mappings.copies and on_disk > disk.space.size and on_disk - disk.space.reclaimable(set) > disk.space.size:
-        raise LimitExceeded(
-            limit_message(machine.name, "disk", disk.space.size)
-        )  # through a mapping; Linux would send SIGBUS
+        # The node has filled the disk through a mapping; Linux would send SIGBUS.
+        raise LimitExceeded(limit_message(machine.name, "disk", disk.space.size))
     # The first sum is cheap, but counts a page for each process that shares it.
     if all(_memory(machine, file, on_disk) > size for file in ("status", "smaps_rollup")):
         raise LimitExceeded(limit_message(machine.name, "memory", size))

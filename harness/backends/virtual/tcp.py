@@ -68,7 +68,6 @@ class TcpSocket(InetSocket):
         super().__init__(machine, family)
         self.state = NEW
         self.error = 0
-        """The pending error, which SO_ERROR returns."""
         self.peer: TcpSocket | None = None
         self.target = machine
         self.held = 0

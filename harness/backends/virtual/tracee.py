@@ -99,7 +99,6 @@ class Process:
         self.vfork_parent: Thread | None = None
         self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers
         self.monitor: Thread | None = None
-        """The Go runtime's monitor thread."""
         self.shortcuts: dict[int, int] = {}
         """The tracer's copy of its table of shortcuts, without the zeros; see ``shortcuts.py``."""
 

@@ -69,7 +69,6 @@ class Frontier:
         self.steps_total = steps
         self.moves = 0
         self.max_configurations = 0
-        """The most configurations examined for one return."""
         self.peak = 1
         self.queries: list[InFlight] = []
         self.overwrites: list[InFlight] = []

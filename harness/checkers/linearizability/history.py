@@ -26,8 +26,6 @@ NEVER: Final = 1 << 62
 
 
 class Unknown(Enum):
-    """An unrecorded result."""
-
     UNKNOWN = "unknown"
 
     def __repr__(self) -> str:

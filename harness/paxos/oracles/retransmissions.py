@@ -30,8 +30,6 @@ in turn may take one more for each."""
 
 
 class _OpenSlot:
-    """The lowest open slot of a leader."""
-
     __slots__ = ("asked", "sent_ns", "since_ns", "slot")
 
     def __init__(self, slot: int, time_ns: int) -> None:

@@ -61,9 +61,8 @@ def read_mode_of(plan: Plan) -> Reads:
 def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
     """Set the read mode to ``way``, and isolate leaders from their peers while clients read."""
     draw = stream(f"{plan.seed}/old leaders")
-    kept = (
-        plan.faults if draw() < _KEEPS_FAULTS else plan.faults[-1:]
-    )  # the last one is the portfolio's ``cut_if_unsynced``
+    # The last one is the portfolio's ``cut_if_unsynced``.
+    kept = plan.faults if draw() < _KEEPS_FAULTS else plan.faults[-1:]
     faults: list[Fault] = []
     at_ns = timeouts(plan, draw, 1.5, 4.0)
     while at_ns < plan.duration_ns:

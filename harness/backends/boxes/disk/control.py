@@ -135,7 +135,6 @@ class DiskControl:
         self.ask("sync_error", on)
 
     def slow_sync(self, delay_ns: int) -> None:
-        """Add this delay to every sync."""
         self.ask("slow_sync", delay_ns)
 
     def counts(self) -> dict[str, int]:

@@ -82,7 +82,6 @@ def cut(fd: int, size: int, changes: list[Change], unsynced: str, draw: Draw) ->
 
 
 def undo(fd: int, changes: list[Change]) -> None:
-    """Undo the latest changes of a file."""
     for change in reversed(changes):
         _undo_after(fd, change, 0)
 

@@ -101,7 +101,6 @@ def wake_waiting_parents(machine: Machine) -> None:
 
 
 def send_signal(process: Process, number: int) -> None:
-    """Send a signal on behalf of the tracer."""
     if number == signal.SIGKILL:
         process.machine.supervisor.kill(process)
     elif process.threads:

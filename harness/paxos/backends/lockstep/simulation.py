@@ -310,7 +310,6 @@ def run_in_lockstep(plan: Plan, **options: Any) -> SimulatedRun:
 
 
 def _rebuild_exception(name: str, text: str) -> Exception:
-    """Rebuild the exception that ended the agent."""
     known = {kind.__name__: kind for kind in (ProtocolViolation, LogCorrupted, StorageFault)}
     error: Exception = (known.get(name) or type(name, (Exception,), {}))(text)
     return error

@@ -18,7 +18,6 @@ _NEVER = 2**31 - 1
 
 
 def panel_of(memory: memoryview, agent: int) -> Panel:
-    """The agent's panel in the run's shared memory."""
     return Panel(memory[agent * PANEL_BYTES : (agent + 1) * PANEL_BYTES])
 
 

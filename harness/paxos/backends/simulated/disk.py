@@ -173,9 +173,8 @@ class SimulatedDisk:
             _apply(self._durable_names, change)
         lost = garbled = 0
         names = {id(file): name for name, file in self._durable_names.items()}
-        for name in sorted(
-            names.values(), key=is_marker
-        ):  # the marker last, so it does not change the log's random numbers
+        # The marker last, so it does not change the log's random numbers.
+        for name in sorted(names.values(), key=is_marker):
             file = self._durable_names[name]
             tail = len(file.data) - file.durable
             if mode == "scattered":

@@ -52,8 +52,6 @@ class SimulatedRun(msgspec.Struct):
 
 
 class Simulation:
-    """One run, phase by phase."""
-
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         self.plan = plan
         self.cluster = cluster = SimulatedCluster(plan, **options)
