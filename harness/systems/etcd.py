@@ -33,13 +33,13 @@ class Etcd(System):
     about = "replicated key-value store in Go (Raft)"
     isolated = True
     missing = "apt install etcd-server"
-    recovery_s = 12.0
     agreement: ClassVar[dict[str, str]] = {"leader of term": r"elected leader (?P<value>\w+) at term (?P<key>\d+)"}
     never_decreases_until_restart: ClassVar[dict[str, str]] = {"term": r"became \w+ at term (?P<value>\d+)"}
     version_command = ("etcd", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "reads": ("linearizable", "serializable"),
         "actions": ("all", "none", *ACTIONS, "large_writes", "learners"),
+        "recovery": ("keepalive", "prompt"),
         "snapshot_count": Between(10, 500, default=100_000),
         "padding": Between(300, 3000, default=0),
     }
@@ -47,6 +47,11 @@ class Etcd(System):
     tear it."""
     undoes: ClassVar[dict[str, str]] = {"remove_learner": "add_learner"}
     exclude_code = r"/(proxy|client|clientv3|v2\w+)/(?!pkg/)"
+
+    @property
+    def recovery_s(self) -> float:  # type: ignore[override]
+        """etcd 3.5 can leave a member cut off until TCP keepalive acts after 30 s; see docs/case-study.md."""
+        return 12.0 if self.setting("recovery") == "prompt" else 40.0
 
     @property
     def actions(self) -> tuple[str, ...]:  # type: ignore[override]
