@@ -1,7 +1,5 @@
 """The ``torture`` command line. Each command is imported on first use, which keeps ``--help`` fast."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import importlib

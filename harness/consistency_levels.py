@@ -1,7 +1,5 @@
 """The consistency levels of registers and sets. ``harness/checkers/consistency/`` checks them."""
 
-from __future__ import annotations
-
 LINEARIZABLE, SEQUENTIAL, READ_AFTER_WRITE = "linearizable", "sequential", "read-after-write"
 SESSION, EVENTUAL = "session", "eventual"
 WEAKER = {

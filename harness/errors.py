@@ -3,8 +3,6 @@
 Every message says what happened, where, and what to do next.
 """
 
-from __future__ import annotations
-
 
 class UserError(Exception):
     """A usage error or an invalid file. Exit code 2."""

@@ -15,8 +15,6 @@ The run continues until all faults have taken effect, up to a limit that the cal
 skip them (``harness.record.rows.last_tries``).
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from typing import Any

@@ -11,8 +11,6 @@
 * A ``verify`` step is active until its verification is over. It is not a fault, so its rows in the record are notes.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Mapping
 from typing import Protocol, runtime_checkable

@@ -1,7 +1,5 @@
 """The date on which a run in virtual time begins."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, date, datetime
 

@@ -1,7 +1,5 @@
 """Describe a fault in one sentence, with times in readable units."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nemesis.faults import KINDS, Fault, fault_params, ignores_target

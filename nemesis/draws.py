@@ -4,8 +4,6 @@ Every function takes ``draw``, a callable that returns a float in [0, 1). The nu
 so later choices do not shift when an earlier one has a different result.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar

@@ -1,7 +1,5 @@
 """Parse durations such as ``500ms``, ``3s`` and ``2m``."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 

@@ -1,7 +1,5 @@
 """Decide from a fault's evidence whether it had an effect."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

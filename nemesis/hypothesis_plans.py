@@ -7,8 +7,6 @@ This is a separate module, so that other code need not import Hypothesis. Exampl
     def test_my_cluster_survives(plan): ...
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

@@ -18,8 +18,6 @@ Rules
 Not injected: damaged messages (a frame arrives whole or not at all), and loss inside a host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from nemesis.draws import Draw

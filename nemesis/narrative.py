@@ -1,7 +1,5 @@
 """Summarize a few faults in one sentence: "n2 stalled at `txn.go:55`, then was killed"."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from nemesis.faults import Fault, ignores_target

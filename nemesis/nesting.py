@@ -1,7 +1,5 @@
 """How deeply JSON or EDN text is nested, measured without parsing it: parsers recurse, and deep input would crash them."""
 
-from __future__ import annotations
-
 import re
 
 MOST_DEPTH = 100

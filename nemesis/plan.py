@@ -1,7 +1,5 @@
 """Plans: reading, validating, scaling and writing them. Import their types from here too; ``plan_data.py`` defines them."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -6,8 +6,6 @@ after its times are multiplied by ``timing.scale``, since real timers may be off
 A field's docstring is its description in docs/reference/plan-format.md.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

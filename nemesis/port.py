@@ -5,8 +5,6 @@ backend carries them out. Every method returns evidence, a JSON-able dict, or ra
 silent pass. Healing is idempotent, and never raises for a node that is gone.
 """
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 import msgspec

@@ -15,8 +15,6 @@ Rules
 * *Healing a majority*: faults that disable only a minority (``Steps.disables``) stay.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Callable

@@ -6,8 +6,6 @@
 * ``$schema``, which editors use, is ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

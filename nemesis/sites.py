@@ -9,8 +9,6 @@
 site covers all occurrences of the same step.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from functools import lru_cache

@@ -10,8 +10,6 @@ the target), ``g`` go on, ``q`` quit; ``h`` and ``g`` are answered by the same b
 was done; quitting resumes the target unless it is held.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

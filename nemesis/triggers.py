@@ -21,8 +21,6 @@ An event is observed at the moment it happens: before the messages it sends leav
 of the same step. A fault aimed at one message (``limit: 1``) at ``sent_accept`` therefore affects that very message.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Validate a plan. Each problem is one line: a path such as ``faults[3].at_ns``, what is wrong, and what is allowed."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ The clients do the probing (``harness/clients/verifier.py``). This side starts t
 report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Literal, cast

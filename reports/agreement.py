@@ -1,7 +1,5 @@
 """The agreement view: which node has which slot or logged key, where they differ, and who led when."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 

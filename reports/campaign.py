@@ -1,7 +1,5 @@
 """The report of a campaign: what ran, how it failed, and what was never reached. It works offline."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path, PurePath

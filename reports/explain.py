@@ -13,8 +13,6 @@ The rules (Lamport, "Paxos Made Simple", 2001, sections 2.2 and 2.5)
 This module only explains. The verdict comes from the checkers, which see the whole run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, field
 

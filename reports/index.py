@@ -1,7 +1,5 @@
 """index.html: the runs and campaigns of a store with their verdicts, and a filter. It works offline."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -7,8 +7,6 @@ A case is named after the test, its backend and the check, not after the seed: b
 failure is new. The seed is a property of the suite.
 """
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 from harness.record.results import CheckResult, Verdict, Violation, worst

@@ -1,7 +1,5 @@
 """The lanes of the timeline: faults (overlapping ones get separate rows), the leader, log events and violations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -1,7 +1,5 @@
 """Line coverage of a run or a campaign: its section of the page, its line in the terminal, and its LCOV file."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections import defaultdict

@@ -5,8 +5,6 @@ that match ``log_events``, that mention one of its values, or that are unlike mo
 those nearest to an event.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """messages.html: a space-time diagram of a Maelstrom run's messages. It draws only those around the current one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

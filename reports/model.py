@@ -7,8 +7,6 @@ Rules
 * Nothing is checked here. The verdict comes from ``results.json``; without that file there is none.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field

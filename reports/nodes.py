@@ -1,7 +1,5 @@
 """The lifecycle events of the nodes of a black-box system, each with the first lines that the node printed afterwards."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from dataclasses import dataclass
 from itertools import pairwise

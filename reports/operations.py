@@ -1,7 +1,5 @@
 """A violation's operations, and others on its key, as bars over time. Each has its own row, so labels never overlap."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

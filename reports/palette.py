@@ -4,8 +4,6 @@ Red and green are never contrasted. The hues follow Okabe and Ito, "Color Univer
 carry text.
 """
 
-from __future__ import annotations
-
 OUTCOME_COLOURS = {"ok": "#0072b2", "info": "#e08a00", "fail": "#a23b84"}
 OUTCOME_MARKERS = {"ok": "o", "info": "^", "fail": "x"}
 DEVICE_COLOURS = {

@@ -1,7 +1,5 @@
 """The list of a run's plots, and the code that writes them to the run directory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

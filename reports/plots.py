@@ -7,8 +7,6 @@ Rules
 * Untrusted text is ASCII with escapes: the bundled font has few glyphs.
 """
 
-from __future__ import annotations
-
 import io
 import math
 import textwrap

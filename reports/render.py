@@ -1,7 +1,5 @@
 """Writes all reports into a run directory: pictures, JUnit XML, a summary, annotations and the HTML page."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from pathlib import Path
 

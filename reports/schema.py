@@ -1,7 +1,5 @@
 """The JSON schema of results.json, made from its types. ``python -m reports.schema`` writes it to docs/schemas/."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,8 +1,6 @@
 """The report's section on the search: the faults injected at each *site* (a log line, file operation or source line at
 which a fault can be triggered), and the progress over a campaign. A *strike* is one fault injected at a site."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path

@@ -12,8 +12,6 @@ Rules
 * At most ``STEPS_AT_MOST`` steps and ``MESSAGES_AT_MOST`` messages are drawn; the diagram says how many steps there were.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """spacetime.png: the first counterexample of a run, as the page draws it, for a pull request."""
 
-from __future__ import annotations
-
 import textwrap
 from typing import Any
 

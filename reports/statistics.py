@@ -9,8 +9,6 @@ Rules
   probability (Holm).
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 Untrusted text cannot inject markup: sentences are escaped, values go into code spans, and mentions are defused.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The tables of the page: faults with their recovery, what the test covered, environment, files."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterator

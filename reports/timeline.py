@@ -7,8 +7,6 @@ Rules
 * Columns are encoded as base64 of little-endian numbers: a third of the size of JSON, and no parsing of untrusted text.
 """
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Writes a report atomically: a reader sees the old file or the new one, never a part."""
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 

@@ -8,8 +8,6 @@ A backend that sees the traffic writes ``trace/wire.jsonl``, one JSON array per 
 The diagram shows the violation's own events, and for each of them an equal share of the nearest messages, syncs and log lines.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ from right to left, megabytes. ``shown`` makes any of them one harmless line; es
 on top.
 """
 
-from __future__ import annotations
-
 import json
 import unicodedata
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The released black-box backends inherited these members from a mixin. Their part ``clients`` now has them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

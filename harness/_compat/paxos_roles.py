@@ -4,8 +4,6 @@ Such a bug overrides a method of the role that now belongs to one of its parts; 
 that part from a subclass whose method calls the override. This module also stands in for the modules of the old base classes.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Collection
 from typing import Any

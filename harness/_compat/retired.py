@@ -1,7 +1,5 @@
 """Released constants, functions and methods that the harness itself no longer uses."""
 
-from __future__ import annotations
-
 import inspect
 from collections import namedtuple
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Released ways to start a run; current code calls ``record_run``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The released interface for shrinking in real time, kept as an adapter over ``Shrinker``."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Callable

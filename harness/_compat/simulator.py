@@ -1,7 +1,5 @@
 """The released simulator was one object, built by inheritance. These adapters find its members in the current parts."""
 
-from __future__ import annotations
-
 from typing import Any, Unpack
 
 from harness.paxos.backends.simulated.cluster import Options, SimulatedCluster

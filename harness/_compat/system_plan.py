@@ -1,7 +1,5 @@
 """Released functions that `torture run` no longer uses; it calls ``harness.api``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.api.listener import Listener

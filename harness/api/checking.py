@@ -1,7 +1,5 @@
 """The public function ``check``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The arguments that the public functions share."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict

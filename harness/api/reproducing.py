@@ -1,7 +1,5 @@
 """The public functions ``replay`` and ``shrink``."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """The public functions ``run`` and ``simulate``."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import shlex

@@ -3,8 +3,6 @@
 The *load* process runs the workload. The *probe* calls ``setup``, and then keeps polling for readiness and leadership.
 """
 
-from __future__ import annotations
-
 import queue
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path

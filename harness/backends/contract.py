@@ -11,8 +11,6 @@ Rules
   failure of its own raises ``BackendError``. None of them is ever reported as a failure of the system under test.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path

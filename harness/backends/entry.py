@@ -1,7 +1,5 @@
 """What the registry knows about a backend without importing it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from pkgutil import resolve_name

@@ -4,8 +4,6 @@ A program whose first process exits with code 0 has gone into the background and
 the first process fails, or a process in the background crashes, the backend kills the others, as an init system would.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 

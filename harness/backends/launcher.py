@@ -5,8 +5,6 @@ the large harness would be slow. The two exchange requests and notices over one 
 sender's pid to every notice, because a process in a pid namespace does not know its pid on the host.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -5,8 +5,6 @@ They differ in what a message is: an IP packet (boxes), a line of JSON (Maelstro
 command is ``[word, number, …]``, and its reply is ``["answer", number, result]``.
 """
 
-from __future__ import annotations
-
 import heapq
 import queue
 import time

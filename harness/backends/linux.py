@@ -1,7 +1,5 @@
 """Refuse to start real processes on any operating system other than Linux."""
 
-from __future__ import annotations
-
 import sys
 
 from harness.errors import UserError

@@ -4,8 +4,6 @@ A run holds a lock on its directory, which the kernel releases when its last pro
 killed runs reliably, even across containers, where process ids mean nothing.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -7,8 +7,6 @@ Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer
 Standard error is a pipe: programs do not buffer it, and logging libraries that write there change their format for a terminal.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

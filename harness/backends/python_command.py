@@ -1,7 +1,5 @@
 """Start Python subprocesses that import the same code as this process, whatever the current directory contains."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

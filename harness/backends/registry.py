@@ -1,7 +1,5 @@
 """The backends, by name. A backend's module is imported only when a run uses it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

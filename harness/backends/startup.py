@@ -4,8 +4,6 @@ The usual causes are a program that is not installed, exits at once, daemonizes,
 folder. Each has a message that names it and says what to do.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re

@@ -7,8 +7,6 @@
   still checks what is there, but its violations count as INCONCLUSIVE (see ``conclude``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Any, Literal, TypeVar, get_args

@@ -1,7 +1,5 @@
 """The contract for your own checkers. List them in ``System.checkers``; they run after every run, on every backend."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.checkers.recording import Recording

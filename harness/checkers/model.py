@@ -16,8 +16,6 @@ multi    tests several keys (``is``, ``not``, ``at-least``), then executes the f
 Commands that are not client operations, such as opening a session, do not change the store. ``KNOWN`` names the others.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Report what a run could not test because a fault kind was unavailable. Dependent checks are not shown as passed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace

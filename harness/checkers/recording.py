@@ -1,7 +1,5 @@
 """A recorded run as checkers see it: history, faults and log lines on one clock, which is 0 when the load begins."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

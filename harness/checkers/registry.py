@@ -4,8 +4,6 @@ A checker module has ``NAME``, ``ABOUT`` and ``check(case)``, which returns a ``
 None if it does not apply to the run. Checkers for one particular system belong in its system file (``harness.Checker``).
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Callable, Iterable
 from types import ModuleType

@@ -4,8 +4,6 @@ Agent ids are ``0 … n-1`` in the order replicas, or proposers, acceptors, lear
 ``l0``, … as in the file names of the record. A ballot's node is the agent id of its proposer.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from harness.record.rows import CLIENT_SERIAL_BITS

@@ -3,8 +3,6 @@
 The verdict is the worst of the checks (FAIL, ERROR, INCONCLUSIVE, PASS). An interrupted run is at best INCONCLUSIVE.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path

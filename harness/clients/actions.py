@@ -1,7 +1,5 @@
 """Performs the operator actions that a system file declares, each in a thread of its own."""
 
-from __future__ import annotations
-
 import threading
 
 from harness.clients.black_box import describe_exception

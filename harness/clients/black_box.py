@@ -10,8 +10,6 @@
   healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -1,7 +1,5 @@
 """What every process on the clients' machine needs besides the plan, and the function that loads the system there."""
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Callable
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Asks every node for its state digest (``System.digest``) until they agree. Runs in the clients' box."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import threading

@@ -5,8 +5,6 @@ perhaps because it is not the leader, need not answer if others do. An answer th
 asked for again, because the node may only lag.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Collection

@@ -4,8 +4,6 @@ This decides only whether the harness waits for a node, at the start and for the
 write counts as failed only if the client raises ``Refused``.
 """
 
-from __future__ import annotations
-
 import re
 
 from harness.systems.system import Refused

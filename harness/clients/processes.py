@@ -8,8 +8,6 @@ Both processes send a report (a map) when something has changed. Each node is po
 hangs delays no other. ``line`` is the queue to the harness.
 """
 
-from __future__ import annotations
-
 import queue
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Calls the system's ``after_restart`` for each node that has restarted, in a thread of its own."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

@@ -4,8 +4,6 @@ First, probes send each node the kinds of operation that it has not served again
 operations of the history. Then the load is held, so that the nodes can catch up, until their state digests agree.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

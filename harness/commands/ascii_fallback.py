@@ -1,7 +1,5 @@
 """Replace symbols that the terminal's encoding lacks (such as ✔ in Latin-1) with ASCII, so that printing never fails."""
 
-from __future__ import annotations
-
 import codecs
 import io
 import sys

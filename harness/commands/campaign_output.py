@@ -1,7 +1,5 @@
 """What `torture run --runs` and `torture simulate` print about a campaign."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import Any

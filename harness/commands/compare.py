@@ -1,7 +1,5 @@
 """`torture compare`: compare two revisions of the code, or two sets of recorded runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

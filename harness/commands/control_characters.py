@@ -1,7 +1,5 @@
 """Escape control characters on their way to the terminal, so that text from a history or a node cannot control it."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import re

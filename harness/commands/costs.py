@@ -1,7 +1,5 @@
 """`torture costs`: measure the cost of large messages and states on this machine, for the simulator."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """`torture doctor`: check what this machine supports."""
 
-from __future__ import annotations
-
 import click
 
 from harness.commands.options import json_option

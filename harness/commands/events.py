@@ -1,7 +1,5 @@
 """`torture events`: print the record of a run, one event per line."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """Builds a plan from the options of `torture maelstrom`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

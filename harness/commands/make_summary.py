@@ -4,8 +4,6 @@ Run it as ``python -m harness.commands.make_summary RUN SIMULATE`` with the exit
 simulate`. It exits with the worse of the two codes.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Output that several commands share: the JSON object of ``--json``, the verdict line, warnings and progress lines."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

@@ -4,8 +4,6 @@ Every probe cleans up after itself. A missing requirement makes real runs imposs
 unsupported, which the run reports, or removes part of the report.
 """
 
-from __future__ import annotations
-
 import ctypes
 import importlib
 import os

@@ -1,7 +1,5 @@
 """`torture report`: write the report of a run or a campaign again."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

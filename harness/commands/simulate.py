@@ -1,7 +1,5 @@
 """`torture simulate`: a campaign in virtual time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

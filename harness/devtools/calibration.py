@@ -8,8 +8,6 @@
 * Decisions are made by ``harness.regression.decision``, but with fewer bootstrap resamples.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -7,8 +7,6 @@
 * A real-time run that breaks a rule is a violation, and is not retried.
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -5,8 +5,6 @@ executed and logged, and whether snapshots are taken. The unit costs are fitted 
 with a small and a large write. Link rates are not measured, because they depend on the network.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import statistics

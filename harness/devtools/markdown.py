@@ -1,7 +1,5 @@
 """Markdown tables for generated pages. The text is trusted: ``reports.summary`` escapes what a tested system has printed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

@@ -3,8 +3,6 @@
 Nothing is imported from the other version: it is run through its command line, with its own tree as the import path.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Apply a completion to its operation: the value read, the outcome of a compare-and-set, or the steps of a transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

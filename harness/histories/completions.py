@@ -1,7 +1,5 @@
 """Histories with only the completions of transactions, as in Elle's examples: ``[{:type :ok, :value [[:append :x 1]]} …]``."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Iterator
 from typing import Any

@@ -5,8 +5,6 @@ It supports maps, vectors, lists, sets, strings, numbers (including ``1/2``, ``1
 (``#jepsen.history.Op{…}``). Keywords keep their colon, so ``:a`` and ``"a"`` differ.
 """
 
-from __future__ import annotations
-
 import re
 from codecs import BOM_UTF8
 from collections.abc import Container, Iterator

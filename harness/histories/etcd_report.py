@@ -5,8 +5,6 @@ replies show which value that revision had. Other transactions are checked key b
 once the lease is revoked. Range reads and reads at old revisions are skipped.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, BinaryIO

@@ -1,7 +1,5 @@
 """An event of a history (an invocation or a completion), the same for every format, and the names of functions and types."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Export a run's history as Jepsen's ``history.edn`` or as native JSON lines."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any

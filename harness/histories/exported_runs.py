@@ -4,8 +4,6 @@ Other files are read by rules that must guess what a field means. An export is r
 exactly the exported fields. Since it names its model in the first event, nothing is guessed; older exports do not name it.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, NamedTuple
 

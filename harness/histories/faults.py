@@ -1,7 +1,5 @@
 """When faults were active, according to a history's nemesis events: ``:start`` to ``:stop``, ``:kill`` to ``:start``, …"""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from typing import Any

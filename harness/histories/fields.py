@@ -6,8 +6,6 @@ call and return. Names are compared without case, separators and units. A nested
 role may be ignored.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache

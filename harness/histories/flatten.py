@@ -4,8 +4,6 @@ Nothing is dropped. A map stays whole only if it is data: a document that is wri
 Tagged unions (``{"Put": {…}}``, ``{"Ok": 1}``), argument lists and the steps of transactions are unpacked too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 

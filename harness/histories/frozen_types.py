@@ -3,8 +3,6 @@
 Anything else (a float, a boolean, a map) fails to decode, and the slower general path reads it.
 """
 
-from __future__ import annotations
-
 Atom = int | str | None
 Flat = tuple[Atom, ...]
 Nested = tuple[int | str | Flat | None, ...]

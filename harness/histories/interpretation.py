@@ -1,7 +1,5 @@
 """Interpret a history: parse its initial value, and find other interpretations under which an illegal history is legal."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Any
 

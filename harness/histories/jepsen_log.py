@@ -5,8 +5,6 @@ as ``:timed-out`` replaces the requested one. Failed reads and writes did not ha
 with an error after its value, which is how newer versions write it.
 """
 
-from __future__ import annotations
-
 import csv
 import itertools
 import re

@@ -1,7 +1,5 @@
 """Detect whether each value of a history is ``[key value]``, as in Jepsen's independent tests."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator, Sequence
 

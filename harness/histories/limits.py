@@ -1,7 +1,5 @@
 """Limits on the size of a history, far above real use. One fast pass checks them before anything is parsed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ This module also reads arrays of objects, a map that holds one (``{"history": [â
 names, and one object per whole operation (see ``records``). Markers between phases are skipped.
 """
 
-from __future__ import annotations
-
 import ast
 import itertools
 import json

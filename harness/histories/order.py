@@ -3,8 +3,6 @@
 If two of the three agree, they win. If only two exist, the line order loses. A note reports which order was used.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Iterator
 from typing import Literal

@@ -1,7 +1,5 @@
 """The status words that custom history formats use for an operation's outcome."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Pair invocations with their completions to form operations. This is the same for every format."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Iterator
 from pathlib import Path

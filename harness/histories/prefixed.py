@@ -1,7 +1,5 @@
 """Records inside a program's log, such as ``12:00:01 INFO {"type": "invoke", …}``. The prefix of each line is dropped."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Iterator

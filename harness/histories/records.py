@@ -1,7 +1,5 @@
 """Turn records with named fields (JSON, CSV or EDN) into events. A record is an event or a whole operation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

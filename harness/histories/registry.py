@@ -1,7 +1,5 @@
 """The history formats. To add one, write a module and register it here."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from typing import BinaryIO, NamedTuple

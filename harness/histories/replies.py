@@ -1,7 +1,5 @@
 """Determine the outcome and the result of an operation from a record of a custom format."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 

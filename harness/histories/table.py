@@ -4,8 +4,6 @@ Cells may be separated by commas, semicolons, tabs or bars. A leading ``sep=;``,
 columns, quoted cells, decimal commas, and JSON or EDN lists in a cell are all supported.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -1,7 +1,5 @@
 """One pass of a reader over a file: the user's options, and what the reader finds out."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Iterator
 from pathlib import Path

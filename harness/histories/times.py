@@ -1,7 +1,5 @@
 """Convert times to nanoseconds: numbers with a unit, ISO dates, clock times and decimal commas."""
 
-from __future__ import annotations
-
 import datetime
 import math
 import re

@@ -5,8 +5,6 @@ successful. It could be the *value* if it is filled where the operation lacks on
 divides the successful operations into groups, or mentions a failure. Identifiers, measurements and constants do neither.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

@@ -6,8 +6,6 @@ known/KEY            the digest of a file, directory or name that was read befor
 incoming/            the image that is being unpacked, under the lock
 """
 
-from __future__ import annotations
-
 import fcntl
 import functools
 import hashlib

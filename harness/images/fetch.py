@@ -1,7 +1,5 @@
 """Fetch an image by name with docker, podman or skopeo. Their configuration and credentials apply."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import subprocess

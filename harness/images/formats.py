@@ -1,7 +1,5 @@
 """The forms in which an image arrives: a ``docker save`` archive, an OCI layout (plain or in a tar file), or a directory."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import platform

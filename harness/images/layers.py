@@ -4,8 +4,6 @@ Layers are untrusted. Every path is resolved as if the directory were the root, 
 outside it. Owners, set-id bits, extended attributes and device nodes are dropped.
 """
 
-from __future__ import annotations
-
 import errno
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """What a backend needs to build the file system of a node from an unpacked image."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Child processes: forking and reaping them in a supervisor, and ending them with their parent."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

@@ -4,8 +4,6 @@ Frame: ``source u32 | incarnation u32 | messages u16 | targets u16 | target u32,
 msgpack array of messages. The network reads the header and nothing else.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from functools import cache

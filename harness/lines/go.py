@@ -1,7 +1,5 @@
 """Read the table with which Go 1.16 and newer prints stack traces (runtime/symtab.go). Stripping does not remove it."""
 
-from __future__ import annotations
-
 import re
 import struct
 from bisect import bisect_right

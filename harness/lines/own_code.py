@@ -1,7 +1,5 @@
 """Choose the system's *own* code: everything but its runtime, its standard library and general-purpose libraries."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The functions of an ELF file: from its symbols, or if it is stripped from its unwinding table."""
 
-from __future__ import annotations
-
 import ctypes
 import re
 import struct

@@ -1,7 +1,5 @@
 """A binary's own lines and functions, where their code is, and the names by which plans refer to them."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Explain command-line mistakes and programs that cannot start. For a running node, see ``messages``."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 Nodes may put anything in the bodies that they send each other. Malformed lines are explained in a beginner's terms.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

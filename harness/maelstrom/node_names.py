@@ -1,7 +1,5 @@
 """The names of the nodes, from Maelstrom's flags ``--node-count``, ``--nodes``, ``--node`` and ``--nodes-file``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from pathlib import Path

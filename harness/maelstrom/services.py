@@ -1,7 +1,5 @@
 """The services that Maelstrom nodes can use: ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``. No fault affects them."""
 
-from __future__ import annotations
-
 import json
 import random
 from typing import Any

@@ -1,7 +1,5 @@
 """The arguments of the ``maelstrom`` system: ``broadcast topology=line latency=100 ./node.py --verbose``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

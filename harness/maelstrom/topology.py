@@ -1,7 +1,5 @@
 """The neighbours suggested to broadcast nodes. They are only advice: every node can reach every other."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Checks that plans give the same digests on real processes in lockstep as in the simulator."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import msgspec

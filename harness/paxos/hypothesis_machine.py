@@ -10,8 +10,6 @@ oracles are checked after each rule. At the end the run is healed and checked li
 For triggers within a step, disk faults and clock faults, use ``nemesis.hypothesis_plans``.
 """
 
-from __future__ import annotations
-
 import msgspec
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule

@@ -4,8 +4,6 @@ Besides the generic figures it counts *messages* between agents before the final
 had learned by then.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The steps of a run that are specific to the built-in Paxos, whose nodes report how far they have applied the log."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from harness.paxos.backends.real.backend import ProcessesBackend

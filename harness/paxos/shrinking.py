@@ -7,8 +7,6 @@ Each link and fault has its own random stream. Even so, leaving out a fault chan
 agent leads. A bug that depends on timing then disappears, and only other seeds bring it back.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path

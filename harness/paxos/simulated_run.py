@@ -1,7 +1,5 @@
 """Records a simulated run, and checks it from its run directory like any other."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,7 +1,5 @@
 """Derives the configuration of agents and clients from a plan, for every backend."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 from pathlib import Path
 

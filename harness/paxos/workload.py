@@ -6,8 +6,6 @@ their own keys, and move to a new list before one grows long, because a read ret
 keys. A local read may be stale, but never older than what its client saw before.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable

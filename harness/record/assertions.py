@@ -6,8 +6,6 @@ write that file directly, outside the disk that faults reach. Child processes in
 the file aside (``….jsonl.1``, ``….jsonl.2``) before another process can truncate it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count
 from pathlib import Path

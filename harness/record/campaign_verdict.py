@@ -1,7 +1,5 @@
 """The verdict of a campaign, shared by the campaign itself and by its report."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

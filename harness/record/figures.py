@@ -1,7 +1,5 @@
 """The figures of a run that the regression gate (``harness.regression``) compares."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

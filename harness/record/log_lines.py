@@ -5,8 +5,6 @@ Lines printed during start-up have negative times and are followed by ``LOAD_BEG
 line, the file ends without a newline.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The events of clients, nodes and the nemesis, merged into one timeline."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any, Literal
 

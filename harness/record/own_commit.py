@@ -4,8 +4,6 @@ Git passes its hooks environment variables that name their repository. They are 
 creating a worktree would damage the commit in progress.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -3,8 +3,6 @@
 Verdicts are ranked: FAIL outranks ERROR, then INCONCLUSIVE, then PASS.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 from pathlib import Path

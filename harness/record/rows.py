@@ -21,8 +21,6 @@ Run directory::
     data/<agent>/              the write-ahead logs (kept on failure)
 """
 
-from __future__ import annotations
-
 import os
 import struct
 import zlib

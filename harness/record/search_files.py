@@ -1,7 +1,5 @@
 """The files in which a run and a campaign store what the search has learned. Both have ``sites.json``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, TypeVar
 

@@ -1,7 +1,5 @@
 """A file of finished work items, one JSON line each, so that an interrupted command can resume."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

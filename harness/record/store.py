@@ -1,7 +1,5 @@
 """The store: run directories, ``store/<test>/<UTC time>-<seed>/``, and ``store/latest``, a link to the newest."""
 
-from __future__ import annotations
-
 import datetime
 import os
 import platform

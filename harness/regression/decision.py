@@ -8,8 +8,6 @@
   therefore never passes as "no regression".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from itertools import pairwise
 from statistics import fmean, median

@@ -5,8 +5,6 @@
 * *Latency*: measured from an operation's scheduled start, for successful operations scheduled before the final heal.
 """
 
-from __future__ import annotations
-
 import tempfile
 from bisect import bisect_right
 from collections.abc import Sequence

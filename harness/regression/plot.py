@@ -3,8 +3,6 @@
 The picture is self-contained and deterministic. Marker shapes repeat the meaning of the colours.
 """
 
-from __future__ import annotations
-
 import textwrap
 
 import matplotlib.style

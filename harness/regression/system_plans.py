@@ -4,8 +4,6 @@ Each plan has one fault, followed by time to recover. Times are fixed, because a
 slowdown. The file names neither the system nor its timeouts, so the gate always measures the current system file.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

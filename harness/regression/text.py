@@ -1,7 +1,5 @@
 """The regression gate's result as a terminal table, Markdown or JUnit XML."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from xml.etree import ElementTree as ET
 

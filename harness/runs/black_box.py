@@ -4,8 +4,6 @@ The system is ready when clients are served, has recovered when it passes a veri
 acknowledged write is still there after the last power cut.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, cast
 

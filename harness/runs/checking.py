@@ -1,7 +1,5 @@
 """Check a finished run directory, and write results.json and the reports. Used by `torture run` and `torture check`."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from pathlib import Path

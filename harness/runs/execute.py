@@ -1,7 +1,5 @@
 """Run a plan on a named backend, check the record and write the report. All commands run their plans through this module."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 from collections.abc import Callable

@@ -10,8 +10,6 @@ It is stricter in others: each kind of request must succeed once, the final read
 heard after one malformed line.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

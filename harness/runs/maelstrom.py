@@ -1,7 +1,5 @@
 """The figures of a Maelstrom run that the Gossip Glomers challenges ask for, and the nodes' protocol mistakes."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 This makes the backend deterministic. It works for backends without disks or namespaces, such as the Maelstrom backend.
 """
 
-from __future__ import annotations
-
 import pickle
 import queue
 from pathlib import Path

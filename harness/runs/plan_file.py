@@ -6,8 +6,6 @@
 * A stored plan contains a copy of the system file, and that copy is what runs.
 """
 
-from __future__ import annotations
-
 import shlex
 from functools import partial
 from pathlib import Path

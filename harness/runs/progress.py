@@ -1,7 +1,5 @@
 """The live status of a run, derived from the clients' running totals."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 

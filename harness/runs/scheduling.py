@@ -1,7 +1,5 @@
 """Chooses the scheduler of a run, and tells the default strategy what the backend and the system offer."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

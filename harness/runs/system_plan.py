@@ -1,7 +1,5 @@
 """Generate the plan for a run of a user's system from the options."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Which backend replays, shrinks or simulates a plan. Only a backend that runs the plan's own system is ever chosen."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from harness.backends.registry import backends_for, find_backend, recorded_backend

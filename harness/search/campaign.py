@@ -8,8 +8,6 @@
   history is still valid, so the campaign goes on and reports it, and every failure is repeated too.
 """
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections import Counter

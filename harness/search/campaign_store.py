@@ -3,8 +3,6 @@
 If a write fails, that is noted and the campaign continues, because its verdict does not depend on the disk.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections import Counter

@@ -4,8 +4,6 @@ Workers need the same version of this package: each batch carries a hash of the 
 bugs from a user's file are sent as source text.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import threading

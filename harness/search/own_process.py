@@ -3,8 +3,6 @@
 Dask runs tasks in threads of a daemon process. Backends need a main thread, and a daemon may not use ``multiprocessing``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pickle

@@ -8,8 +8,6 @@ Rules
 * Running out of memory, processes or open files is a harness error, never a finding about the tested code.
 """
 
-from __future__ import annotations
-
 import concurrent.futures
 import os
 import resource

@@ -1,7 +1,5 @@
 """The runner for any registered backend: record a run, then check the record."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections import Counter

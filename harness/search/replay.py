@@ -3,8 +3,6 @@
 On a deterministic backend a replay is exact: the same verdict and the same digest. In real time it may take several tries.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -3,8 +3,6 @@
 This is done only on a deterministic backend and for a short plan that the user wrote. ``torture shrink`` does it for any plan.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

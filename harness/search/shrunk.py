@@ -1,7 +1,5 @@
 """Writes the results of shrinking: the plan, a pytest test that fails while the bug exists, and the plan's run."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The shrinking moves that the tactics of all backends share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec.structs import replace

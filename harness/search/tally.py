@@ -1,7 +1,5 @@
 """A campaign's statistics: the running counts, and the final result."""
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Clients transfer money between accounts and read all balances at once. The total must never change."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from harness.workloads.workload import Request, Workload

@@ -1,7 +1,5 @@
 """The bundled workloads. To add one, add a file here and a line below. A user's ``FILE.py`` needs no registration."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection
 from contextlib import suppress

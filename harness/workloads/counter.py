@@ -1,7 +1,5 @@
 """Clients add to a counter and read it."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from harness.workloads.workload import Request, Workload

@@ -1,7 +1,5 @@
 """Single decisions: clients propose different values for one instance after another. Each is decided at most once."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from harness.workloads.workload import Request, Workload

@@ -1,7 +1,5 @@
 """Echo: each reply must equal its request."""
 
-from __future__ import annotations
-
 from harness.workloads.workload import Request, Workload
 
 

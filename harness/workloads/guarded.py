@@ -5,8 +5,6 @@ they fail, and that the parts of one command often share a key. Each group of ke
 history is quick to search.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from nemesis.draws import Draw, between, choice

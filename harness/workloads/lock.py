@@ -3,8 +3,6 @@
 There are no final requests: they would come from new clients, and only the holder may release a lock.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.workloads.workload import Request, Workload

@@ -1,7 +1,5 @@
 """Clients send values to a few logs and poll them. No value may be lost, duplicated or reordered."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from harness.workloads.workload import Request, Workload

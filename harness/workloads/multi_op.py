@@ -1,7 +1,5 @@
 """Transactions, transfers, counters and ids as MultiOps of the built-in Paxos (``paxos_impl/multi_op.py``)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.workloads.bank import ACCOUNTS

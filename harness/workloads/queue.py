@@ -1,7 +1,5 @@
 """Clients pass unique values through a queue, which is emptied at the end. No value may be lost or delivered twice."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.workloads.workload import Request, Workload

@@ -4,8 +4,6 @@ A key is written a few times and then *retires*: a fresh key takes its place. A 
 somebody reads it, instead of being overwritten within milliseconds.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any, ClassVar
 

@@ -1,7 +1,5 @@
 """Clients add elements to a set and occasionally read it. None may be lost."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from harness.workloads.workload import Request, Workload

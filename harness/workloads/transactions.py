@@ -1,7 +1,5 @@
 """Transactions append unique numbers to lists and read them. A list's order reveals the order of the transactions."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from harness.workloads.workload import Request, Workload

@@ -1,7 +1,5 @@
 """Clients generate ids, which must all differ."""
 
-from __future__ import annotations
-
 from harness.workloads.workload import Request, Workload
 
 

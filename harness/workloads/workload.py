@@ -14,8 +14,6 @@ A system's client object has plain methods, which may block, and ``ask`` calls t
 means that the operation definitely did not happen; after any other one it may have happened.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cached_property
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """A load for systems whose clients cannot read. Only the logs, digests, assertions, crashes and recovery are checked."""
 
-from __future__ import annotations
-
 from harness.workloads.register import KEYS
 from harness.workloads.workload import Request, Workload
 

@@ -4,8 +4,6 @@ A fault is a record: kind, target, a time *or* a trigger, a length, parameters. 
 kind is a file in this folder, with its inject and heal steps (``steps.py``), and a line in ``KINDS``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TypeVar
 

@@ -1,7 +1,5 @@
 """Faults that act through a system's clients: operator actions, surges of load, and clients that stall or are cut off."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
 

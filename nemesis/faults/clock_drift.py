@@ -1,7 +1,5 @@
 """The fault ``clock_drift``: a node's clock runs too fast or too slow."""
 
-from __future__ import annotations
-
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import OnClock

@@ -1,7 +1,5 @@
 """The fault ``clock_jump``: a node's clock jumps forwards or backwards."""
 
-from __future__ import annotations
-
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import OnClock

@@ -1,7 +1,5 @@
 """The fault ``corrupt``: synced data on a node's disk is damaged."""
 
-from __future__ import annotations
-
 from nemesis.faults.disks import DiskDamage
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind

@@ -1,7 +1,5 @@
 """Messages arrive later."""
 
-from __future__ import annotations
-
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import JITTER, WHICH_MESSAGES, OnMessages

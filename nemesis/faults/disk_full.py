@@ -1,7 +1,5 @@
 """The disk is full."""
 
-from __future__ import annotations
-
 from nemesis.faults.disks import DiskCondition
 from nemesis.faults.kind import Kind
 

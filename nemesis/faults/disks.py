@@ -1,7 +1,5 @@
 """The steps of disk faults. Each names the disk *operation* that a backend must offer to support it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Messages are lost at random."""
 
-from __future__ import annotations
-
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes

@@ -1,7 +1,5 @@
 """Messages arrive twice."""
 
-from __future__ import annotations
-
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnMessages
 from nemesis.port import Parameter

@@ -1,7 +1,5 @@
 """A fault of a plan, and the parameters that it can have."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

@@ -1,8 +1,6 @@
 """Faults that affect one connection or one thread. Only a backend that schedules threads and carries bytes itself can
 inject them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
 

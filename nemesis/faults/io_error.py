@@ -1,7 +1,5 @@
 """Operations that change the disk fail with an I/O error."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from nemesis.faults.disks import DiskCondition

@@ -1,7 +1,5 @@
 """The process is killed."""
 
-from __future__ import annotations
-
 from nemesis.faults.kind import Kind
 from nemesis.faults.processes import KillProcess
 from nemesis.faults.steps import Crash

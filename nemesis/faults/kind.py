@@ -1,7 +1,5 @@
 """The description of a kind of fault."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

@@ -1,7 +1,5 @@
 """The fault ``members``: an operator changes the membership of the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

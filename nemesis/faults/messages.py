@@ -3,8 +3,6 @@
 A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """The fault ``partition``: the cluster is split into groups that cannot communicate."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace

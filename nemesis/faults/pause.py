@@ -1,7 +1,5 @@
 """The process is stopped for a while."""
 
-from __future__ import annotations
-
 from nemesis.faults.kind import Kind
 from nemesis.faults.processes import PauseProcess
 from nemesis.faults.steps import Active, Nodes, Steps, held_only_by

@@ -1,7 +1,5 @@
 """The fault ``power``: the power fails, and unsynced data may be lost."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Faults that need more than the primitives in ``port.py``: graceful stops, and faults of one named process of a node."""
 
-from __future__ import annotations
-
 from typing import Protocol, runtime_checkable
 
 from nemesis.faults.fault import ParameterSpec

@@ -1,7 +1,5 @@
 """Some messages are overtaken by later ones."""
 
-from __future__ import annotations
-
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnMessages

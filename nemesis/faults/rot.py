@@ -1,7 +1,5 @@
 """The fault ``rot``: one entry of a node's state is corrupted in memory."""
 
-from __future__ import annotations
-
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Active, Nodes, Steps

@@ -1,7 +1,5 @@
 """Syncs are slow."""
 
-from __future__ import annotations
-
 from nemesis.faults.disks import DiskCondition
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind

@@ -1,7 +1,5 @@
 """One thread stops at the event that it triggered, while the node's other threads run."""
 
-from __future__ import annotations
-
 from nemesis.faults.interference import Interference
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Active, Nodes

@@ -1,7 +1,5 @@
 """A sync fails."""
 
-from __future__ import annotations
-
 from nemesis.faults.disks import DiskCondition
 from nemesis.faults.kind import Kind
 

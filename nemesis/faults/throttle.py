@@ -1,7 +1,5 @@
 """The fault ``throttle``: a link carries a limited number of messages per second."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec.structs import replace

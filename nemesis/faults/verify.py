@@ -1,7 +1,5 @@
 """The step ``verify``: a health check between the faults of a plan. ``nemesis/verification.py`` runs it."""
 
-from __future__ import annotations
-
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Active, Nodes, Steps

@@ -1,7 +1,5 @@
 """The disk is lost."""
 
-from __future__ import annotations
-
 from nemesis.faults.disks import DiskDamage
 from nemesis.faults.kind import Kind
 

@@ -1,7 +1,5 @@
 """Backgrounds: conditions that begin before the stimulus. They last until the episode is closed, unless they say otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Chooses the parts of the next episode. Each choice depends on the earlier ones, and takes the option that has been tried
 least for its weight, so a campaign covers the combinations evenly instead of by chance."""
 
-from __future__ import annotations
-
 import math
 
 from nemesis.aliases import LEADER

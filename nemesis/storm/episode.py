@@ -1,7 +1,5 @@
 """The vocabulary of episodes: what the system and the backend offer, and random choices sized by the failover time."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

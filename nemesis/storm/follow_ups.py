@@ -1,7 +1,5 @@
 """Follow-ups: a strike rarely breaks a promise by itself. These make the damage matter before the cluster can repair it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

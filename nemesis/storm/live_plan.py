@@ -4,8 +4,6 @@ It changes only what is still to come: it appends faults, ends them sooner, and 
 therefore repeats the run on a deterministic backend.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Draws the parameters of a fault. A kind that is not listed here gets its defaults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from nemesis.draws import Draw, choice

@@ -9,8 +9,6 @@
   run; and by a few more while no operation has succeeded during a fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Stimuli: what makes a system run code other than its steady state. Each says when and for how long a strike may come."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ Sites are chosen uniformly rather than by how often they occur, so the one renam
 ten thousand appends. Untried pairs of a site and a kind come first, and sites that need the stimulus come before steady ones.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left, insort
 from collections.abc import Mapping

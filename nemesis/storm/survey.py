@@ -1,7 +1,5 @@
 """Learns which sites each context reaches, and on which nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Protocol, runtime_checkable
 

@@ -4,8 +4,6 @@ Each strategy is one file with a function ``generate(seed, frame) -> Plan`` and 
 module is imported when first used. Equal seeds and frames give equal plans, on every machine and Python version.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from pathlib import Path
 

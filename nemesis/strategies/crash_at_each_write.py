@@ -6,8 +6,6 @@ nodes lose power; at the other boundaries only the counted node does. A write is
 returns. The seed chooses the counted node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec.structs import replace

@@ -3,8 +3,6 @@
 At this pace a fault starts about whenever a new leader is elected, so faults hit every step of a failover.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import weighted

@@ -5,8 +5,6 @@ scenarios* below, each followed by a quiet period in which the system may recove
 scenario at least once. A single node gets only the scenarios that need no links.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ Clusters, limits and key sets are small and runs take a second or two. So situat
 large cluster, such as a full window, a snapshot or two commands on one key, are common here.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

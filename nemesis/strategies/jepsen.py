@@ -4,8 +4,6 @@ Only kills, pauses and partitions with random targets, every five election timeo
 are random, as for every other strategy. There are no power cuts, not even at the end, and nothing stays broken.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import choice

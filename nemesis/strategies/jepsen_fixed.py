@@ -4,8 +4,6 @@ A minute means sixty election timeouts here, since real systems time out after a
 random.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.plan import Plan

@@ -4,8 +4,6 @@ Each fault makes clients wait for one election, so a plan measures the failover 
 finds few bugs, so it is not in the portfolio.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import choice, stream

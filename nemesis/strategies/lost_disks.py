@@ -4,8 +4,6 @@ A quiet period follows each loss, so that the new node can catch up. No acknowle
 order of replacements. Every second target is the leader.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import between, stream

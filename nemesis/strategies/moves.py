@@ -1,7 +1,5 @@
 """Random faults and small groups of faults, from which strategies build plans."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Descriptive names for strategies. Plans and records keep the released names, and both are accepted everywhere."""
 
-from __future__ import annotations
-
 DESCRIPTIVE = {
     "aimed": "critical-steps",
     "boundaries": "crash-at-each-write",

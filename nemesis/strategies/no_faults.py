@@ -1,7 +1,5 @@
 """No faults. Clients run at an ordinary rate, or as fast as they are answered."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import stream

@@ -6,8 +6,6 @@ Burckhardt et al., ASPLOS 2010. Priorities are expressed as delays of links, bec
 execute.)
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The last fault of a plan that heals only a majority: a minority stays down or isolated."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, choice

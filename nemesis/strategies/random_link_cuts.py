@@ -4,8 +4,6 @@ Unlike an ordinary partition, this does not divide the cluster into groups. A Pr
 others, and the replies come from yet others. Meanwhile nodes crash briefly, or the leader is replaced.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import choice

@@ -1,7 +1,5 @@
 """Choose a plan's read mode (through the log, or from the leader's state), and the clock faults that leases tolerate."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import choice, stream

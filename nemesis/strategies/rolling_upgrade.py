@@ -1,7 +1,5 @@
 """A strategy for ``--system``: the default faults, while the nodes are upgraded one by one."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.plugins.registry import plugin_for

@@ -1,7 +1,5 @@
 """The default strategy for ``--system``. Its plan lists no faults; ``nemesis/storm`` generates them during the run."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.plugins.registry import plugin_for

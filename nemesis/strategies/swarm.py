@@ -4,8 +4,6 @@ Kinds hide each other's effects: a node that is killed all the time never has ma
 reaches states that the mixture of all never does.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import choice, sample, weighted

@@ -6,8 +6,6 @@ last 0.3 to 3 s; the quiet after each episode lets the report measure recovery. 
 afterwards.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample, stream

@@ -5,8 +5,6 @@ writing and sends SIGIO. The supervisor moves the file aside, puts a new one in 
 pipe would be simpler, but the Go SDK gives up if it cannot truncate its file.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal

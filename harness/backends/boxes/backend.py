@@ -10,8 +10,6 @@
 * Faults that this machine cannot inject are listed in ``unsupported``, and raise NotSupported.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -1,7 +1,5 @@
 """The disks of all nodes, as the harness controls them. Without FUSE there are none, and nodes use plain directories."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Where the nodes' data folders are during a run, and where their files are afterwards."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import tempfile

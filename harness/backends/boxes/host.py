@@ -1,8 +1,6 @@
 """The harness's view of the processes in the boxes. It sends requests to the supervisor, and applies the supervisor's
 notices to the state of the nodes and helpers."""
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Callable
 from pathlib import Path

@@ -4,8 +4,6 @@ The probe runs in its own process (``python -m harness.backends.boxes.machine``)
 leave a user namespace.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -1,7 +1,5 @@
 """The harness's state for each node and its named processes, and the requests that start them."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

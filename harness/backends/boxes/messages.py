@@ -1,7 +1,5 @@
 """The requests that the harness sends to the supervisor, and the notices that come back (see ``backends/launcher.py``)."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

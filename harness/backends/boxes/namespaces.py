@@ -3,8 +3,6 @@
 An unprivileged process can create all of these namespaces from inside a *user* namespace, where it counts as root.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

@@ -3,8 +3,6 @@
 A netlink message is a header, a fixed part and attributes, which may be nested (rtnetlink(7)).
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

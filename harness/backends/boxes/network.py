@@ -10,8 +10,6 @@ into the detour, where the switch reads them, applies the faults, and writes the
 No packet leaves the machine, because the hub has no other device.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -8,8 +8,6 @@ The scheduler waits for a node's start, so nothing here may touch another node's
 disk.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

@@ -12,8 +12,6 @@ directory is rebuilt entry by entry. What cannot be overlaid at all (a network m
 failure ever leaves a host directory writable.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import os

@@ -6,8 +6,6 @@ with them every process in the namespace. Mounts and devices disappear with the 
 tests/harness/backends/boxes/test_cleanup.py`` checks this by killing the harness at random moments.
 """
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import os

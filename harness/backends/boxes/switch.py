@@ -7,8 +7,6 @@ Rules
 * Only IPv4 unicast is forwarded.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import socket

@@ -4,8 +4,6 @@ intercepts them.
 A thread of the node's init answers them with an ioctl that the disk understands. The host's disks are not synced.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl

@@ -4,8 +4,6 @@ Process faults affect a node and all its children. Link faults act on individual
 machine's own, so they have no faults.
 """
 
-from __future__ import annotations
-
 import pickle
 import select
 import shutil

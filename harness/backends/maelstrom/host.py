@@ -10,8 +10,6 @@ The harness sends commands ``[word, number, …]`` and gets ``["answer", number,
 ``[word, node, incarnation, …]``: started, failed, ready, exited, mistake.
 """
 
-from __future__ import annotations
-
 import errno
 import gc
 import heapq

@@ -4,8 +4,6 @@ Some programs read one line per readiness event and miss a second line that arri
 after the previous one was read, unless the program has fallen far behind.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -4,8 +4,6 @@ If it has read the message, is idle and has written nothing, its reply is probab
 second copy gets ``init`` and then end of input, because programs flush their buffers when they exit.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -4,8 +4,6 @@ The clients' reports are read only at multiples of ``GRID_NS``. So what the harn
 depend on the steps in which it got there, and a stored plan replays exactly.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import queue

@@ -5,8 +5,6 @@ so it cannot change a run. Coverage breakpoints fire once in a run, survey break
 every time. A breakpoint that is no longer wanted stays until it is hit.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from bisect import bisect_left

@@ -4,8 +4,6 @@ A row holds the virtual time, the node, the thread, the call and its result. Eac
 of its bytes. Reading the host's files leaves no row.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Iterator

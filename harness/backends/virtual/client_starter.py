@@ -5,8 +5,6 @@ replay, and libraries that walk sets of objects or tables of pointers would then
 before the tracer knows anything about the run. It only forks; a client reads its arguments after the fork.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import pickle

@@ -4,8 +4,6 @@ The functions of each process's vDSO are overwritten with jumps into a page of i
 shared with the tracer: the virtual time, and the offsets of the node whose thread is running.
 """
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import os

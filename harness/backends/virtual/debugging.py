@@ -1,7 +1,5 @@
 """Debugging a replay: printing a node's system calls, and freezing the cluster for a debugger."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -1,7 +1,5 @@
 """The faults that act on scheduling, clocks and single connections, in the tracer. Each can be undone by its number."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 

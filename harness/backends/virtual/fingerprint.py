@@ -1,7 +1,5 @@
 """Hashes of the programs, libraries and scripts that a run executed. A replay is exact only if they are unchanged."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import stat

@@ -11,8 +11,6 @@ thread blocks outside the runtime or keeps running. So its sleeps last until tha
 The functions that make system calls and futex calls are patched to take the shortcuts of ``shortcuts.py``.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import re

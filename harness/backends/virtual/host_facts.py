@@ -1,7 +1,5 @@
 """Deterministic replacements for the files in /proc, /sys and /etc that would reveal the host, the time or memory use."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """What the tracer must do differently for a node that runs in a container image."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Three pages follow each other: the code, data shared with the tracer, and a private table of shortcuts.
 """
 
-from __future__ import annotations
-
 import struct
 
 from harness.backends.virtual.x86_64 import PAGE

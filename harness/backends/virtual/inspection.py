@@ -1,7 +1,5 @@
 """The options ``torture replay --trace`` and ``--stop-at``, as the backend receives them."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

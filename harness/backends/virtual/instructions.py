@@ -1,7 +1,5 @@
 """Emulates rdtsc and cpuid, which would reveal the real time and processor. They are trapped, and raise SIGSEGV."""
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 from typing import Any

@@ -1,7 +1,5 @@
 """The harness's handle on a tracer. Tracers come from a launcher process (``tracer.py``) that lives as long as this one."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import pickle

@@ -4,8 +4,6 @@ The copy holds what the disk model knows. Pages that differ enter the model as u
 syncs them, before a power cut, and every ``WRITEBACK_NS``, so that they expire like other writes.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The messages between the harness and the tracer process."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """The namespaces and mounts of a run. All paths that nodes see are the same in every run, wherever it is recorded."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -4,8 +4,6 @@
 harness looks at it.
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 import select

@@ -1,7 +1,5 @@
 """The seccomp filter, and the notifications by which it hands system calls to the tracer. See seccomp_unotify(2)."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import fcntl

@@ -8,8 +8,6 @@ The tracer allows each shortcut for one descriptor after a traced call, and with
 Go programs take them through patches (``go_runtime.py``), and the clients through Python's socket module.
 """
 
-from __future__ import annotations
-
 import _socket
 import ctypes
 import mmap

@@ -4,8 +4,6 @@ The kernel validates each value and supplies the defaults, on a real socket that
 reads the options that it models, and ignores the others.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from _socket import socket as RawSocket

@@ -1,7 +1,5 @@
 """The simulated sockets of a node, as /proc/net/tcp, ``ss``, ``netstat`` and ``lsof`` show them."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

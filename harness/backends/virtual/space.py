@@ -1,7 +1,5 @@
 """The free space of a node's disk. It counts the pages that files occupy, and those that ``fallocate`` has reserved."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Collection, Iterable

@@ -4,8 +4,6 @@ When the tracer notices a spin depends on real time. That is harmless: a loop co
 call for a long time, and two rounds have identical registers at every instruction. The number of rounds then has no effect.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

@@ -1,7 +1,5 @@
 """Runs threads: from one system call to the next, and through signals, fork, exec and exit."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Whether this machine can run the backend `virtual`."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

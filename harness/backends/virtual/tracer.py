@@ -4,8 +4,6 @@ The launcher has imported all that a tracer and the clients need, so a run start
 and runs without address randomization, so every tracer and every client process begins in the same state.
 """
 
-from __future__ import annotations
-
 import gc
 import importlib
 import os

@@ -1,7 +1,5 @@
 """How a system call waits: for a time, for descriptors, or for whatever the kernel would wait for. Signals end all of these."""
 
-from __future__ import annotations
-
 import errno
 import os
 import select

@@ -4,8 +4,6 @@ The tracer's own clock is virtual, so real time is counted in timer ticks. A tic
 before it began.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from collections import defaultdict, deque

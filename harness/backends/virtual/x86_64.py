@@ -1,7 +1,5 @@
 """What depends on the processor architecture, apart from ``injected_code.py``: system call numbers, registers and patches."""
 
-from __future__ import annotations
-
 import struct
 from typing import Any
 

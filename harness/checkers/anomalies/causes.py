@@ -1,7 +1,5 @@
 """Describe the faults around a violation. A fault is called a cause only if a rerun without it passed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds

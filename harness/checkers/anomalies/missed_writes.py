@@ -4,8 +4,6 @@ This only explains a violation that a checker has proved. It needs every value o
 built-in workloads, and finds nothing otherwise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

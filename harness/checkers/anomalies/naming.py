@@ -3,8 +3,6 @@
 Rule ids never change here. The checker's own sentence is kept in ``details["proof"]``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from functools import cached_property

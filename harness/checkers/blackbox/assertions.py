@@ -9,8 +9,6 @@ Rules
 * assertion/unreachable: an `unreachable` assertion is never reached.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Check that the record is complete, so that the other checkers can rely on it."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from harness.checkers.case import Case

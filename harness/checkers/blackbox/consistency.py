@@ -1,7 +1,5 @@
 """Check the history against the model that its workload names."""
 
-from __future__ import annotations
-
 from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Case
 from harness.checkers.linearizability.choice import make_model

@@ -12,8 +12,6 @@ Rules
 * crash/cannot-restart: a node that was killed or lost power starts again.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 from collections.abc import Iterator

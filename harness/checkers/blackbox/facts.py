@@ -1,7 +1,5 @@
 """Look up the notes that the harness recorded during a run, for the black-box checkers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -4,8 +4,6 @@ If the system names no leader, a failover is an outage of one node during which 
 and then accept them again.
 """
 
-from __future__ import annotations
-
 import statistics
 from bisect import bisect_left
 from collections.abc import Sequence

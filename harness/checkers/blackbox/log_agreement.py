@@ -11,8 +11,6 @@ Rules
 * agreement/states-differ: after the faults are healed, `digest` returns the same value for all nodes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Any

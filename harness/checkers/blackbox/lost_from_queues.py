@@ -4,8 +4,6 @@ A dequeue that got no answer may have removed a value. So values count as lost o
 dequeues.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, conclude

@@ -4,8 +4,6 @@ The workloads' own models miss these: an empty database is serializable, and a b
 total.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

@@ -11,8 +11,6 @@ Rules
 * durability/lost-transfer: the final balances reflect the acknowledged transfers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 

@@ -8,8 +8,6 @@ Rules
 * protocol/never-succeeded: every kind of request that was sent at least ten times succeeded once, and at least one did.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

@@ -9,8 +9,6 @@ Rules
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

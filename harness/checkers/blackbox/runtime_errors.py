@@ -1,7 +1,5 @@
 """How common runtimes report a bug in their output: panics, failed assertions and sanitizer reports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

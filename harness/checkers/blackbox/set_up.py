@@ -5,8 +5,6 @@ If no operation of some kind ever succeeded, the client is probably wrong. If th
 change the verdict.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """Run the checkers that a system file lists in ``checkers``. Each one becomes a check of its own in the verdict."""
 
-from __future__ import annotations
-
 import inspect
 import traceback
 from collections.abc import Iterable, Iterator

@@ -13,8 +13,6 @@ Rules
 * consistency/lost-write, consistency/not-converged: the final reads reflect the acknowledged writes, and agree.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """One grow-only set at a weak consistency level. Its contents are bit masks, with a bit for each element."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from itertools import accumulate, pairwise

@@ -3,8 +3,6 @@
 While any are postponed, the configurations tried at each event are remembered, so that none is tried twice.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from harness.checkers.linearizability.configurations import Configs, Path, add, debt_count, from_paths, paths

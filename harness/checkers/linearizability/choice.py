@@ -1,7 +1,5 @@
 """Choose the model for a history: infer it from the operations, look it up by name, or load it from the user's file."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -9,8 +9,6 @@ therefore dominates another with the same state and changes if its debts are a s
 * for each pending operation that has been used.
 """
 
-from __future__ import annotations
-
 Debts = int
 """Debts, as bits."""
 Configs = dict[tuple[int, int], list[Debts]]

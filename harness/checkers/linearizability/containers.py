@@ -1,7 +1,5 @@
 """Models of lists, sets, queues, counters and mutexes."""
 
-from __future__ import annotations
-
 import bisect
 from collections import Counter as Counts
 from collections.abc import Callable, Iterable, Sequence

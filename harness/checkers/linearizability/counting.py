@@ -9,8 +9,6 @@ and after the last read of less was called. That gives consecutive intervals, so
 deadlines: each n takes, of the changes called by the end of its interval, the one that returned first.
 """
 
-from __future__ import annotations
-
 import bisect
 import heapq
 from collections.abc import Sequence

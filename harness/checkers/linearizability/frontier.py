@@ -13,8 +13,6 @@ other operations in flight until it has. Each path stops there, because anything
 5. *Dominance*: a configuration is dropped if another can do everything it can (see ``configurations``).
 """
 
-from __future__ import annotations
-
 import bisect
 from collections.abc import Iterator, Sequence
 

@@ -9,8 +9,6 @@
   one pass decides. Otherwise the two operations that gave the conflicting bounds are the proof.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Convert a linearizability result to a ``CheckResult``, with everything that a report needs to explain it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -3,8 +3,6 @@
 The result equals that of ``encode``, except for the numbering of operations and values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

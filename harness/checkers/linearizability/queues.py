@@ -10,8 +10,6 @@ empty dequeue has such an instant too. These conditions are sufficient (Henzinge
 Linearizability Proofs, 2013).
 """
 
-from __future__ import annotations
-
 import bisect
 import itertools
 from collections.abc import Iterable, Sequence

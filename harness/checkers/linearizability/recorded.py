@@ -1,7 +1,5 @@
 """Convert the recorded rows of a workload's run to the operations that its model checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -4,8 +4,6 @@ If the initial value is unknown (``init`` is UNKNOWN), the state records what is
 it: nothing (``UNKNOWN``), or the values that it cannot be (``Not``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

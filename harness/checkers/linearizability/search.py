@@ -10,8 +10,6 @@ linearizable, and that event shows why.
 Steps and configurations are limited by a budget. Beyond it the result is unknown, never a guess.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

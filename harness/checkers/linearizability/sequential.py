@@ -1,7 +1,5 @@
 """The base class of sequential models: how an object behaves when operations run one at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any, ClassVar
 

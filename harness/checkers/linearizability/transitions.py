@@ -3,8 +3,6 @@
 States are numbered, and so are *kinds* of operations: those with the same request and result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ Operations that ended before the write was called are dropped. Those that overla
 their queries and results are dropped too. A legal history stays legal, so an illegal suffix proves the history illegal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Availability: how well clients were served. It reports numbers and never fails a run."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.case import Case

@@ -9,8 +9,6 @@ belongs to a generated scenario, which includes faults that may have no effect; 
 bug (``triggers.SIMULATOR_ONLY``).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from typing import Any

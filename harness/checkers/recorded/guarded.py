@@ -1,7 +1,5 @@
 """The store as a sequential model, for arbitrary multi-key commands (``workloads/guarded.py``)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Check a history of transactions against an isolation level. One of the engines of ``linearizability.check``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -14,8 +14,6 @@ A cycle with the suffix ``-process`` or ``-realtime`` also involves a client's o
 serializability.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 

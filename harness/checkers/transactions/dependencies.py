@@ -12,8 +12,6 @@ Registers
 A transaction without a reply counts as committed if one of its writes was read, and otherwise as aborted.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Explain a violated isolation level: the transactions of the shortest cycle, and why each precedes the next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any

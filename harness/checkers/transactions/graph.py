@@ -12,8 +12,6 @@ Transactions have the numbers 0 to n-1. Higher nodes are auxiliary *joints*: if 
 many others, all lead to a joint, which leads on by edges of the kind ``on``. This keeps the graph as small as the history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from harness.checkers.linearizability.history import Op

@@ -11,8 +11,6 @@ strict serializable   also cycles that involve real-time order
 ====================  =========================================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum
 from itertools import takewhile

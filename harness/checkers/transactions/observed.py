@@ -4,8 +4,6 @@ A key is a *list* if values are appended to it, and otherwise a *register*. Vers
 written to a key twice; otherwise the key is *ambiguous* and contributes no dependencies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import takewhile
 from typing import Any

@@ -5,8 +5,6 @@ disagree about their order, and by a cycle of write dependencies (G0). A transac
 writes impose no order.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

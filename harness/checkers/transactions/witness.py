@@ -9,8 +9,6 @@ The problem is NP-complete. The search keeps one topological order, makes a choi
 conflict jumps back to the latest choice involved. It is exact within its budget of steps.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """``make docs``: update every generated page and table."""
 
-from __future__ import annotations
-
 import sys
 
 from harness.devtools.documents.pages import DOCS, PAGES

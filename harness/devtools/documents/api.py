@@ -1,7 +1,5 @@
 """Generates ``docs/reference/api.md``. Signatures and descriptions come from the code; a test runs the examples."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator
 from functools import cached_property

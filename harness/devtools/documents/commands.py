@@ -1,7 +1,5 @@
 """``python -m harness.devtools.documents.commands`` writes docs/reference/commands.md from the commands' help texts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """The list of pages in docs/ that are generated, or contain generated tables. A test fails if one is stale."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

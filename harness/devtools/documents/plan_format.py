@@ -1,7 +1,5 @@
 """Generates ``docs/reference/plan-format.md``: the faults, targets, trigger events and fields of a plan."""
 
-from __future__ import annotations
-
 from harness.devtools.documents import tables
 
 

@@ -1,7 +1,5 @@
 """The JSON schema of plan files, for editors. It is generated from the plan's types and the fault kinds."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Generates ``docs/reference/mutants.md``: how to plant a bug, and all planted bugs."""
 
-from __future__ import annotations
-
 import re
 
 from harness.devtools.markdown import markdown_table

@@ -1,7 +1,5 @@
 """Generates ``docs/reference/rules.md``, which lists every rule id, from the checkers' module docstrings."""
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 import re

@@ -4,8 +4,6 @@ A bug is planted (votes are not written to the log), a few faults are planned, a
 depend on the machine, because the run is simulated and its environment is omitted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import tempfile

@@ -3,8 +3,6 @@
 In a hand-written page, ``fill`` replaces the text between ``<!-- table: NAME -->`` and ``<!-- end of table -->``.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

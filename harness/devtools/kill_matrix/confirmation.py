@@ -11,8 +11,6 @@
 In field names, ``free`` means real time; they are keys of the JSON output.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 

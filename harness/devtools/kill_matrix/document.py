@@ -1,7 +1,5 @@
 """Generates ``docs/reference/kill-matrix.md`` from the recorded kill matrix."""
 
-from __future__ import annotations
-
 import math
 from statistics import median
 

@@ -4,8 +4,6 @@ The number of runs to a kill varies widely, so the multiple is large. The unmodi
 must survive.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from pathlib import Path

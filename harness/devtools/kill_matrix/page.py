@@ -1,7 +1,5 @@
 """The kill matrix as an HTML page: which planted bugs are found, how fast, and by which rule."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict
 from collections.abc import Sequence

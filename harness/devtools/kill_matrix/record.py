@@ -1,7 +1,5 @@
 """Reads and writes ``docs/kill-matrix.json``, the measured kill matrix."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -3,8 +3,6 @@
 A line counts only while its row has the same command and ``SEARCH`` the same value. Otherwise the row is "not measured".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Locates the last synced record of a log, where damage is indistinguishable from a torn write."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from paxos_impl.log import MAGIC

@@ -4,8 +4,6 @@ Only that entry changes, not any digest, log or earlier copy. The epoch is spare
 report operations as failed that others execute.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -11,8 +11,6 @@ Rules
 * applied-order/outcomes-differ, applied-order/states-differ: equal slots give equal results and states.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

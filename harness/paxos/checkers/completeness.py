@@ -14,8 +14,6 @@ Rules
   present and consistent. If not, the code of agents or clients is wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from harness.checkers.case import MAX_VIOLATIONS, Case, rule_of_problem

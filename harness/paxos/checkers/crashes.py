@@ -15,8 +15,6 @@ Rules
   node that exists, and could be sent over a network.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -10,8 +10,6 @@ Rules
 * durability/acknowledged-lost: it is also in the final state of a majority of the learners.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.case import Call, Case, conclude

@@ -9,8 +9,6 @@ Two checks are skipped: ``evidence`` (that faults took effect), because a plan n
 unless reads bypass the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -9,8 +9,6 @@ Rules
 * exactly-once/swallowed: a command that is skipped as a duplicate was executed before.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.checkers.case import NOT_APPLIED, Case, Entry, OperationName, brief, conclude, skipped

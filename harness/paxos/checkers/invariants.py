@@ -6,8 +6,6 @@ missing, everything up to there is checked. Finding no violation is then INCONCL
 Some rules can be checked only while a simulated run goes on. Their violations are noted in the record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

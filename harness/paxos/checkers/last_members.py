@@ -1,7 +1,5 @@
 """The members at the end of a run, according to the membership changes in its log."""
 
-from __future__ import annotations
-
 from harness.checkers.case import Case
 from harness.paxos.oracles.electorate import Electorate
 from nemesis.plan import changes_members

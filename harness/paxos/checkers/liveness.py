@@ -26,8 +26,6 @@ Rules
 * liveness/not-rejoined: in the simulator, a replica that lost its disk is readmitted after the faults are healed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, conclude

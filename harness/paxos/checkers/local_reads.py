@@ -11,8 +11,6 @@ Rules
 Source: The Part-Time Parliament, section 3.3.4 (learning the law).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, conclude

@@ -10,8 +10,6 @@ Such an answer is wrong, but the protocol is not. It is excused only if all of t
 Any other wrong answer remains a violation. That the damage is noticed in time is checked by ``oracles/checksums.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

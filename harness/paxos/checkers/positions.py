@@ -1,7 +1,5 @@
 """How far each learner has progressed, according to the record."""
 
-from __future__ import annotations
-
 from harness.checkers.case import Case
 from harness.record.rows import AgentEvent
 

@@ -4,8 +4,6 @@ They check recorded runs, and the in-memory record at the end of a simulated run
 gives the reason in ``NOT_SIMULATED``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

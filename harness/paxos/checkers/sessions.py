@@ -13,8 +13,6 @@ Rules
 Source: Ongaro's thesis, section 6.3.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.case import Case, Entry, conclude

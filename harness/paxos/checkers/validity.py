@@ -9,8 +9,6 @@ Rules
 * validity/batch-too-long: a slot holds at most ``limits.batch_commands`` commands.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.case import Call, Case, Chosen, Entry, brief, conclude

@@ -1,7 +1,5 @@
 """Builds the violations that concern one client operation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.case import Call

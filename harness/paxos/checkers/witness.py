@@ -13,8 +13,6 @@ Rules
 * witness/real-time-order: an operation that ended before another began comes before it in the log (Herlihy and Wing 1990).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, Entry, conclude

@@ -1,7 +1,5 @@
 """Requests that every leader must refuse. They are sent alongside the load, and appear in no history."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.record.rows import CLIENT_SERIAL_BITS, MALFORMED_SERIAL

@@ -10,8 +10,6 @@ Rules
 * ``rate`` 0 is a closed loop: every client asks again at once (for benchmarks).
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Callable

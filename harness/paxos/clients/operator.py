@@ -1,7 +1,5 @@
 """The operators of a run, one for each membership fault. They are ordinary clients, whose messages cross the same network."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.paxos.system import agent_specs, agents_playing

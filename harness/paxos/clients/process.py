@@ -7,8 +7,6 @@ runs the operators: ``["change_members", number, fault, [[add, remove], ...]]`` 
 It reports ``["progress", {...}]`` ten times a second, and ``["operator", fault, outcome]`` after a command to an operator.
 """
 
-from __future__ import annotations
-
 import gc
 import time
 from pathlib import Path

@@ -5,8 +5,6 @@ disk. A bug in such a rule gets most of its plans from that feature's strategy. 
 that the bug overrides and the names that it uses, so this also works for a user's bugs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from inspect import isfunction, unwrap
 

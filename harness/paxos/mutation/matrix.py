@@ -6,8 +6,6 @@
   the budget. Easy bugs therefore never wait for hard ones. The result is the same as without rounds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Executor
 from functools import partial

@@ -4,8 +4,6 @@ Each overridden function or property is wrapped while a trial runs. Calls are no
 restart (``trial_restarts.py``), because that is not part of the run.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections import Counter

@@ -4,8 +4,6 @@ Purity is decided conservatively from the source: a method, and all that it call
 bug's override must be pure too, and must be its only method, or it could change what the rule reads.
 """
 
-from __future__ import annotations
-
 import ast
 import functools
 import inspect

@@ -4,8 +4,6 @@ A trial's result is appended to the state file after each round, so an interrupt
 bug's source is unchanged, even if its file has moved. An unfinished trial starts over if the harness has changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 

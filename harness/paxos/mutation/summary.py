@@ -1,7 +1,5 @@
 """The result of a kill matrix: a row for each bug and strategy, the survivors, and kills that should not have happened."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence

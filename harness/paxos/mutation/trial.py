@@ -8,8 +8,6 @@
 * After a kill, the plan is run to its end and only the client history is checked, to see whether clients would notice the bug.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from functools import partial

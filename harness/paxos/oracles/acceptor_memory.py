@@ -18,8 +18,6 @@ Assumptions about the events
 Sending before a sync is not checked here, only the loss that may follow from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

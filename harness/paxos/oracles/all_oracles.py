@@ -15,8 +15,6 @@ The cost is small, because values are compared by identity first (``python -m be
 number of slots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 

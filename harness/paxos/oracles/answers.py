@@ -16,8 +16,6 @@ Assumptions about the events
 * ``applied`` comes from the first agent that applies a slot, with the value.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.oracle import Sink, handlers_of, show

@@ -16,8 +16,6 @@ Assumptions about the events
 Whether phase 1 was finished correctly is checked by ``Promises``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.case import brief

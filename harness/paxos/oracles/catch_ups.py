@@ -15,8 +15,6 @@ Assumptions about the events
 * A slot that the agent has compacted is answered with a snapshot, and not checked.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any

@@ -15,8 +15,6 @@ Assumptions about the events
 * A node that has lost its memory takes unconfirmed snapshots until its next restart as a member.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any

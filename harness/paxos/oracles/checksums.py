@@ -16,8 +16,6 @@ Assumptions about the events
 * checksum/serves is checked only if replies to clients are reported (``told_answer``, ``told_local_value``).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.oracle import Sink, handlers_of

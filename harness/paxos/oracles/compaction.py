@@ -13,8 +13,6 @@ Assumptions about the events
 * ``told_heartbeat`` is as in ``heartbeats.py``. A heartbeat that does not list the reachable agents resets all timers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

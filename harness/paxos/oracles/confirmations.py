@@ -12,8 +12,6 @@ Assumptions about the events
 * ``value`` of ``told_heartbeat`` and ``told_confirmation`` is the number of the heartbeat.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import END, AcceptorMemory

@@ -14,8 +14,6 @@ Assumptions about the events
 * ``prepare`` has the first slot of phase 1, ``leader`` the acceptors that were counted.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import END

@@ -15,8 +15,6 @@ Assumptions about the events
 * ``Votes`` and ``DurableVotes`` handle every event first.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.case import brief

@@ -20,8 +20,6 @@ A value that is lost and never learned again is caught by the liveness check. Wh
 by ``Votes`` and ``DurableVotes``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

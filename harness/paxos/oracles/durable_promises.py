@@ -15,8 +15,6 @@ Assumptions about the events
 * ``Promises`` and ``Votes`` handle every event first: they know what each acceptor has promised, by voting too.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show

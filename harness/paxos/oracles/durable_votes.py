@@ -18,8 +18,6 @@ Assumptions about the events
 Promises are checked by ``DurablePromises``, snapshots by ``AcceptorMemory``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.oracle import Sink, handlers_of, show

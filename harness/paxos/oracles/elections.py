@@ -22,8 +22,6 @@ Assumptions about the events
   is None if the message may be much older (after a pause, or with a slow disk), or if the agent's clock is wrong.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions

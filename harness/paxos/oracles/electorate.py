@@ -10,8 +10,6 @@ Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6)
   latest membership, and that membership is in force.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

@@ -14,8 +14,6 @@ Assumptions about the events
 That a client reports an operation as failed only if it was not executed is checked by ``witness``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.oracle import Sink, handlers_of, show

@@ -21,8 +21,6 @@ Assumptions about the events
   It is None if a clock fault, a pause or a slow disk may have delayed a heartbeat or changed the leader's clock.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions

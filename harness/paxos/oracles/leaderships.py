@@ -13,8 +13,6 @@ Assumptions about the events
 * A slot that some learner knows as chosen, or in which a quorum has voted, is no gap, whether the leader knows it or not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -12,8 +12,6 @@ Assumptions about the events
   ``lease_ns``. If a clock jumps or drifts further, correct agents break these rules too.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.electorate import Electorate

@@ -14,8 +14,6 @@ An agent that fails to *notice* the loss restarts without something that it has 
 ``AcceptorMemory`` report that.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.oracle import Handler, Sink, handlers_of, show

@@ -8,8 +8,6 @@ Assumptions about the events
 * Such requests use a reserved client id (``harness/paxos/clients/malformed.py``).
 """
 
-from __future__ import annotations
-
 import reprlib
 from typing import Any
 

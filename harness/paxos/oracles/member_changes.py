@@ -22,8 +22,6 @@ Assumptions about the events
 * A deposed leader knows only what was chosen earlier, so members/lagging and members/no-quorum-left do not apply to it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from typing import Any
 

@@ -19,8 +19,6 @@ Assumptions about the events
   disk and that moment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -14,8 +14,6 @@ Assumptions about the events
 Slots taken over from earlier leaders are not checked, nor are proposers that run as separate processes.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions

@@ -12,8 +12,6 @@ Assumptions about the events
 * Members are in force when any agent has applied every slot before their first one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

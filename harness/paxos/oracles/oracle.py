@@ -1,7 +1,5 @@
 """The parts of an oracle: a handler for each kind of event, and a sink for the violations that it finds."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 

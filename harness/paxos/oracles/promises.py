@@ -15,8 +15,6 @@ Assumptions about the events
 Whether a promise reports all votes is checked by ``AcceptorMemory``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.ballots import Ballots

@@ -14,8 +14,6 @@ Assumptions about the events
 * ``told_snapshot`` reports each answer to a heartbeat that leaves an agent. The leader's messages to itself are not seen.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.answers import Answers, Key

@@ -5,8 +5,6 @@ This is not a check. It finds good moments for a power cut, and the checks then 
 Sources: The Part-Time Parliament, 2.2 (the ledger); Paxos Made Live, 5.1 and 5.5.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

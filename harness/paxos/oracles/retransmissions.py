@@ -15,8 +15,6 @@ Assumptions about the events
 * ``CountedVotes`` and ``Decisions`` handle each event first.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.counted_votes import CountedVotes

@@ -16,8 +16,6 @@ Assumptions about the events
   the checkpoint was not durable.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.durable_votes import DurableVotes

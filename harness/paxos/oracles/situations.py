@@ -4,8 +4,6 @@ They use the oracles' state and assumptions (``all_oracles.py``). Messages and p
 in lockstep, so runs on real processes cannot report some of the points.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions

@@ -19,8 +19,6 @@ Assumptions about the events
   for the first time in its slot.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

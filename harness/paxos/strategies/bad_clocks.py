@@ -5,8 +5,6 @@ Agents are then left with long backoffs, a dead leader that seems recently heard
 Little time remains after the heal, and often only one agent can lead. The load is small, so such runs are cheap.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample

@@ -3,8 +3,6 @@
 Everything is healed at the end, because only a majority can determine whose state is damaged.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.members import can_change, with_changes

@@ -5,8 +5,6 @@ Each feature may be correct alone and wrong in combination: a node that forgot a
 the members. Chosen independently, they would hardly ever meet.
 """
 
-from __future__ import annotations
-
 from pkgutil import resolve_name
 
 from msgspec.structs import replace

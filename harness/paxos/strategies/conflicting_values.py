@@ -8,8 +8,6 @@ In other plans the second leader's voters heard only later slots, so it closes a
 vote.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -5,8 +5,6 @@ truncates must be gone for good before it writes there. So its power fails again
 row.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, weighted

@@ -4,8 +4,6 @@ With a minority away, every vote counts. With slow syncs, some record is always 
 come from memory. A crash then, and another during recovery, shows whether anything was sent too early or forgotten.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice

@@ -4,8 +4,6 @@ A plan combines a few of the scenarios below, whose triggers hit an exact step. 
 timeouts forces leader changes.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, stream, weighted

@@ -4,8 +4,6 @@ If it then votes again, two values may be chosen in one slot. That is most likel
 away, so some plans arrange that.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, choice, sample, stream

@@ -1,7 +1,5 @@
 """Clock jumps that decide who wins an election, and with which voters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

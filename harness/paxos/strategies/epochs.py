@@ -3,8 +3,6 @@
 Such an operation must be refused if the leader changes before it is executed.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.multi_ops import MIX

@@ -5,8 +5,6 @@ queue must be full to overflow. So this chooses even clusters, tiny pages, batch
 fast and slow retries, long client timeouts, shared keys and full lists. The faults are the other strategy's.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, choice, stream, weighted

@@ -7,8 +7,6 @@ In other plans most voters are gone, so the leader must step down. Or the leader
 down, it must not refuse commands that it has proposed, and if it leads again it must not propose those that it refused.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice

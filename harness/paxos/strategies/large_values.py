@@ -4,8 +4,6 @@ After a few writes, snapshots are written and sent in pieces, batches and the wi
 Unlike in ``sizes.py``, bytes take no time, so a few hundred commands are enough.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.checksums import can_compare

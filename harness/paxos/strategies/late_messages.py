@@ -5,8 +5,6 @@ it matters. The leader changes in between. Or the message is lost on all links, 
 that moment: the sender must still retransmit it.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice

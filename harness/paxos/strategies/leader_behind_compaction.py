@@ -12,8 +12,6 @@ leader is away. Then one of four things happens:
 There are few commands, and snapshots every few slots.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first, force_election

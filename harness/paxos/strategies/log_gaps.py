@@ -6,8 +6,6 @@ one slot to all voters and those of the next slots to most. The agent with the o
 snapshot over them and crashes before it is durable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

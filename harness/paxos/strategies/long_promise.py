@@ -4,8 +4,6 @@ It stops receiving and resumes at its next ballot, or an acceptor restarts or co
 up for what it misses.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election

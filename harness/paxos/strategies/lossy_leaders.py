@@ -6,8 +6,6 @@ below no-ops. Most Prepares and promises arrive, since a leader that hears of no
 late, so that two candidates of the same round both lead, one after the other.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice

@@ -7,8 +7,6 @@ In other plans there are only as many sessions as clients, and a late copy of an
 session. Or every server refuses a client while copies of its request are still in flight.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import asdict, replace
 
 from harness.paxos.strategies.elections import jump_past_timeout

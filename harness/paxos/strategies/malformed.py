@@ -1,7 +1,5 @@
 """Malformed: a portfolio plan whose clients also send requests that must be refused."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import stream

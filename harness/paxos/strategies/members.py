@@ -5,8 +5,6 @@ that missed the change. So leaders fail just after applying a decree, remaining 
 changes follow each other as soon as allowed.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first

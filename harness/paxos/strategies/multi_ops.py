@@ -1,7 +1,5 @@
 """MultiOps: a portfolio plan with multi-key operations: transactions, transfers, and guards and lists of any shape."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import stream

@@ -6,8 +6,6 @@ learns or compacts something, while another is away. Later its promise elects a 
 Or another needed agent fails. Snapshots are frequent, hardly any values are kept, and the run ends soon after.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first

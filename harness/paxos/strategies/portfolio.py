@@ -8,8 +8,6 @@ A few plans add an optional feature: processing costs, a damaged disk, local rea
 operations, epochs, large values, malformed requests, or several of these.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.checksums import draws_checksums, with_checksums

@@ -3,8 +3,6 @@
 ``sweep`` enumerates all such plans, and ``generate`` picks a random one for the portfolio.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import product
 

@@ -6,8 +6,6 @@ candidate, while the other agents are away. Each voter misses some of the leader
 round, or a repeated candidate gets answers to its earlier attempt.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import clock_jumps

@@ -5,8 +5,6 @@ clients, paused, or delayed, and peers restart when they may forget a lease. Wit
 jump ahead to force an election. With leases, clocks stay within the drift bound, and some run at its limit.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import asdict, replace
 
 from harness.paxos.strategies.elections import jump_past_timeout

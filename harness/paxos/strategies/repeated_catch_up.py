@@ -5,8 +5,6 @@ must not undo what it has learned since. Often the agent that was never away the
 up from the others.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample

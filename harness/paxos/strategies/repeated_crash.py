@@ -5,8 +5,6 @@ be undone. The same holds after installing a snapshot, until the checkpoint is d
 while syncs are slow, starting at any append or sync, or just after an install. Snapshots are frequent.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, weighted

@@ -9,8 +9,6 @@ Or the leader's own clock jumps: it steps down and leads again at once, in a hig
 are still on their way.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import jump_past_timeout, reelect_leader

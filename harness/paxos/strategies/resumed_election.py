@@ -4,8 +4,6 @@ votes in the same slots, so those pages are stale.
 The scenario needs separate roles, because only then does a leader propose chosen values again.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first

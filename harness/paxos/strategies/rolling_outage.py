@@ -4,8 +4,6 @@ No agent sees everything: when one returns the next one leaves, and old answers 
 that was away least fails permanently. Some plans have few snapshots, so that values are passed on; others have many.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample

@@ -5,8 +5,6 @@ clocks of two proposers jump at once, and the Prepares of the higher id are dela
 voter, the second's reaches others, and a third leader finds both.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import clock_jumps

@@ -6,8 +6,6 @@ leaders lose messages on some links, or their messages arrive too late; and ofte
 its links recover.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import jump_past_timeout

@@ -4,8 +4,6 @@ Without costs, no agent is ever busy enough to lose its leadership, and no phase
 moderate sizes; this strategy on its own also uses large ones. The faults are those of the base plan.
 """
 
-from __future__ import annotations
-
 import math
 
 from msgspec.structs import replace

@@ -5,8 +5,6 @@ cluster after the heal, even if only a bare majority is healed. Such plans can b
 events.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample

@@ -4,8 +4,6 @@ Snapshots are frequent and pages small, so catching up takes many messages. Thes
 sender changes or crashes; and the agent loses power just after installing its new state.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice

@@ -7,8 +7,6 @@ A process that is blocked on the disk dies only when its request is answered, so
     wipe, damage  the same with ``wipe()`` or ``corrupt(…)``; the mount stays
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import time

@@ -3,8 +3,6 @@
 As fsync(2) promises, every description that was open when writeback failed gets the error once.
 """
 
-from __future__ import annotations
-
 from harness.backends.boxes.disk.volume import Inode
 
 

@@ -3,8 +3,6 @@
 The caller must be root or in its own user and mount namespace. The mount disappears with the namespace.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 If the disk server is killed before the export, the files remain under their inode numbers.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from pathlib import Path

@@ -4,8 +4,6 @@ A request is a ``REQUEST`` header and a body; an answer is an ``ANSWER`` header 
 order. The docstring of each layout lists its fields.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum, IntFlag
 from struct import Struct
 

@@ -3,8 +3,6 @@
 The kernel holds a reference to each open file, so an unlinked file lives until that reference is released.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -11,8 +11,6 @@ Rules
 * The server exits when the control socket closes. The kernel then fails all pending requests, so that no process hangs.
 """
 
-from __future__ import annotations
-
 import errno
 import gc
 import os

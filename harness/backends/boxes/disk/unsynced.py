@@ -12,8 +12,6 @@ Until a sync, a kernel may write any page to the disk at any moment, or none. So
 A disk writes sectors whole: an overwritten sector is old or new (a file that grew may end at any byte).
 """
 
-from __future__ import annotations
-
 import os
 
 from nemesis.draws import Draw, below

@@ -1,7 +1,5 @@
 """System calls. ``table.py`` classifies them, and each other module models one family."""
 
-from __future__ import annotations
-
 from harness.backends.virtual import seccomp
 from harness.backends.virtual.calls import (
     aio,

@@ -5,8 +5,6 @@ in flight. A completed write is durable only with O_DSYNC or RWF_DSYNC, or after
 are executed within ``io_submit``. Their sync, if they have one, completes later.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

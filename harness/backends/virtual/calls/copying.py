@@ -1,7 +1,5 @@
 """Calls that copy between descriptors inside the kernel. The tracer copies instead if the target is simulated."""
 
-from __future__ import annotations
-
 import errno
 import os
 import select

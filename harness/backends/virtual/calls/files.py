@@ -1,7 +1,5 @@
 """System calls that sync, resize, map and stat files. Real times and the kernel's varying numbers are hidden from programs."""
 
-from __future__ import annotations
-
 import mmap
 import os
 import stat

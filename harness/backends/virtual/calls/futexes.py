@@ -4,8 +4,6 @@ Futexes that processes can share are told apart only by their offset in the page
 waiters at that offset are woken, also by a requeue. Programs must expect such spurious wake-ups.
 """
 
-from __future__ import annotations
-
 import errno
 import operator
 from collections.abc import Callable

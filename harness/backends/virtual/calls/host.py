@@ -1,7 +1,5 @@
 """Calls that ask about the machine, or for random bytes. Every node is the same kind of machine."""
 
-from __future__ import annotations
-
 import errno
 import struct
 

@@ -1,7 +1,5 @@
 """Reading, writing and closing descriptors of any kind. Each kind implements these calls in ``descriptors.py``."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

@@ -1,7 +1,5 @@
 """Calls that create, rename and remove files. The kernel executes them; those on the node's disk also update the disk model."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """epoll, poll and select. The tracer holds the thread until the kernel's own call would return at once."""
 
-from __future__ import annotations
-
 import errno
 import select
 import struct

@@ -1,7 +1,5 @@
 """Exit, exec, waiting for children, scheduling, and blocking calls that are simply retried in the kernel."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -1,7 +1,5 @@
 """Calls that virtual time cannot simulate. They fail, and are recorded to explain it if the program then exits."""
 
-from __future__ import annotations
-
 import errno
 
 from harness.backends.virtual.tracee import Thread

@@ -1,7 +1,5 @@
 """Signals. The kernel queues and delivers them; the tracer wakes the thread that should receive one."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -1,7 +1,5 @@
 """The socket calls. Internet sockets are simulated (``tcp.py``, ``udp.py``); Unix and netlink sockets are real."""
 
-from __future__ import annotations
-
 import errno
 import select
 import socket

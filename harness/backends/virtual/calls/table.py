@@ -1,7 +1,5 @@
 """The classification of every system call: passed, absent, modelled or refused."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TypeVar
 

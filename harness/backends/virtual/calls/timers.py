@@ -1,7 +1,5 @@
 """Clocks, sleeping, and timers: alarm, setitimer, timer_create and timerfd."""
 
-from __future__ import annotations
-
 import errno
 import signal
 import struct

@@ -16,8 +16,6 @@ answer was recorded: then any answer is right. For instance a counter::
 ``sequential.Model`` documents the optional attributes and methods.
 """
 
-from __future__ import annotations
-
 from harness.checkers.linearizability.containers import AppendList, Counter, FifoQueue, Mutex, SetModel, UnorderedQueue
 from harness.checkers.linearizability.models.bank import Bank, CurrentBank, SolventBank
 from harness.checkers.linearizability.models.echo import Echo

@@ -1,7 +1,5 @@
 """Bank accounts: transfers move money, and every read of all balances must show the same total."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value

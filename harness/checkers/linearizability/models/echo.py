@@ -1,7 +1,5 @@
 """Echo: each reply must equal its request."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, History, show_value

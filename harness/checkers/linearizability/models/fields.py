@@ -1,7 +1,5 @@
 """Look up fields in a frozen map: ``{:client "a", :fence 5}`` is ``((":client", "a"), (":fence", 5))``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN

@@ -1,7 +1,5 @@
 """The base class of models that are not sequential objects. Each checks its own invariants, in linear time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.linearizability.history import History, Op

@@ -1,7 +1,5 @@
 """Leader election: each term has at most one leader."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value

@@ -1,7 +1,5 @@
 """Locks that only their holder may release: plain, reentrant, and with fencing tokens."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.linearizability.history import Op, show_value

@@ -10,8 +10,6 @@ Rules
 * *send-order*: a send that began after another had returned got a lower offset.
 """
 
-from __future__ import annotations
-
 import bisect
 import itertools
 from collections.abc import Iterator

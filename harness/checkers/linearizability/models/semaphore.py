@@ -1,7 +1,5 @@
 """A semaphore: clients acquire and release permits."""
 
-from __future__ import annotations
-
 import heapq
 from bisect import bisect_left
 from typing import Any

@@ -1,7 +1,5 @@
 """An eventually consistent counter: reads may be stale, but the final reads must return the sum of all changes."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from typing import Any
 

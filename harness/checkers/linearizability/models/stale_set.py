@@ -4,8 +4,6 @@ An element is *known* once its add, or a read that contains it, has returned. It
 is *lost* if no read that could have come after such a read contains it.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, show_value

@@ -1,7 +1,5 @@
 """Unique ids: no id may be generated twice."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value

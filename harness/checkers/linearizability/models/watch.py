@@ -6,8 +6,6 @@ A watcher returns the list of values, or of ``[revision value]``, that it saw. F
 * a write that began after another had returned is seen after it, and none between two others is skipped.
 """
 
-from __future__ import annotations
-
 import bisect
 from collections import Counter
 from itertools import accumulate, pairwise

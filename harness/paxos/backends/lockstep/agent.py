@@ -1,7 +1,5 @@
 """The agent's side of lockstep: a process that runs one incarnation of a node on real files, one request at a time."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -3,8 +3,6 @@
 An agent that reaches a watched event reports it and waits. The simulator then lets it continue, or kills it there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The main function of an agent's process, which the launcher forks."""
 
-from __future__ import annotations
-
 import gc
 from pathlib import Path
 

@@ -6,8 +6,6 @@
 * An agent that stopped by itself stays down until it is restarted, and its exit is noted in the record.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import queue

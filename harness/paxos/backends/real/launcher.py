@@ -3,8 +3,6 @@
 If the harness dies, even by SIGKILL, the kernel kills the launcher and then all its children.
 """
 
-from __future__ import annotations
-
 import gc
 import mmap
 import os

@@ -4,8 +4,6 @@ The harness gets its connection to the switchboard as a descriptor with ``Starte
 their reports, pass through the switchboard as frames from and to ``CONTROL_ADDRESS``: lists that begin with a word.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec

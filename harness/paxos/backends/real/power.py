@@ -7,8 +7,6 @@ The bytes follow the model of boxes and virtual time (``unsynced.py``). Name cha
 an undone truncation, and the loss of bytes that the port wrongly believes to be synced.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from harness.backends.boxes.disk.unsynced import Change, cut

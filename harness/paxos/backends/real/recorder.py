@@ -1,7 +1,5 @@
 """Records an agent's complete decided log and its bounded trace. Rows are buffered until the host calls ``flush``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -11,8 +11,6 @@ Rules
 The harness sends commands to ``SWITCHBOARD_ADDRESS`` as ``[word, number, …]``, and gets ``["answer", number, result]``.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import time

@@ -1,7 +1,5 @@
 """The clients in virtual time: the load, and the operators that request membership changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

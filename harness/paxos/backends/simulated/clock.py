@@ -4,8 +4,6 @@ Injects: an offset, a jump, another rate. Only a negative jump sets the clock ba
 leap seconds.
 """
 
-from __future__ import annotations
-
 
 class SimulatedClock:
     """Converts the run's time to what the agent's clock shows, and its deadlines back. Integer nanoseconds."""

@@ -3,8 +3,6 @@
 The agents are the same code as on real processes, and nothing here knows what a ballot is.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The simulator's nemesis: it schedules the plan's faults and injects them into the simulated cluster."""
 
-from __future__ import annotations
-
 import math
 from random import Random
 from typing import Any

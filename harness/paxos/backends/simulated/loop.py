@@ -1,7 +1,5 @@
 """The simulator's event loop. Events run in order of (time, sequence number)."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from heapq import heappop, heappush

@@ -8,8 +8,6 @@ a fault, a limit on the messages on their way.
 There is one random stream for each directed link, so that removing a fault leaves the other links as they were.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from heapq import heappush
 from math import floor

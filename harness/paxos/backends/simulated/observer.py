@@ -3,8 +3,6 @@
 The digest covers every delivery and every protocol step, so it shows whether two runs were identical.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -5,8 +5,6 @@ snapshot is never longer than that. The real network refuses only messages that 
 page with one value too many.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from paxos_impl.messages import Learn, Promise, SnapshotPage

@@ -6,8 +6,6 @@ handled after it as one batch. Does not inject: partial execution of Python code
 without a power cut.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from random import Random

@@ -6,8 +6,6 @@ A message may leave long after it was created, because of a sync or a pause. Tim
 the agent's clock is wrong (``SimulatedProcess.hold``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence, Set
 from typing import Any
 

@@ -5,8 +5,6 @@ A run has these phases: load and faults for ``duration_ns``; the heal, until del
 ``settle_ns`` (liveness); operations in flight end; a power cut of all agents, if the plan has one; the learners converge.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 from collections.abc import Callable, Iterator

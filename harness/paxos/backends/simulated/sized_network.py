@@ -3,8 +3,6 @@
 Each direction is a separate link, and all clients share one. Everything else is as in ``network.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

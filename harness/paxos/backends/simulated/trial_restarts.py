@@ -6,8 +6,6 @@ sent or recorded, and none of its random numbers are used. If the agent would la
 ``would_forget`` fires, and the checks see a real restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any
