@@ -14,7 +14,7 @@ class Pyraft(System):
     name = "pyraft"
     about = "Raft in Python with a part of the protocol of Redis"
     isolated = True
-    missing = "pip install pyraft"
+    missing = "pip install --no-deps pyraft"
     packages = ("pyraft",)
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
