@@ -115,6 +115,11 @@ class Options(msgspec.Struct, frozen=True):
     "--again", is_flag=True, help="With --systems and --ids: discard the recorded results of these bugs first."
 )
 @click.option(
+    "--no-shrink",
+    is_flag=True,
+    help="With --systems: do not shrink the failing plans, which takes minutes each in real time. A later call can do it.",
+)
+@click.option(
     "--power", is_flag=True, help="Compare the default strategy with a Jepsen-style nemesis (statistical power)."
 )
 @click.option("--confirm", is_flag=True, help="Shrink each failing plan, and run it in lockstep and in real time.")
@@ -148,7 +153,7 @@ def command(**given: Any) -> int:
 
     if given.pop("systems"):
         return _systems(**given)
-    only_with("--systems", False, "time_limit", "again")
+    only_with("--systems", False, "time_limit", "again", "no_shrink")
     options = Options(**{name: given[name] for name in Options.__struct_fields__})
     options.check()
     progress = None if options.as_json else ProgressPrinter(options.mutants)
@@ -172,18 +177,20 @@ def _systems(
 ) -> int:
     from harness.commands.matrix_systems import matrix_systems
 
-    if refused := asked_for(*others.keys() - {"jobs", "time_limit", "again"}):
+    if refused := asked_for(*others.keys() - {"jobs", "time_limit", "again", "no_shrink"}):
         raise click.UsageError(
             f"{', '.join(refused)} cannot be combined with --systems, because each known bug has its own settings"
         )
-    if as_gate and (refused := asked_for("trials", "state", "write", "time_limit", "again")):
+    if as_gate and (refused := asked_for("trials", "state", "write", "time_limit", "again", "no_shrink")):
         raise click.UsageError(
             f"{', '.join(refused)} cannot be combined with --systems --gate, which writes no results"
         )
     only_with("--ids", ids is not None, "again")
     jobs, file = others["jobs"] if asked_for("jobs") else 1, state if asked_for("state") else None
     seconds = (others["time_limit"] or math.inf) / 1e9
-    return matrix_systems(ids, trials, file, as_gate, write, as_json, jobs, seconds, others["again"])
+    return matrix_systems(
+        ids, trials, file, as_gate, write, as_json, jobs, seconds, others["again"], shrink=not others["no_shrink"]
+    )
 
 
 def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> int:

@@ -33,6 +33,7 @@ def matrix_systems(
     jobs: int = 1,
     seconds: float = math.inf,
     again: bool = False,
+    shrink: bool = True,
 ) -> int:
     """Run the command with these options, and return its exit code. Without ``state``, it uses the project's own record."""
     rows, file, progress = _chosen(ids), state or STATE, progress_printer(quiet=as_json)
@@ -45,7 +46,7 @@ def matrix_systems(
                 installed_version(row)  # keep the results of a row that cannot be measured here
             forget(file, rows)
         recorded = State(read_rows(), read_lines(file))
-        outcome = measure(rows, recorded, file, trials or TRIALS, progress, jobs, seconds)
+        outcome = measure(rows, recorded, file, trials or TRIALS, progress, jobs, seconds, shrink)
         if write:
             DOCUMENT.parent.mkdir(parents=True, exist_ok=True)
             DOCUMENT.write_text(document(read_rows(), recorded), encoding="utf-8")

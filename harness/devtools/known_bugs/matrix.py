@@ -39,7 +39,7 @@ class Outcome(msgspec.Struct, frozen=True):
     ran: int
     """The number of completed trials."""
     skipped: dict[str, str]
-    """Row id -> what is not installed."""
+    """Row id -> what is not installed, or why the system did not start."""
     alarms: tuple[Trial, ...]
     """Failures of controls."""
     not_found: tuple[str, ...] = ()
@@ -58,7 +58,14 @@ class Outcome(msgspec.Struct, frozen=True):
 
 
 def measure(
-    rows: Sequence[Row], state: State, file: Path, trials: int, tell: Tell, jobs: int = 1, seconds: float = math.inf
+    rows: Sequence[Row],
+    state: State,
+    file: Path,
+    trials: int,
+    tell: Tell,
+    jobs: int = 1,
+    seconds: float = math.inf,
+    shrink: bool = True,
 ) -> Outcome:
     """Run trials until each row has ``trials`` of them, and add them to ``state`` and ``file``.
 
@@ -70,7 +77,9 @@ def measure(
     interrupted = out_of_time = False
     with tempfile.TemporaryDirectory(prefix="torture-real-bugs-") as store:
         runnable = [row for row in rows if row.id in versions]
-        work = _Measurement(runnable, versions, state, file, Path(store), tell, jobs, time.monotonic() + seconds)
+        work = _Measurement(
+            runnable, versions, state, file, Path(store), tell, jobs, time.monotonic() + seconds, shrink
+        )
         try:
             with Pool[Row](partial(local_executor, jobs, worker_bytes=None)) as pool:
                 for calls in (work.trials(trials), work.shrinks()):
@@ -80,6 +89,8 @@ def measure(
                             work.save(row, result())
                         except OutOfTime:
                             out_of_time = True
+                        except UserError as error:  # a system that does not start must not cost the other rows
+                            skipped[row.id] = str(error)
         except WorkerDied as error:
             raise HarnessFault(f"the process of a run died: {error}; try fewer --jobs") from error
         except KeyboardInterrupt:
@@ -100,6 +111,7 @@ class _Measurement:
     tell: Tell
     jobs: int
     deadline: float
+    shrink: bool
     ran: int = 0
     failing_runs: dict[str, Path] = field(default_factory=dict)
     """Row id -> a run that reproduces it."""
@@ -120,6 +132,8 @@ class _Measurement:
             yield from self.shrinks()
 
     def shrinks(self) -> Iterator[Call]:
+        if not self.shrink:
+            return
         for row in self.rows:
             seeds = [trial.seed for trial in self.state.trials[row.id] if trial.found_s is not None]
             if seeds and row.kind != "control" and row.id not in self.shrunk | set(self.state.smallest):
@@ -128,7 +142,7 @@ class _Measurement:
                 yield row, shrink, _silent if self.jobs > 1 else partial(self._shrink_progress, row)
 
     def save(self, row: Row, result: tuple[Trial, Path] | Smallest | None) -> None:
-        """Record the result, and keep the first run that reproduces the row."""
+        """Record the result. Keep the first run that reproduces the row, and every run that failed in another way."""
         if result is None:
             self.not_repeated.add(row.id)
             return
@@ -139,7 +153,7 @@ class _Measurement:
         self.ran += 1
         self._record(trial)
         self.tell(describe(row, trial))
-        if alarms_of(row, [trial]):
+        if trial.verdict != "PASS" and (row.kind == "control" or trial.found_s is None):
             kept = shutil.move(run, tempfile.mkdtemp(prefix="torture-alarm-"))
             self.tell(f"  {row.id}: the run is kept in {kept}")
         elif trial.found_s is None or row.id in self.failing_runs:

@@ -26,7 +26,7 @@ torture matrix --systems --write --trials 1 --for 30m     # the rows without a r
 torture matrix --systems --write --ids ID --again         # replace the results of one row
 ```
 
-* A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to three runs in real time.
+* A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to ten runs in real time.
 * *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
 * *Needs* describes the shrunk plan: no fault, one fault, or a schedule (several faults, or one at a particular event).

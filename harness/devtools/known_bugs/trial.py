@@ -31,8 +31,9 @@ from harness.systems.find import load, must_have_packages, named
 from nemesis.plan import load_plan
 from reports.wording import count
 
-REAL_TIME_RUNS = 3
-"""The maximum number of runs in a real-time trial of a bug."""
+REAL_TIME_RUNS = 10
+"""The maximum number of runs in a real-time trial of a bug. Only one in three generated runs can lose the files of a node's
+first start, which several bugs need, so a trial must have room for more than one such run."""
 BUDGET, BUDGET_S = 40, 2400
 """The limits of a shrink in real time: runs, and seconds of load."""
 TRIES = 3

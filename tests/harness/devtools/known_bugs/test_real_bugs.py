@@ -48,6 +48,11 @@ def test_row_has_a_supported_workload_and_a_source(row: Row) -> None:
     assert row.seen or row.kind == "control"
 
 
+def test_first_trial_in_real_time_tests_the_first_boot_more_than_once() -> None:
+    plans = [trials.plan_for(BUG.asked(seed)) for seed in range(1, trials.REAL_TIME_RUNS + 1)]
+    assert sum(not plan.durable_first_boot for plan in plans) >= 2
+
+
 def test_ids_are_unique_and_rows_name_no_faults() -> None:
     rows = read_rows()
     assert len({row.id for row in rows}) == len(rows)
@@ -61,7 +66,7 @@ def results(monkeypatch: pytest.MonkeyPatch) -> dict[str, list[Any]]:
 
     def run_trial(row: Row, seed: int, version: str, store: Path, deadline: float = 0) -> tuple[Trial, Path]:
         found = answers[row.id].pop(0) if len(answers[row.id]) > 1 else answers[row.id][0]
-        if found in (KeyboardInterrupt, OutOfTime):
+        if found in (KeyboardInterrupt, OutOfTime, UserError):
             raise found
         run = store / f"{row.id}-{seed}"
         run.mkdir()
@@ -88,6 +93,14 @@ def test_interrupted_measurement_resumes(results: dict[str, list[Any]], tmp_path
     assert [type(line).__name__ for line in read_lines(file)] == ["Trial", "Trial", "Smallest", "Trial"]
     assert measure(file).ran == 1
     assert measure(file).ran == 0
+
+
+def test_skipped_shrink_is_done_by_a_later_call(results: dict[str, list[Any]], tmp_path: Path) -> None:
+    file = tmp_path / "state.jsonl"
+    matrix.measure([BUG], State([BUG], []), file, 1, lambda text: None, shrink=False)
+    assert [type(line) for line in read_lines(file)] == [Trial]
+    matrix.measure([BUG], State([BUG], read_lines(file)), file, 1, lambda text: None)
+    assert [type(line) for line in read_lines(file)] == [Trial, Smallest]
 
 
 def found_apart(row: Row, seed: int, version: str, store: Path, deadline: float = 0) -> tuple[Trial, Path]:
@@ -118,6 +131,18 @@ def test_failing_control_exits_with_1_and_its_run_is_kept(results, tmp_path, mon
     results["control"] = [None, 2.0]
     assert measure(tmp_path / "state.jsonl").exit_code == 1
     assert [run.name for run in tmp_path.glob("torture-*/*")] == ["control-2"]
+
+
+@pytest.mark.parametrize(("verdict", "kept"), [("PASS", 0), ("FAIL", 1), ("INCONCLUSIVE", 1), ("ERROR", 1)])
+def test_run_that_misses_the_bug_is_kept_unless_it_passed(verdict, kept, results, tmp_path, monkeypatch):
+    def run_trial(row, seed, version, store, deadline):
+        (store / "run").mkdir()
+        return trial(row, verdict=verdict), store / "run"
+
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    monkeypatch.setattr(matrix, "run_trial", run_trial)
+    matrix.measure([BUG], State([BUG], []), tmp_path / "state.jsonl", 1, lambda text: None)
+    assert len(list(tmp_path.glob("torture-*/run"))) == kept
 
 
 def test_gate_fails_if_a_bug_is_missed_or_a_control_fails(results: dict[str, list[Any]]) -> None:
@@ -176,6 +201,12 @@ def test_missing_system_is_skipped_with_a_reason(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(matrix, "installed_version", missing)
     outcome = matrix.gate([BUG], lambda text: None)
     assert (outcome.exit_code, outcome.skipped) == (3, {"bug": "apt install it"})
+
+
+def test_system_that_does_not_start_is_skipped_and_the_others_are_measured(results, tmp_path):
+    results["bug"] = [UserError]
+    outcome = measure(tmp_path / "state.jsonl", 1)
+    assert (list(outcome.skipped), outcome.ran) == (["bug"], 1)
 
 
 def test_changed_row_is_measured_again(tmp_path: Path) -> None:
