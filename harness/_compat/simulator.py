@@ -31,9 +31,25 @@ class FaultyCluster(SimulatedNemesis):
 OperatedCluster = FaultyCluster
 
 
+def _forward(name: str) -> Any:
+    return lambda self, *args, **kwargs: getattr(SimulatedNemesis, name)(self.nemesis, *args, **kwargs)
+
+
+_FAULT_METHODS = {
+    name: _forward(name) for name, one in vars(SimulatedNemesis).items() if callable(one) and name[0] != "_"
+}
+
+
 class SimulatedWorld(Simulation):
+    """The nemesis calls a subclass's overrides of the fault methods."""
+
+    vars().update(_FAULT_METHODS)
+
     def __init__(self, plan: Plan, **options: Any) -> None:
         super().__init__(plan, make_process=self.make_process, **options)
+        for name, method in _FAULT_METHODS.items():
+            if getattr(type(self), name) is not method:
+                setattr(self.nemesis, name, getattr(self, name))
 
     def make_process(self, spec: Any, config: Any, parts: Any) -> SimulatedProcess:
         return SimulatedProcess(spec, config, parts, self.plan.seed, self.make_trace)

@@ -55,3 +55,20 @@ def test_a_mixin_can_override_the_old_method(base):
         pass
 
     assert Mixed().run() == ["mixin", "base"]
+
+
+def test_a_subclass_of_the_released_simulator_can_override_a_fault():
+    from harness.worlds.simulated.world import SimulatedWorld
+
+    from nemesis.faults import Fault
+    from nemesis.plan import SECOND, Plan
+
+    killed = []
+
+    class Watching(SimulatedWorld):
+        def kill(self, agents):
+            killed.append(super().kill(agents))
+            return killed[-1]
+
+    Watching(Plan(duration_ns=SECOND // 4, faults=(Fault("kill", "one", at_ns=SECOND // 10),))).run()
+    assert len(killed) == 1 and killed[0]
