@@ -226,7 +226,8 @@ class Episode:
     def burst(self, length_ns: int, **when: Any) -> None:
         """Every node gets reads and writes, so that a short window holds some although the usual load is light. A fresh
         client takes over whenever the earlier ones are blocked."""
-        self.add("surge", "all", length_ns, params={"clients": 8, "per_second": 30, "reads": 0.5}, **when)
+        rate = max(30, 20 * SECOND // self.beat_ns)  # a fast system has short windows
+        self.add("surge", "all", length_ns, params={"clients": 12, "per_second": rate, "reads": 0.5}, **when)
 
     def link(self, kind: str, source: str, target: str, length_ns: int, at_ns: int = 0, **params: Parameter) -> None:
         """A fault on the messages from one node to another, or with ``way="both"`` between them."""

@@ -44,10 +44,10 @@ def election(episode: Episode) -> None:
             episode.take_away(LEADER, episode.unit_ns)
         episode.patience_ns = 3 * episode.unit_ns // 2
         return
-    kind, linger_ns = episode.kind(*OUTAGES), episode.beats(0.15, 1.2)
+    kind, linger_ns = episode.kind(*OUTAGES), episode.beats(0.25, 1.2)
     if episode.chance(0.2) and episode.has("pause"):  # it wakes with stale timers and waiting requests, still cut off
-        episode.replace(LEADER, linger_ns // 2, "pause")
-        kind, linger_ns = episode.kind("partition"), linger_ns // 2 + episode.beats(0.3, 0.8)
+        episode.replace(LEADER, linger_ns, "pause")
+        kind, linger_ns = episode.kind("partition"), linger_ns + episode.beats(0.2, 0.5)
     episode.replace(LEADER, linger_ns, kind)
     if episode.chance(0.3):
         episode.pile_up(LEADER, early=kind != "partition" or episode.chance(0.4))
@@ -191,7 +191,7 @@ STIMULI = {
     STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
     QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
     SURGE: Stimulus(surge, 2.2, ("surge",), nodes=1, alone=0.02),
-    ELECTION: Stimulus(election, 3.5, OUTAGES, alone=0.2),
+    ELECTION: Stimulus(election, 4.5, OUTAGES, alone=0.2),
     CHURN: Stimulus(leader_churn, 3.6, OUTAGES, alone=0.8, takes_minority=True),
     "congestion": Stimulus(congestion, 3.0, ("delay",), alone=0.6, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
