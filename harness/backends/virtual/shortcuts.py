@@ -13,6 +13,7 @@ import ctypes
 import mmap
 import os
 import struct
+from functools import cache
 from pathlib import Path
 
 from harness.backends.virtual.calls import HANDLERS
@@ -93,18 +94,26 @@ def complete_deferred(thread: Thread) -> int:
     return count
 
 
-def use_in_this_process() -> None:
-    """Redirect the calls of Python's socket module, by changing the addresses that the dynamic linker has stored for it."""
-    libc.mmap(*map(ctypes.c_long, MAP_TABLE))
-    os.register_at_fork(after_in_child=lambda: ctypes.memset(SHORTCUTS, 0, DESCRIPTORS))
-    module = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe"))
+@cache
+def socket_module_patches() -> list[tuple[int, bytes]]:
+    """Addresses and contents that redirect Python's socket module, by replacing what the dynamic linker has stored for it.
+
+    The launcher calls this first. A client's own memory map differs between runs, and reading it would move the client's heap.
+    """
+    module, patches = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe")), []
     regions = (line.split(maxsplit=5) for line in Path("/proc/self/maps").read_text().splitlines())
     spans = [region[0].split("-") for region in regions if region[-1] == module and region[1] in ("r--p", "rw-p")]
     data = {int(start, 16): ctypes.string_at(int(start, 16), int(end, 16) - int(start, 16)) for start, end in spans}
+    for name in LIBC_FUNCTIONS:
+        original = struct.pack("Q", ctypes.cast(getattr(libc, name), ctypes.c_void_p).value)
+        places = [start + content.index(original) for start, content in data.items() if original in content]
+        patches += [(ADDRESSES[f"libc_{name}"], original), *((at, struct.pack("Q", ADDRESSES[name])) for at in places)]
+    return patches
+
+
+def use_in_this_process() -> None:
+    libc.mmap(*map(ctypes.c_long, MAP_TABLE))
+    os.register_at_fork(after_in_child=lambda: ctypes.memset(SHORTCUTS, 0, DESCRIPTORS))
     with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
-        for name in LIBC_FUNCTIONS:
-            original = struct.pack("Q", ctypes.cast(getattr(libc, name), ctypes.c_void_p).value)
-            os.pwrite(memory.fileno(), original, ADDRESSES[f"libc_{name}"])
-            for start, content in data.items():
-                if original in content:
-                    os.pwrite(memory.fileno(), struct.pack("Q", ADDRESSES[name]), start + content.index(original))
+        for address, content in socket_module_patches():
+            os.pwrite(memory.fileno(), content, address)

@@ -53,6 +53,7 @@ itself, and stopping it would make the run depend on real time."""
 EXAMINED_PER_S = 4000
 """The length of the loops that are looked for, in instructions for each second that the thread has computed."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
+_MPROTECT = x86_64.NUMBERS["mprotect"]
 CANNOT_RUN = 127
 OPEN_FILES, MOST_OPEN_FILES = 16_384, 65_536
 """The soft and the hard limit. Some programs call close for every possible descriptor."""
@@ -318,6 +319,12 @@ class Supervisor:
                 continue
 
             thread.notification, number, a, b, c, d, e, f = unpack(received)
+            if (
+                number == _MPROTECT
+            ):  # allocators call it at moments that may differ in a replay, so it must change nothing
+                process.handlers[number](thread, a, b, c)
+                result, same_slice = None, True
+                continue
             if words[DEFERRED_BYTES]:
                 logged += complete_deferred(thread)
             thread.number, thread.spins = number, 0

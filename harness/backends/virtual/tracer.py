@@ -26,6 +26,7 @@ from harness.backends.boxes.namespaces import die_with_parent, set_process_name,
 from harness.backends.virtual.client_starter import ClientStarter
 from harness.backends.virtual.limits import LimitExceeded
 from harness.backends.virtual.messages import Binary, Descriptor, Failure, Points, Reply, Setup
+from harness.backends.virtual.shortcuts import socket_module_patches
 from harness.backends.virtual.simulation import Simulation
 from harness.backends.virtual.watchdog import Unsupported
 
@@ -46,6 +47,7 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
     ]
     if any(cache.exists() and began_s - 0.05 <= cache.stat().st_mtime <= time.time() for cache in caches):
         os.execv(sys.executable, sys.orig_argv)  # compiling a module leaves another heap than loading its bytecode
+    socket_module_patches()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     gc.collect()
     gc.freeze()
