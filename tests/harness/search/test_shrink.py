@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 from harness.errors import UserError
-from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
-from harness.paxos.shrinking import SimulatorTactics, _Observed, _trigger_candidates
+from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
+from harness.paxos.shrinking import SimulatorTactics, _trigger_candidates
 from harness.search.runner import Attempt
 from harness.search.shrink import ShrinkResult, shrink
 from harness.search.shrunk import regression_test, write_shrunk
@@ -104,14 +104,14 @@ def test_a_candidate_that_does_not_run_to_its_end_is_not_accepted(
     monkeypatch: pytest.MonkeyPatch, ends: BaseException
 ) -> None:
     plan = plan_of(*FORGETS[5:], mutant="A02", final_power_cut=False)
-    run = _Observed.run
+    run = Simulation.run
 
-    def unlucky(self: _Observed) -> SimulatedRun:
+    def unlucky(self: Simulation) -> SimulatedRun:
         if len(self.plan.faults) < 2:
             raise ends
         return run(self)
 
-    monkeypatch.setattr(_Observed, "run", unlucky)
+    monkeypatch.setattr(Simulation, "run", unlucky)
     assert shrink(plan).faults_after == 2
     with pytest.raises(UserError, match=r"^harness/(hang|raised): .* cannot be shrunk: `torture replay` repeats it"):
         shrink(plan_of(mutant="A02"))
