@@ -118,7 +118,7 @@ def _one_of(given: Given, name: str, choices: tuple[str, ...]) -> Any:
 
 
 def _load(given: Given) -> Workload | None:
-    """Return None if no option concerns the load."""
+    """Return the workload that the options describe, or None if they set no part of it."""
     fields = {name: given[name] for name in LOAD if name in given}
     if "workload" in given and "mix" in given:
         raise UserError("--workload and --mix both choose the clients' operations; leave one out")
@@ -163,7 +163,7 @@ def plant_of(mutant: str | None) -> Plant | None:
 
 
 def with_options(plan: Plan, given: Given, note: Callable[[str], None]) -> Plan:
-    """Plant the bug that the options name in a user's plan. Without one, warn if the file of the plan's own bug has changed."""
+    """Apply ``--mutant`` to a user's plan. Without it, warn if the source file of the plan's stored bug has changed."""
     refuse(given, ("settings",), "this option needs --system")
     allowed = ("plan", "faults", "mutant", *(("duration_ns", "seed") if given.get("plan") is None else ()))
     refuse(given, [name for name in given if name not in allowed], SET_BY_PLAN)

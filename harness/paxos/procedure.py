@@ -22,12 +22,12 @@ class PaxosProcedure:
         make_parts(plan)
 
     def start(self) -> None:
-        """Triggers count from the first start, so that a plan can hit the first election."""
+        """Watch for trigger events before the nodes start, so that a fault can hit the first election."""
         self._backend.watch(self._run.scheduler.watched_kinds)
         self._backend.start()
 
     def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
-        return kind != "load"  # time 0 of its reports is the first row of the record
+        return kind != "load"  # no load marker: reports measure time from the first recorded row
 
     def gives_up(self) -> bool:
         return False
@@ -68,5 +68,5 @@ class PaxosProcedure:
         )
 
     def stop(self) -> None:
-        """Always shut down cleanly, so that the nodes finish their record."""
+        """Always shut down cleanly, so that the nodes finish writing their events."""
         self._backend.stop_agents()

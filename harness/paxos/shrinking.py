@@ -1,6 +1,6 @@
 """Shrinking tactics for the Paxos simulator, which can also reduce the cluster and turn times into triggers.
 
-* With a planted bug, the correct code must pass every accepted plan. Otherwise the plan shows something else.
+* With a planted bug, the correct code must pass every accepted plan. Otherwise the failure is not due to that bug.
 * A candidate that hangs or cannot be run is rejected.
 
 Each link and fault has its own random stream. Even so, leaving out a fault changes everything after it, because another
@@ -28,18 +28,18 @@ from paxos_impl.parts import CORRECT
 TRIGGER_KINDS = ("leader", "prepare", "promised", "propose", "accepted", "chosen", "applied", "snapshot", "installed")
 """Events that are useful in a trigger, the most informative first."""
 TRIGGER_COUNT_MAX = 20
-"""A trigger such as "84th applied" says no more than a time."""
+"""A trigger such as "84th applied" explains no more than a timestamp does, so higher counts are not used."""
 MANY_FAULTS = 5
 SEEDS = 3
 """Seeds tried per candidate, for bugs that depend on timing."""
 LEAVE_OUT_REPLAYS = 30
 SEARCH_REPLAYS = 20
 PATIENT_REPLAYS = 150
-"""The budget for rare bugs, where leaving out faults did not help."""
+"""The replay budget of the random search for rare bugs, where leaving out faults did not help."""
 SEARCHED_FAULTS = 8
 """The random search picks from this many of the latest faults."""
 CANDIDATE_S = 5.0
-"""A candidate may take this much real time, plus ``CANDIDATE_TIMES`` the time of the first replay."""
+"""A candidate may take this much real time, plus ``CANDIDATE_TIMES`` multiplied by the duration of the first replay."""
 CANDIDATE_TIMES = 20
 
 
@@ -106,14 +106,14 @@ class SimulatorTactics:
         return (replace(plan, faults=faults, seed=plan.seed + step) for step in range(SEEDS if persist else 1))
 
     def random_candidate(self, best: Best, draw: Draw) -> Plan | None:
-        """Return a plan with a few of the latest faults soon after the start, or with all but a few faults."""
+        """Return a plan that keeps only a few of the latest faults, moved near the start, or one that drops a few faults."""
         latest = in_order(best)[-SEARCHED_FAULTS:]
         if len(latest) < 2:
             return None
         count = between(draw, 1, min(FEW_FAULTS, len(latest) - 1))
         if draw() < 0.4:
             return _without_some_faults(best, draw)
-        # Half of the time only the latest: the cause is usually close to the violation.
+        # Half of the time, keep the very last faults: the cause is usually close to the violation.
         return _moved_to_start(best, latest[-count:] if draw() < 0.5 else sorted(sample(draw, latest, count)), draw)
 
     def simplifications(self) -> Sequence[Moves]:
@@ -150,7 +150,7 @@ class SimulatorTactics:
 
 
 def _cut_after_violation(best: Best) -> Iterator[Move]:
-    """What comes after the violation cannot have caused it."""
+    """Yield plans that end at the violation, since what comes later cannot have caused it."""
     plan, last = best.plan, best.last
     if best.last.rule.startswith("liveness/"):
         quiet_ns = _faults_end_ns(best) + plan.timing.election_timeout_ns
@@ -278,7 +278,7 @@ def _triggers_to_times(best: Best) -> Iterator[Move]:
         begun = best.last.begun.get(index)
         if fault.trigger is None or begun is None or parse_trigger(fault.trigger).kind not in SIMULATOR_ONLY:
             continue
-        # Slightly later, or the fault would precede the sync after which the restart was tried.
+        # Add 1 ns, so that the fault follows the sync at which ``would_forget`` fired.
         target = f"agent:{','.join(begun.targets)}" if fault.target == "it" else fault.target
         timed = replace(fault, trigger=None, at_ns=begun.time_ns + 1, target=target)
         yield str(index), with_fault(best.plan, index, timed)

@@ -15,12 +15,12 @@ from nemesis.plan import Plan
 
 def write_simulated_run(plan: Plan, directory: Path) -> Results:
     """Run ``plan``, record it in the existing ``directory``, and check it. The simulator's ``rule`` and ``digest`` go into
-    env.json for replays, and violations that no row shows are noted in the record."""
+    env.json for replays, and violations that the checkers cannot find in the recorded rows are added as notes."""
     return _write(plan, simulate(plan, record=True), directory, {"world": "simulated", "backend": "simulator"})
 
 
 def write_lockstep_run(plan: Plan, directory: Path) -> Results:
-    """Like ``write_simulated_run``, on processes that the simulator steps."""
+    """Like ``write_simulated_run``, but on real processes under the simulator's control."""
     from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
     return _write(plan, run_in_lockstep(plan, record=True), directory, {"world": "lockstep", "backend": "lockstep"})

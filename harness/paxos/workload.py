@@ -2,8 +2,8 @@
 
 Every written value is unique and every delete has an identity, so each read identifies the write that it saw. Appends use
 their own keys, and move to a new list before one grows long, because a read returns the whole list. Without
-``lists_apart``, all functions share all keys and lists keep growing. Multi-key functions (``MULTI_KEY``) always use their own
-keys. A local read may be stale, but never older than what its client saw before.
+``lists_apart``, all kinds of operation share all keys and lists keep growing. Multi-key operations (``MULTI_KEY``) always use
+their own keys. A local read may be stale, but never older than what its client saw before.
 """
 
 from bisect import bisect_right
@@ -31,7 +31,7 @@ EXPECTS_NONE_SHARE = 0.1
 LONGEST_LIST = 256
 """The number of values that one generator appends to a list."""
 MOST_READ_BACK = 100_000
-"""More reads would not fit into the end of a run. Every write is still checked against the log."""
+"""The most keys to read back, since more would not fit into the end of a run. Every write is still checked against the log."""
 
 MIXES: dict[str, dict[str, float]] = {
     "register": {"read": 0.5, "write": 0.25, "cas": 0.25},
@@ -55,7 +55,7 @@ MULTI_KEY: dict[str, type[Workload]] = {
     "queue": ShortQueueing,
     "fifo-queue": ShortFirstInFirstOut,
 }
-"""Functions that use several keys at once, or update a key in a special way."""
+"""Operations (by their ``f``) that use several keys at once, or update a key in a special way."""
 
 
 class Intent(msgspec.Struct, frozen=True):
@@ -153,5 +153,5 @@ def _multi_key_intent(request: Request | None) -> Intent:
 
 
 def _list_key(number: int, generation: int) -> str:
-    """These keys differ from those of transactions, such as ``list0.1``."""
+    """Return a list's key. The format avoids collisions with the keys that transactions use, such as ``list0.1``."""
     return f"list{number}-{generation}" if generation else f"list{number}"

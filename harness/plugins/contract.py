@@ -1,7 +1,7 @@
 """The interface between generic code and one kind of system under test.
 
-Generic code never asks which system it has. It gets the plan's plug-in from ``registry.py``, and reads a capability or calls
-a method. Every plug-in is loaded at start-up, so its methods import what they need only when they are called.
+Generic code never branches on the kind of system. It gets the plan's plug-in from ``registry.py``, and reads a capability or
+calls a method. Every plug-in is loaded at start-up, so its methods import what they need only when they are called.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ class Plugin(ABC):
     deployments: tuple[str, ...]
     """The values of ``plan.cluster.deployment`` that its systems use."""
     chained_faults = False
-    """Faults can depend on how the run unfolds (``until``, ``from_ns``, ``storm``)."""
+    """Whether faults can depend on how the run unfolds (``until``, ``from_ns``, ``storm``)."""
     traces_protocol = False
-    """Nodes report each protocol step, and triggers wait for those instead of for system calls and log lines."""
+    """Whether nodes report each protocol step, so that triggers wait for steps instead of system calls and log lines."""
     has_simulator = False
-    """Deterministic runs happen in memory and start no programs."""
+    """Whether deterministic runs happen in memory and start no programs."""
     has_planted_bugs = False
     sends_malformed_requests = False
     history_model: str | None = None
@@ -68,7 +68,7 @@ class Plugin(ABC):
     # Running.
 
     def backends(self) -> Sequence[BackendEntry]:
-        """Return the backends that it adds to the generic ones, the default first."""
+        """Return the backends that this plug-in adds to the generic ones, the default first."""
         return ()
 
     @abstractmethod
@@ -91,7 +91,7 @@ class Plugin(ABC):
         return {}
 
     def excused_calls(self, case: Case) -> frozenset[int]:
-        """Return the indexes of the calls whose wrong results a fault explains."""
+        """Return the indexes of the calls whose wrong results are explained by an injected fault and so are not violations."""
         return frozenset()
 
     def coverage_points(self) -> dict[str, str]:

@@ -17,7 +17,7 @@ FOLDER = "assertions"
 VARIABLE = "ANTITHESIS_SDK_LOCAL_OUTPUT"
 KEY = "antithesis_assert"
 PARTS_MAX = 1000
-"""Boxes move a file aside at most this often. A program that opens it more often usually appends, so it is then shared."""
+"""How often a file is moved aside at most. After that all processes share one file: such a program usually appends."""
 SHARED = b'{"shared_by_processes": true}\n'
 """The first line of that shared file. If it is missing, the file was truncated."""
 

@@ -1,8 +1,8 @@
 """Availability: how well clients were served over time. The checker and all reports share this definition.
 
-The run is divided into windows of equal width. A window *counts* if an operation was waiting in it, and it begins before the
-last operation was due and before the final heal. It is *available* if an operation succeeded in it. An *outage* is a sequence
-of windows that count and are not available.
+The run is divided into windows of equal width. A window *counts* if an operation was pending in it, and it begins before both
+the scheduled start of the last operation and the final heal. It is *available* if an operation succeeded in it. An *outage* is
+a sequence of windows that count and are not available.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ def by_kind(
 ) -> dict[str, Availability]:
     """The availability of ``reads`` and of ``writes``, if there were any.
 
-    ``operations``: as for ``availability``, and whether it is a read. Under a light load the windows are wider, so that a
+    ``operations``: as for ``availability``, plus whether each is a read. Under a light load the windows are wider, so that a
     healthy system rarely has one without a success.
     """
     kinds: dict[str, list[tuple[int, int, bool]]] = {"reads": [], "writes": []}
@@ -108,7 +108,7 @@ def by_kind(
     width_ns = window_width_ns(span_ns)
 
     def measure(found: list[tuple[int, int, bool]]) -> Availability:
-        """An outage that outlasts the final heal counts to its end."""
+        """Count windows up to the first success after the final heal, so that a lasting outage is measured in full."""
         served_ns = (ended_ns for _, ended_ns, ok in found if ok and until_ns is not None and ended_ns >= until_ns)
         return availability(found, duration_ns, width_ns, min(served_ns, default=None))
 

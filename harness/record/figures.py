@@ -10,7 +10,7 @@ class Figures(msgspec.Struct, frozen=True, array_like=True):
 
     runs: int
     recovery_ns: int
-    """The sum of the recovery times of all faults that recovered."""
+    """The sum of the recovery times of all faults from which the system recovered. ``recovered`` is their number."""
     recovered: int
     never_recovered: int
     """Runs with a fault after which nothing succeeded."""
@@ -21,7 +21,7 @@ class Figures(msgspec.Struct, frozen=True, array_like=True):
     messages: int
     decisions: int
     wanted: int
-    """The operations that were due before the final heal, including those that the load shed."""
+    """The number of operations scheduled before the final heal, including those that the load generator dropped."""
     succeeded: int
 
 

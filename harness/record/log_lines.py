@@ -63,7 +63,7 @@ class LogFile:
         if marker not in self.text:
             return rows
         first = next((position for position, (_, text) in enumerate(rows) if text == marker), 0)
-        # Older runs stamped start-up lines from another origin: keep their spacing and end them at 0.
+        # Older runs stamped start-up lines with a different time origin: keep their spacing and end them at 0.
         shift = max(0.0, float(rows[first - 1][0])) if first else 0.0
         start_up = [(f"{float(stamp) - shift:.9f}", text) for stamp, text in rows[:first]]
         return start_up + [row for row in rows[first:] if row[1] != marker]
@@ -77,7 +77,7 @@ class LogFile:
         return [self._line(stamp, text) for stamp, text in self._rows]
 
     def search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
-        """The complete lines in which the pattern occurs. It may end with the line's newline."""
+        """The complete lines in which the pattern occurs. The pattern may match the line's trailing newline."""
         for stamp, text in self._rows:
             if (match := pattern.search(text)) and text[-1:] == "\n" and len(text) < LONGEST_LINE:
                 yield self._line(stamp, text), match

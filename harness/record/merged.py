@@ -14,7 +14,7 @@ FAULTS = "faults"
 
 class Event(msgspec.Struct, frozen=True):
     time_ns: int
-    """On the record's clock."""
+    """The timestamp as recorded (monotonic or virtual clock), not relative to the start of the run."""
     who: str
     """A node (``r0``), a client (``client 3``), or ``faults``."""
     what: str
@@ -53,7 +53,7 @@ def _fault_events(run: RecordedRun) -> Iterator[Event]:
 
 
 def load_began_ns(run: RecordedRun) -> int | None:
-    """Time 0 of the run, if it was noted."""
+    """The recorded timestamp at which the load began (time 0 of the run), or None if the record lacks it."""
     return next((int(row.evidence["began_ns"]) for row in run.faults() if (row.fault, row.kind) == (-1, "load")), None)
 
 

@@ -1,6 +1,7 @@
 """The contents of results.json, from which every report is rendered.
 
-Verdicts are ranked: FAIL outranks ERROR, then INCONCLUSIVE, then PASS.
+Verdicts are ranked: FAIL outranks ERROR, then INCONCLUSIVE, then PASS. The *record's clock* is the monotonic or virtual clock
+of the recorded rows. The *run's clock* is the same minus ``started_ns``.
 """
 
 from collections.abc import Iterable
@@ -52,7 +53,7 @@ class Violation(msgspec.Struct, frozen=True, omit_defaults=True):
     """The usual name of what went wrong, such as ``Lost write`` or ``Split brain``."""
     events: tuple[dict[str, Any], ...] = ()
     """What happened, in order: ``time_ns`` on the run's clock, ``kind`` (operation, log, exit, fault or leader), ``node`` and
-    ``text``. A fault has ``suspect`` if a rerun without it passed, or if the check cites it as evidence."""
+    ``text``. A fault is marked ``suspect`` if a rerun without it passed, or if the check cites it as evidence."""
 
 
 def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, int | None]:
@@ -76,11 +77,11 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     about: str = ""
     """One sentence: the property this checker verifies."""
     not_tested: bool = False
-    """Whether it is INCONCLUSIVE only because a kind of fault was unavailable. It then does not count for the verdict."""
+    """Whether the check is INCONCLUSIVE only because a kind of fault was unavailable. The run's verdict then ignores it."""
 
 
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
-    """The violation that a summary starts with: the first of some check, preferably one that names an anomaly."""
+    """The violation that a summary starts with: the first violation of a check, preferably one that names an anomaly."""
     firsts = (check.violations[0] for check in checks if check.violations)
     return min(firsts, key=lambda one: not one.anomaly, default=None)
 
@@ -102,7 +103,7 @@ class FaultResult(msgspec.Struct, frozen=True):
 
 
 class Results(msgspec.Struct, frozen=True):
-    """The results of a run. Times are ns since ``started_ns``, on the record's clock."""
+    """The results of a run. Times are in ns since ``started_ns``, unless stated otherwise."""
 
     schema_version: int
     name: str
@@ -112,14 +113,14 @@ class Results(msgspec.Struct, frozen=True):
     interrupted: bool
     seed: int
     world: str
-    """The backend's released name: simulated, lockstep, free (the built-in Paxos in real time) or boxed (a system in boxes)."""
+    """The backend's legacy name: simulated, lockstep, free (built-in Paxos in real time) or boxed (a black-box system)."""
     deployment: str
     mutant: str | None
     started_ns: int
     """The first instant of the run, on the record's clock. Subtract it to get times on the run's clock."""
     duration_ns: int
     healed_ns: int | None
-    """When the final heal was done."""
+    """When all faults had been healed at the end of the run."""
     reproduce: str
     """The command that runs this plan again."""
     checks: tuple[CheckResult, ...]
@@ -145,7 +146,7 @@ class Reruns(msgspec.Struct, frozen=True):
 
     rule: str
     needed: tuple[int, ...]
-    """The faults without any one of which there was no violation."""
+    """The faults that the violation needs: leaving out any one of them made it disappear."""
     not_needed: tuple[int, ...]
 
 

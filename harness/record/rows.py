@@ -15,10 +15,9 @@ Run directory::
     plan.json  env.json  results.json  report.html  *.png
     history/<writer>.rows      Operation    clients: every invocation and completion
     faults/<writer>.rows       FaultEvent   the nemesis: begin and end of every fault, with evidence
-    decided/<agent>.<inc>.rows AgentEvent   kinds in DECIDED_KINDS: complete, never bounded
-    trace/<agent>.<inc>.rows   AgentEvent   all other kinds: bounded, says when it is cut
-    logs/<agent>.<inc>.log     what a process printed
-    data/<agent>/              the write-ahead logs (kept on failure)
+    decided/<agent>.<inc>.rows AgentEvent   kinds in DECIDED_KINDS: complete, no size limit trace/<agent>.<inc>.rows
+    AgentEvent   all other kinds: size-limited, and marks where it was truncated logs/<agent>.<inc>.log     what a process
+    printed data/<agent>/              the write-ahead logs (kept on failure)
 """
 
 import os
@@ -76,7 +75,7 @@ class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
     key: str
     value: Any = None
     intended_ns: int = 0
-    """When the open-loop schedule wanted it sent, which is where its latency starts. 0 in completions."""
+    """The scheduled send time of the open-loop load, from which latency is measured. 0 in completions."""
     node: int = -1
     """The id of the agent that answered; -1 if none did."""
     applied: bool | None = None
@@ -187,7 +186,7 @@ class FaultEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def joint_evidence(events: Iterable[FaultEvent]) -> dict[str, Any]:
-    """The evidence of all events of one fault together. If a value differs at the end, that one is called ``…_at_end``."""
+    """Merge the evidence of all events of one fault. If a value changes, the later one is stored as ``<name>_at_end``."""
     joint: dict[str, Any] = {}
     for event in events:
         joint = _joined(joint, event.evidence)
@@ -206,7 +205,7 @@ def _joined(first: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
 
 
 def last_tries(events: Iterable[FaultEvent]) -> list[FaultEvent]:
-    """The events without the attempts that had no effect and that ``nemesis/adaptive_scheduler.py`` repeated."""
+    """Drop the events of attempts that had no effect and were retried by ``nemesis/adaptive_scheduler.py``."""
     events = list(events)
     restarted_at = {event.fault: position for position, event in enumerate(events) if BEGUN_AGAIN in event.evidence}
     return [event for position, event in enumerate(events) if position >= restarted_at.get(event.fault, 0)]
@@ -223,8 +222,7 @@ WRITE_OUT_BYTES = 1 << 20
 class RowWriter:
     """Appends rows of one kind to one file. ``write`` hands a whole block to the kernel: it survives SIGKILL.
 
-    The file is written back as it grows. Otherwise a node that syncs its log on the same disk might wait for all of
-    it, for seconds.
+    Dirty pages are flushed as the file grows, or a node's fsync on the same disk might wait seconds for all of them.
     """
 
     def __init__(self, path: Path) -> None:
@@ -291,7 +289,7 @@ class RecordedRun:
     """The record of one run, read from its directory on demand."""
 
     in_memory = False
-    """Whether the record exists only in memory, so that nothing of it can be missing."""
+    """Whether the record exists only in memory, so that no rows can have been lost."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory

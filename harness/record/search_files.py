@@ -1,4 +1,4 @@
-"""The files in which a run and a campaign store what the search has learned. Both have ``sites.json``."""
+"""The files that store what the search has learned about *sites*, the points in a program at which a fault can be injected."""
 
 from pathlib import Path
 from typing import Any, TypeVar

@@ -19,7 +19,7 @@ from nemesis.plan import Plan, encode_plan, load_plan
 
 LATEST = "latest"
 NETWORK = "network"
-"""The name under which the trace records the fate of messages, in place of a node's name."""
+"""The name under which the trace records message deliveries and losses, in place of a node's name."""
 BLOCK_ROWS = 1024
 PACKAGES = ("msgspec", "psutil", "numpy", "pandas", "matplotlib", "hypothesis", "click", "rich", "jinja2")
 

@@ -3,7 +3,7 @@
 * All ratios are head / base, of a quantity where lower is better.
 * The unit of observation is a plan in virtual time and a run in real time, never a single operation.
 * A metric is *worse* if the whole confidence interval of its ratio lies above the metric's tolerance (``floor``), a test with
-  the Holm correction for all metrics agrees, and the loss exceeds the noise between runs of base, where that is known.
+  the Holm correction for all metrics agrees, and the slowdown exceeds the noise between runs of base, where that is known.
 * The decision is *cannot tell* if the interval is so wide that it includes a slowdown of ``MUST_DETECT``. A noisy measurement
   therefore never passes as "no regression".
 """
@@ -106,7 +106,7 @@ class GateResult(msgspec.Struct, frozen=True):
 
     @property
     def _undecided(self) -> list[str]:
-        """The inconclusive hard metrics, or the advisory ones if nothing else was compared."""
+        """The inconclusive metrics that decide the exit code, or the advisory ones if nothing else was compared."""
         return self._names("unknown", hard=any(one.hard for one in self.comparisons))
 
     @property
@@ -140,7 +140,7 @@ class Metric(msgspec.Struct, frozen=True):
     name: str
     about: str
     floor: float
-    """The tolerance: a smaller relative loss is no regression."""
+    """The tolerance: a smaller relative slowdown is not a regression."""
     value: Callable[[Any], Any]
     """Computes the quantity from ``Figures`` or ``WallFigures``. Returns None for a plan that does not have it."""
     written: Callable[[float], str]
@@ -221,7 +221,7 @@ def _ratio_of_plans(
 
 
 def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
-    """Compares failure shares, because the ratio of two success shares near 1 says nothing."""
+    """Compare failure rates, because the ratio of two success rates near 1 hides even a large change."""
     base_values, head_values = ([(one.wanted - one.succeeded, one.wanted) for one in side] for side in (base, head))
     if (
         len(base_values) < PAIRS_AT_LEAST
@@ -271,7 +271,7 @@ WALL: tuple[Metric, ...] = (
 def compare_wall(
     base: Sequence[WallFigures], head: Sequence[WallFigures], *, hard: bool = False, resamples: int = 4000
 ) -> Comparison:
-    """Compare pairwise. The n-th runs of base and head were adjacent, in alternating order."""
+    """Compare pairwise. The n-th runs of base and head ran back to back, taking turns to go first."""
     drafts = [_ratio_of_runs(metric, base, head, resamples) for metric in WALL]
     return Comparison("wall clock", hard, "pair of runs", _decide_all(drafts, ALPHA_WALL, {}))
 

@@ -41,7 +41,7 @@ SALTS = 3
 SALT_SEED_STEP = 1_000_000
 """The distance between the seeds of two salts. Plan seeds are smaller."""
 FAMILIES = (("takeover", 140), ("jepsen", 60), ("portfolio", 40))
-"""(strategy, how runs of the stored plans it generated). Most leave time to recover from their faults."""
+"""(strategy, number of stored plans that it generates). Most of these plans leave time to recover from each fault."""
 FIRST_SEED = 500_000
 """The stored plans use seeds from here on, which no campaign in CI uses."""
 MAX_KEPT_RUNS = 5
@@ -115,7 +115,7 @@ def hash_of_plans(path: Path) -> str:
 
 
 def salted(plan: Plan, salt: int) -> Plan:
-    """The same plan with other random streams."""
+    """Return the same plan with a different seed."""
     return msgspec.structs.replace(plan, seed=plan.seed + salt * SALT_SEED_STEP)
 
 

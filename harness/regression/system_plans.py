@@ -26,7 +26,7 @@ def default_files(system: str) -> tuple[Path, Path]:
 
 
 def write_system_plans(path: Path, nodes: int, duration_ns: int = DURATION_NS) -> int:
-    """Returns the number of plans."""
+    """Write the gate's plans to ``path``, one per line, and return how many there are."""
     kinds = [kind for kind in KINDS if nodes > 1 or kind != "partition"]
     lines = [msgspec.json.encode(_plan(seed, kinds[seed % len(kinds)], duration_ns)) for seed in range(PLANS)]
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -45,6 +45,6 @@ def _plan(seed: int, kind: str, duration_ns: int) -> dict[str, Any]:
         "seed": seed,
         "duration": f"{duration_ms}ms",
         "final_power_cut": False,
-        "workload": {"rate": RATE, "pinned": True},  # or recovery would measure how long clients stay blocked
+        "workload": {"rate": RATE, "pinned": True},  # unpinned, recovery would measure how long clients block
         "faults": [fault],
     }

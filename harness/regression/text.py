@@ -69,7 +69,7 @@ def _blocks(result: GateResult) -> Iterator[str]:
 
 
 def junit_xml(result: GateResult) -> str:
-    """One case for safety and one for each metric. An advisory loss is reported, but passes."""
+    """One case for safety and one for each metric. A regression in an advisory metric is reported, but passes."""
     cases = [_safety(result)]
     cases += [_case(comparison, one) for comparison in result.comparisons for one in comparison.findings]
     cases += [_unknown(number, why) for number, why in enumerate(result.unknown, 1)]

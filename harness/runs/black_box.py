@@ -32,18 +32,18 @@ from nemesis.suggest import did_you_mean
 CLIENTS_START_NS = 30 * SECOND
 LISTEN_NS = 10 * SECOND
 SILENCE = 2
-"""A system that serves nobody for this many times its recovery time is considered dead. On a busy machine, faults keep even a
-healthy one silent for longer than it needs without them."""
+"""A system that completes no operation for this multiple of its recovery time is considered dead. The margin is for busy
+machines, where even a healthy system recovers more slowly while faults are being injected."""
 FIRST_SUCCESS_NS = 4 * SECOND
 """Without faults, an operation must succeed within this time plus one operation timeout."""
 LONGEST_READ_BACK = 10
-"""The final reads may take this many times the recovery time, as long as answers keep coming."""
+"""The final reads may take this multiple of the recovery time, as long as answers keep coming."""
 REREAD_PAUSE_NS = SECOND // 2
 """The first pause between rounds of final reads, for a system that is still converging."""
 
 
 class Silence:
-    """Measures the time since the last successful operation, starting with the first one."""
+    """Measures the time since the last successful operation. It stays 0 until the first success."""
 
     def __init__(self) -> None:
         self._ok = 0
@@ -84,10 +84,12 @@ class BlackBoxProcedure:
     def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         if self._run.phase == "start" and kind in ("exit", "background"):
             self._set_up.record_exit(kind, names[0], evidence)
-        return not (kind == "background" and self._run.phase == "stop")  # one of several processes ended first
+        return not (
+            kind == "background" and self._run.phase == "stop"
+        )  # at shutdown, a node's processes exit in any order
 
     def start(self) -> None:
-        """Triggers are not watched yet: they do not count what the program does while it starts."""
+        """Start the nodes and clients. Triggers are not armed yet, so they ignore events during start-up."""
         self._run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(self._system)))
         plan = self._run.plan
         must_know_targets(plan, self._system, self._backend.cluster)
@@ -145,13 +147,13 @@ class BlackBoxProcedure:
         return name
 
     def gives_up(self) -> bool:
-        """Whether the system has been silent for too long. That ends a generated plan early, but never a user's plan."""
+        """Whether no operation has succeeded for too long. That ends a generated plan early, but never a user's plan."""
         if self._nothing_works():
             self._run.abandoned = True
             return True
         limit_s = SILENCE * self._system.recovery_s
         if self._run.plan.storm is not None and self._run.scheduler.active():
-            self._silence = Silence()  # its faults last as long as the system needs
+            self._silence = Silence()  # a storm's faults last until the system reacts, so restart the timer
         if (
             self._silence.lasts_ns(self._succeeded(), self._backend.now_ns()) <= limit_s * SECOND
             or not self._run.adaptive
@@ -182,7 +184,7 @@ class BlackBoxProcedure:
         return True
 
     def verify(self) -> bool:
-        """This comes before the final power cut, which would hide a node that is stuck, and again after it."""
+        """Check that the system works. Runs before the final power cut, which would hide a stuck node, and again after it."""
         run, verification = self._run, self._run.scheduler.verification
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
             verification.start(range(len(run.names)))
@@ -192,8 +194,8 @@ class BlackBoxProcedure:
         return not verification.failed
 
     def under_load(self) -> None:
-        """Cut the power while the load is still running, so that it follows an acknowledgement closely. Without disks that
-        can lose power, the nodes are killed instead. A system that serves nobody is left alone.
+        """Cut the power while the load is still running, so that the cut closely follows an acknowledged write. Without disks
+        that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
         """
         run, backend = self._run, self._backend
         totals = backend.client_totals()
@@ -215,7 +217,7 @@ class BlackBoxProcedure:
             run.record("end", -1, self._final_fault, run.names, evidence)
             back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)
             if back and self.verify() and isinstance(run.backend, ClientHost):
-                # The verification wrote, so read again: the history must end with complete reads.
+                # The verification made writes, so read again: the history must end with complete reads.
                 self._final_reads("read_back" if self._quiet_s else "read_back probed")
         elif not run.plan.final_power_cut:
             run.note("last_reads", run.names, self._final_reads())
@@ -239,7 +241,7 @@ class BlackBoxProcedure:
             pause_ns += pause_ns // 2
 
     def _until_all_answered(self) -> bool:
-        """A node that is back may need longer than its recovery time to answer everything, such as a long queue."""
+        """Wait for the final reads while answers keep coming. Draining a long queue, say, can outlast the recovery time."""
         for _ in range(LONGEST_READ_BACK):
             before = self._succeeded()
             if self._run.until(self._all_answered, self._run.plan.settle_ns):

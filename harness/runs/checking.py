@@ -53,7 +53,7 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
 
 
 def _without_failures(results: Results, why: str) -> Results:
-    """An aborted run ends in a way that no plan describes, and may lack rows. Nothing in it counts against the system."""
+    """Make the verdict INCONCLUSIVE: an aborted run may lack rows and did not follow its plan, so its violations are void."""
     checks = tuple(
         msgspec.structs.replace(
             check,

@@ -19,7 +19,7 @@ from nemesis.plan import Plan
 class Execution(msgspec.Struct, frozen=True):
     directory: Path
     results: Results
-    """``results.interrupted``: the user stopped the run. ``results.environment``: env.json, with ``backend`` and ``digest``."""
+    """``results.interrupted`` is set if the user stopped the run. ``results.environment`` holds env.json, with the digest."""
     warnings: tuple[str, ...]
     """Files that could not be written. They never change the verdict."""
 
@@ -40,7 +40,7 @@ def execute(
     ``adaptive``: the plan was generated, and may be changed until every fault takes effect. ``recorded`` is called
     between the run and the checks.
 
-    Raises UserError if the plan or its system cannot be run there. A failure of the harness is the verdict ERROR. After
+    Raises UserError if the plan or its system cannot be run on that backend. A harness failure gives the verdict ERROR. After
     Ctrl-C it returns within 3 s, and raises KeyboardInterrupt if that is too short to check the record.
     """
     outcome = run.record_run(plan, store, backend=backend, directory=directory, progress=progress, adaptive=adaptive)

@@ -1,13 +1,13 @@
 """The verdict that Maelstrom itself would give for a run. It is more lenient than this harness in these ways:
 
 * Sets and broadcasts: an element is lost only if the read that began last lacks it.
-* ``lin-kv``: errors 20 and 22 are plain failures, so they say nothing about the register.
+* ``lin-kv``: errors 20 (no such key) and 22 (precondition failed) are plain failures, so they say nothing about the register.
 * Transactions: only cycles of known dependencies count, so nodes that never replicate registers may pass.
 * Counters: an add that returned an error may have happened.
 * Clients need not be served after the faults, and a malformed reply counts as a missing one.
 
-It is stricter in others: each kind of request must succeed once, the final reads are made only once, and a node is no longer
-heard after one malformed line.
+It is stricter in others: each kind of request must succeed once, the final reads are made only once, and a node's output is
+ignored after one malformed line.
 """
 
 from pathlib import Path
@@ -50,7 +50,7 @@ class MaelstromVerdict(msgspec.Struct, frozen=True):
 
 
 def as_maelstrom(directory: Path, results: Results, available: bool) -> MaelstromVerdict:
-    """``available``: whether as many operations succeeded as were asked for."""
+    """``available``: whether the share of successful operations reached the required availability."""
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
     setting = read_setting(system_used(case.plan).arguments)
     if ended := notes(case, "exit"):
@@ -133,12 +133,12 @@ def _key_value(history: History) -> MaelstromVerdict:
 
 
 def _is_refusal(op: Op) -> bool:
-    """Whether the node replied with error 20 or 22."""
+    """Whether the node replied with error 20 (no such key) or 22 (precondition failed)."""
     return not op.pending and (op.result is None if op.f == "read" else op.f == "cas" and not op.result[0])
 
 
 def _counter(case: Case, read_once: bool) -> MaelstromVerdict:
-    """Each final read must be the sum of the acknowledged adds and any of the others."""
+    """Each final read must be the sum of the acknowledged adds plus any subset of the unacknowledged ones."""
     rounds = notes(case, "last_questions")
     if not rounds:
         return MaelstromVerdict(UNKNOWN, "the run ended before the final reads")

@@ -25,7 +25,7 @@ class Figures(msgspec.Struct, frozen=True):
     stable_latency_ms: dict[str, float]
     """For sets and broadcasts, by quantile: how long after its acknowledgement an element was missing in some read."""
     own_delay_ms: dict[str, float]
-    """What the host itself added to the latency of messages, by quantile."""
+    """The message latency that the harness itself added, by quantile."""
     load: float
     """The machine's one-minute load average at the end of the run."""
 

@@ -31,9 +31,9 @@ RUN_CLASS = "harness.runs.run:Run"
 
 
 def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
-    """Returns the failures of the harness, and the facts for env.json. Raises UserError as a run does."""
+    """Returns the failures of the harness, and the facts for env.json. Raises UserError if the system cannot be run."""
     must_be_supported()
-    # Adapting makes system calls of its own, so a trial run fixes the plan, and the recorded run follows that plan.
+    # The adaptive scheduler's own system calls would break replay, so a trial run settles the plan, and a second is recorded.
     if adaptive:
         with TemporaryDirectory(dir=directory) as trial:
             write_plan(Path(trial), plan)
@@ -69,7 +69,7 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
     return errors, facts | {"programs": programs, "virtual_s": round((tracer.reply.now_ns - BOOT_NS) / 1e9, 3)}
 
 
-def _carry_out(line: SeqQueue, plan_text: bytes, backend: str, place: str, adaptive: bool) -> None:
+def _carry_out(connection: SeqQueue, plan_text: bytes, backend: str, place: str, adaptive: bool) -> None:
     plan, directory = decode_plan(plan_text), Path(place)
     faults = RowWriter(directory / "faults" / "nemesis.rows")
     procedure = plugin_for(plan).procedure()
@@ -78,4 +78,4 @@ def _carry_out(line: SeqQueue, plan_text: bytes, backend: str, place: str, adapt
     )
     run.carry_out()
     faults.close()
-    line.put(pickle.dumps((tuple(run.errors), run.refusal)))
+    connection.put(pickle.dumps((tuple(run.errors), run.refusal)))

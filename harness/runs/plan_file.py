@@ -85,7 +85,7 @@ def _has(written: Written, section: str, field: str) -> bool:
 
 
 def _system(stored: Any, asked: PlanOptions, folder: Path) -> SystemUsed:
-    """The requested system, or else the plan's. The plan's workload is kept, and its settings if the system is the same."""
+    """The requested system, or else the plan's. The plan's workload is kept, and so are its settings for the same system."""
     if stored is None:
         return system_used(asked)
     old = named(_found(stored, folder)) if isinstance(stored, str) else msgspec.convert(stored, SystemUsed)

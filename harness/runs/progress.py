@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 REPORTED_NS = 300_000_000
-"""Clients report ten times a second, so after this long their totals include what they had done."""
+"""Clients report ten times a second, so after this delay their totals include all earlier operations."""
 
 
 class Status(msgspec.Struct, frozen=True):
@@ -30,8 +30,8 @@ Progress = Callable[[Status], None]
 
 
 class ServedDuringFaults:
-    """Detects whether an operation has succeeded while a fault was active. The clients' reports arrive late, so they count
-    only once the same fault has been active for some time."""
+    """Detects whether an operation has succeeded while a fault was active. Client reports lag, so a success counts only after
+    the same fault has been active for ``REPORTED_NS``."""
 
     def __init__(self) -> None:
         self.seen = False

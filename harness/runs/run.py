@@ -1,5 +1,4 @@
-"""One run of any system on any backend: start, inject faults, heal, settle, final reads, stop. It records; checkers come
-later.
+"""One run of any system on any backend: start, inject faults, heal, settle, final reads, stop. It only records.
 
 Rules
 * All time comes from the backend. What depends on the kind of system is in a ``Procedure``.
@@ -73,13 +72,13 @@ class Procedure(Protocol):
         """Called for every note. Returns whether to record it."""
 
     def gives_up(self) -> bool:
-        """Called after each step while faults are active: whether further faults would reveal nothing more."""
+        """Called after each step of fault injection. Returns True to end that phase, if more faults would reveal nothing."""
 
     def verify(self) -> bool:
         """Wait until the healed system works again. Returns False if it has failed to."""
 
     def under_load(self) -> None:
-        """The last step before the load stops; every client has had time to make progress."""
+        """Act while the load is still running. Called just before it stops, when every client has had time to make progress."""
 
     def converged(self) -> bool:
         """Whether all nodes have caught up, as far as can be seen."""
@@ -154,7 +153,7 @@ def record_run(
 
 
 def with_time_to_settle(plan: Plan) -> Plan:
-    """Return the plan at its time scale, with enough time after the heal. A shrunk plan of the simulator leaves none."""
+    """Return the plan at its time scale, with enough time after the heal. Plans shrunk in the simulator have none."""
     plan = scaled(plan, plan.timing.scale)
     least_ns = SETTLE_TIMEOUTS * plan.timing.election_timeout_ns
     return msgspec.structs.replace(plan, settle_ns=max(plan.settle_ns, least_ns))
@@ -342,7 +341,7 @@ class Run:
         write_plan(self.directory, self.plan)
 
     def _observe(self) -> None:
-        """Let the scheduler act on the events at which nodes are held, then release them."""
+        """Pass each trigger event to the scheduler while its node is paused at that event, then resume the node."""
         backend, scheduler = self.backend, self.scheduler
         while backend.events:
             event = backend.events.popleft()
@@ -371,8 +370,8 @@ class Run:
         self.note("healed_rest", self.names, self.backend.heal_everything())
 
     def _settle(self) -> None:
-        """Wait for every client to make progress, then for convergence, then read the final state. After an interrupt only
-        convergence, so that acknowledged writes are seen to be there."""
+        """Wait for every client to make progress, then for convergence, then read the final state. After an interrupt, wait
+        only for convergence, so that acknowledged writes do not appear lost."""
         self.phase = "settle"
         if self.complete:
             works = self._procedure.verify()
@@ -453,7 +452,7 @@ class Run:
     # -- record -------------------------------------------------------------------------------------------------------
 
     def record(self, edge: Edge, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
-        """Write a row of the faults' record. ``fault``: its index in the plan, or -1."""
+        """Record a fault event. ``fault`` is the fault's index in the plan, or -1 for an event of the harness itself."""
         self._faults.write([FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)])
         if edge != "note":
             self.watchdog.beat()

@@ -34,7 +34,7 @@ _KNOWN: ContextVar[Memory | None] = ContextVar("known_sites", default=None)
 
 @contextmanager
 def known_sites(memory: Memory | None) -> Iterator[None]:
-    """Within this block, a run's default strategy starts with this memory of sites, and adds to it."""
+    """Within this block, the default strategy starts from these known fault injection sites, and adds those that it finds."""
     token = _KNOWN.set(memory)
     try:
         yield
@@ -55,7 +55,7 @@ def scheduler_for(
 
 
 def must_be_possible(plan: Plan, unsupported: Mapping[str, str]) -> None:
-    """Raise UserError if the backend cannot see one of the plan's triggers, or can inject none of the storm's kinds."""
+    """Raise UserError if the backend cannot see one of the plan's triggers, or supports none of the requested fault kinds."""
     for index, fault in enumerate(plan.faults):
         for kind in (event_of(fault.trigger), event_of(fault.until)):
             if kind.startswith(CODE) and "stall" in unsupported:
@@ -97,7 +97,7 @@ def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]
 
 
 def excluded_kinds(system: System) -> tuple[str, ...]:
-    """A system that cannot cope with a failed sync or a failed write cannot cope with ``io_error``, which causes both."""
+    """Return the fault kinds that the system excludes. Excluding failed syncs or writes also excludes ``io_error``."""
     excluded = tuple(system.excluded_faults)
     return (*excluded, "io_error") if {"sync_error", "disk_full"} & set(excluded) else excluded
 

@@ -26,9 +26,9 @@ from nemesis.validation import SIZES_MB, SIZES_MB_TEXT, is_name
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
 VIRTUAL_NS = 10 * SECOND
-"""Default length of a storm in virtual time, where many short runs find more than a few long ones."""
+"""Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
 LEAST_SCENARIOS, VIRTUAL_EPISODES = 6, 12
-"""Unless the user gives a duration, a slow system gets the time for this many episodes."""
+"""Without ``--duration``, a run is extended until this many fault scenarios are over (in real time, in virtual time)."""
 SET_UP_NS = 5 * SECOND
 """The duration of a run without faults, which checks the system file."""
 FIRST_BOOT_SHARE = 1 / 3
@@ -49,7 +49,7 @@ class PlanOptions(msgspec.Struct, frozen=True):
     nodes: int | None = None
     duration_ns: int | None = None
     kinds: tuple[str, ...] | None = None
-    """Only these kinds of fault; empty: none."""
+    """The kinds of fault to inject. An empty tuple means no faults."""
     clients: int | None = None
     rate: float | None = None
     name: str | None = None
@@ -152,7 +152,7 @@ def plan_for(asked: PlanOptions) -> Plan:
 
 
 def _storm(plan: Plan, asked: PlanOptions) -> Plan:
-    """Options that the user did not set vary with the seed."""
+    """Configure a ``storm``, whose faults are generated during the run. Options that the user left out vary with the seed."""
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
     without = () if asked.rate is None and asked.clients is None else ("surge",)
@@ -175,7 +175,7 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
 
 
 def _has_surges(plan: Plan, asked: PlanOptions) -> bool:
-    """Whether the plan can use surges. If neither the options nor the client's type name the workload, assume registers."""
+    """Whether the plan can use load surges. If the workload is not known yet, assume the register workload."""
     used = resolve.system_used(plan)
     system, name = load(used), used.workload.partition("@")[0]
     name = name or next((name for name, one in WORKLOADS.items() if set(one.needs) <= set(offers(system))), "register")

@@ -31,7 +31,7 @@ START_STALL_S = 60.0
 GRACE_S = 1.5
 """After Ctrl-C a run has this long to stop in an orderly way."""
 DEADLINE_S = 2.3
-"""After Ctrl-C, checks and reports get what is left of this time. The rest of 3 s is for the exit."""
+"""Checks and reports must finish this long after Ctrl-C, so that the program can exit within 3 s."""
 TICK_S = 0.1
 FRAMES_SHOWN = 4
 
@@ -109,7 +109,7 @@ class Watchdog:
         """Counts ticks instead of reading the clock, so the time in which the process is suspended is not a stall."""
         seen, idle_ticks = None, 0
         while not self._done.wait(TICK_S):
-            stall_s = self.stall_s  # read first: a lower limit comes with a beat
+            stall_s = self.stall_s  # read before the beats: ``load_begins`` beats, then lowers the limit
             progress = (self._beats, self._backend.heartbeats)
             seen, idle_ticks = progress, idle_ticks + 1 if progress == seen else 0
             if idle_ticks * TICK_S >= stall_s:

@@ -9,11 +9,11 @@ from harness.record.store import read_environment
 from nemesis.plan import Plan
 
 REAL_TIME = "free"
-"""The released name for "whichever backend runs this system in real time"."""
+"""The legacy name for "whichever backend runs this system in real time"."""
 
 
 def named_backend(plan: Plan, name: str | None) -> str:
-    """The backend with this name or old name; None: the real-time one. Raises UserError if it cannot run the plan."""
+    """Resolve a backend's name or alias; None selects the real-time backend. Raises UserError if it cannot run the plan."""
     return find_backend(plan, None if name == REAL_TIME else name).name
 
 

@@ -2,7 +2,7 @@
 
 A run costs roughly its duration, so the faults that remain are moved to the start and the plan ends soon after them.
 
-* In real time no run repeats another. A candidate is rejected after ``tries`` passing runs, so one that fails half of the
+* In real time, runs are not reproducible. A candidate is rejected after ``tries`` passing runs, so one that fails half of the
   time is rejected by mistake with probability ``0.5 ** tries``.
 * On a deterministic backend, removing a fault changes everything after it, so a candidate is tried under several seeds.
   Cutting the end of a plan changes nothing before the cut, which makes that the cheapest step.
@@ -54,9 +54,9 @@ class BlackBoxTactics:
         return True
 
     def cut(self, best: Best) -> Iterator[Move]:
-        """Yield candidates without whole episodes (faults that were generated together): no faults; the episodes up to the
-        likely cause; one alone; the last few; all but one. Then yield ever longer prefixes of the plan, because a violation
-        is often seen long after its cause."""
+        """Yield candidates that drop whole episodes (faults generated together). In order, they keep: no faults; the episodes
+        up to the likely cause; a single episode; the last few; all but one. Then yield ever longer prefixes of the plan,
+        because a violation is often seen long after its cause."""
         plan, suspects = best.plan, self.suspects(best)
         episodes = _episodes(best, suspects)
         if plan.faults:
@@ -69,7 +69,7 @@ class BlackBoxTactics:
         yield from self._prefixes(best, [count - (count >> shift) for shift in range(1, count.bit_length())])
 
     def _episode_subsets(self, best: Best, episodes: list[list[int]]) -> Iterator[tuple[str, list[int], int]]:
-        """Yield (name, fault indexes, seed offset). An episode that aims at a site often works under any seed."""
+        """Yield (name, fault indexes, seed offset). An episode that targets a code location often fails under any seed."""
 
         def name(episode: list[int]) -> str:
             return f"{best.plan.faults[episode[0]].from_ns}"
@@ -138,7 +138,7 @@ def _episodes(best: Best, indexes: list[int]) -> list[list[int]]:
 
 
 def _end_ns(best: Best, index: int) -> int:
-    """When the fault was over in the last run. One that ends at an event may have been much shorter than its limit."""
+    """When the fault ended in the last run. A fault that an event ends may be much shorter than its planned duration."""
     begun, length_ns = best.last.begun[index], best.plan.faults[index].duration_ns
     unlimited = length_ns < 0 or best.plan.faults[index].kind == VERIFY
     planned_ns = best.plan.duration_ns if unlimited else begun.time_ns + length_ns
@@ -213,6 +213,6 @@ def _smaller_run(best: Best) -> Iterator[Move]:
     for clients in (1, 2, 4):
         if clients < plan.workload.clients:
             yield f"clients {clients}", replace(plan, workload=replace(plan.workload, clients=clients))
-    for name in ("split_share", "socket_buffer_bytes"):  # what remains in the smallest plan is part of the cause
+    for name in ("split_share", "socket_buffer_bytes"):  # if one cannot be zeroed, it is part of the cause
         if getattr(plan.virtual, name):
             yield name, replace(plan, virtual=replace(plan.virtual, **{name: 0}))

@@ -2,7 +2,7 @@
 
 * Workers live as long as the campaign. The executor may be anything with the interface of ``concurrent.futures``.
 * If a worker dies, the unfinished tasks run again, each alone. If that fails too, the campaign ends and keeps what it
-  found, unless a planted bug is the cause: that is a finding.
+  found, unless a planted bug caused the crash, which counts as a failed run.
 * On a deterministic backend a sample of the runs is repeated, and the digests are compared. For an in-memory simulator a
   mismatch is a bug of the harness and ends the campaign. For real programs it is a leak of nondeterminism: every recorded
   history is still valid, so the campaign goes on and reports it, and every failure is repeated too.
@@ -33,12 +33,12 @@ from harness.search.tasks import RunRow, Task, code_hash, run_alone, run_batch
 from nemesis.plan import Plan
 
 BATCH = 2
-"""In-memory runs that a worker does before it reports. With more, workers idle at the end."""
+"""The number of in-memory runs per batch. Larger batches would leave workers idle at the end of a campaign."""
 RERUN_ONE_IN = 100
 RERUN_PROGRAMS_ONE_IN = 25
-"""Real programs can leak nondeterminism, and their campaigns have fewer runs."""
+"""Runs of real programs are repeated more often, because they can leak nondeterminism and their campaigns are shorter."""
 ERRORS_IN_A_ROW = 3
-"""This many runs that end in ERROR end the campaign."""
+"""The campaign stops after this many consecutive runs with the verdict ERROR."""
 STOPPED_S = 2.0
 """A wait that overruns by this much means that the process was stopped, for instance by Ctrl-Z."""
 
@@ -67,7 +67,7 @@ def run_campaign(
     ``fail_fast``: start no run after the first failure. ``memory``: what earlier campaigns have learned.
 
     A HarnessFault or UserError that ends the campaign early is raised after everything is written, unless failures were found:
-    then it is in ``trouble``.
+    then its message is in the result's ``trouble``.
     """
     runner = runner or runner_for(search_backend(Plan()))
     kept = CampaignStore(store, name, seed, runner)
@@ -179,7 +179,7 @@ class _Campaign:
         ]
 
     def _explained_mismatches(self) -> tuple[str, ...]:
-        """Explaining takes further runs, so only the first one is explained."""
+        """Describe each digest mismatch. Finding a cause takes further runs, so that is done only for the first."""
         lines = [line for _, line in self._mismatches]
         if lines and not self.interrupted:
             task = self._mismatches[0][0]
@@ -260,7 +260,7 @@ class _Campaign:
             return True
         if self._runner.in_memory:
             return self.state.runs % RERUN_ONE_IN == 1
-        first = 1 if self._seconds is None else 0  # a time limit may allow only a few runs, so none is spent early
+        first = 1 if self._seconds is None else 0  # under a time limit, do not spend one of few runs on a repeat
         return bool(row.rule) or self.state.runs % RERUN_PROGRAMS_ONE_IN == first
 
     def _compare(self, task: Task, digest: str, row: RunRow) -> None:

@@ -19,7 +19,7 @@ from harness.search.tally import CampaignResult
 from harness.search.tasks import RunRow, Task, unpack
 
 KEPT_IN_REAL_TIME = 5
-"""How many failed runs are kept for each rule. A deterministic backend keeps one, since a seed repeats the others."""
+"""How many failed runs are kept for each rule. A deterministic backend keeps one, since seeds reproduce the others."""
 
 
 class CampaignStore:
@@ -31,7 +31,7 @@ class CampaignStore:
         """The directory in which local workers record their runs."""
         self.unwritten: list[str] = []
         self.first: dict[str, Path] = {}
-        """Rule, or undecided verdict -> where its first run is kept."""
+        """The directory of the first run for each violated rule, and for the verdicts INCONCLUSIVE and ERROR."""
         self._runner = runner
         self._counts: Counter[str] = Counter()
         self._pending: list[tuple[Task, RunRow, Path]] = []
@@ -92,7 +92,7 @@ class CampaignStore:
                     self.unwritten.append(f"{kept.name}: {error.strerror}")
 
     def close(self, *, keep_scratch: bool) -> None:
-        """``keep_scratch``: an error message may refer to the logs of an unfinished run."""
+        """Store the pending runs. Set ``keep_scratch`` if an error message may refer to the logs of an unfinished run."""
         self._rows.close()
         self._keep_pending()
         if not keep_scratch or not any(self.scratch.iterdir()):

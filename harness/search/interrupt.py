@@ -1,7 +1,7 @@
-"""Ctrl-C or SIGTERM while workers are busy: the first one ends the work, the second one the program.
+"""Ctrl-C or SIGTERM while workers are busy: the first signal stops the work, and the second exits the program.
 
-Workers ignore Ctrl-C, because their campaign decides, and may be in the middle of a long run. An executor that is only shut
-down waits for them, also when the interpreter exits, and an interrupt during that wait can make it wait forever.
+Workers ignore Ctrl-C, because the campaign handles it, and they may be in the middle of a long run. So they are killed: a plain
+executor shutdown waits for them, even at interpreter exit, and an interrupt during that wait can make it hang forever.
 """
 
 from __future__ import annotations

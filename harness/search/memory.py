@@ -1,6 +1,6 @@
-"""A campaign's memory: the sites that its runs have found, the faults tried at each (``strikes``), and the covered lines.
+"""What a campaign has learned: fault injection sites, the faults tried at each site (``strikes``), and line coverage.
 
-Each task carries a copy, and each row brings back what its run has added, so workers share nothing else. A run stores concrete
+Each task carries a copy, and each result returns what its run has added, so workers share nothing else. A run stores concrete
 faults, so its plan replays without the memory.
 """
 
@@ -29,7 +29,7 @@ class _Packet(msgspec.Struct):
 
 @contextmanager
 def remembering(packed: bytes) -> Iterator[None]:
-    """Runs in this block build on a ``CampaignMemory.packed()``. Without one, they measure no coverage."""
+    """Runs in this block start from ``packed``, a result of ``CampaignMemory.packed()``. If it is empty, coverage is off."""
     packet = msgspec.msgpack.decode(packed, type=_Packet) if packed else None
     with known_sites(packet.sites if packet else None), known_coverage(packet.coverage if packet else None):
         yield
@@ -82,13 +82,13 @@ class CampaignMemory:
         )
 
     def _forget_lines(self, current: Coverage) -> None:
-        """The program has been rebuilt, so its lines have moved. Every context is surveyed again."""
+        """Discard line-based data, because the program has been rebuilt and its lines have moved. Sites are discovered anew."""
         self.coverage = Coverage({key: one for key, one in self.coverage.programs.items() if key in current.programs})
         self.sites.strikes = {site: kinds for site, kinds in self.sites.strikes.items() if not site.startswith(CODE)}
         self.sites.sites, self.sites.observed = {}, {}
 
     def save(self, directory: Path) -> None:
-        """Raises OSError."""
+        """Write the sites, search state and coverage to ``directory``. Raises OSError."""
         if self.sites.episodes:
             write_json(directory / SITES, self.sites)
             write_json(directory / SEARCH, self.search)

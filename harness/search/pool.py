@@ -1,4 +1,4 @@
-"""The worker pool that campaigns, shrinking, the kill matrix and the regression gate use.
+"""The worker pool that campaigns, shrinking, mutation testing and the regression gate use.
 
 Rules
 * Any ``concurrent.futures`` executor can do the work: local processes, or a Dask cluster.
@@ -132,7 +132,7 @@ class Pool(Generic[Key]):
         try:
             executor = self._executor = self._executor or self._make()
             future = executor.submit(function, *arguments)
-        except BrokenExecutor as error:  # it died since the last call: this one is lost with the others
+        except BrokenExecutor as error:  # a worker died since the last submit, so this call fails like the pending ones
             future = Future()
             future.set_exception(error)
         except OSError as error:

@@ -22,11 +22,11 @@ DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
 KINDS = {"durability": (DATA,), "linearizability": (DATA,), "consistency": (DATA,), "recovery": (NO_RECOVERY,)}
 """First part of a rule -> kind of failure. One bug shows as different rules from run to run, but as one kind."""
 NO_DATA = ("recovery/node-lost", "recovery/node-ended")
-"""A node cannot use what a power cut left on its disk. A missing sync shows as this or as lost writes, by chance."""
+"""Rules broken when a node cannot use its disk after a power cut. A missing sync may show as these or as lost writes."""
 
 
 class RecordedRunner:
-    """See ``Runner``. With ``wanted``, exactly the violations that it selects count, whatever their kind."""
+    """See ``Runner``. If ``wanted`` is given, only the violations that it selects count, and all count as the same failure."""
 
     in_memory = False
 
@@ -86,7 +86,7 @@ class RecordedRunner:
 
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
         shutil.move(attempt.directory, directory)
-        check_run(directory)  # the results name their own directory
+        check_run(directory)  # check again, because results.json contains the directory's path
 
     def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
         with tempfile.TemporaryDirectory(prefix="torture-") as scratch:

@@ -29,7 +29,7 @@ class Try(msgspec.Struct, frozen=True):
     rule: str
     """The rule of the first violation; empty if there is none."""
     sentence: str
-    """The violation in words; without one, a remark or nothing."""
+    """A description of the violation. If there is none, a remark about the run, or empty."""
     digest: str
     """Empty unless the backend is deterministic."""
     rules: tuple[str, ...] = ()
@@ -47,7 +47,7 @@ class ReplayResult(msgspec.Struct, frozen=True):
     """The rule that the recorded run broke; "" if it passed; None for a plan without a record."""
     recorded_digest: str | None
     reproduced: int
-    """How many tries did what was recorded. For a plan without a record: how many broke a rule."""
+    """How many tries had the recorded outcome. For a plan without a record: how many broke a rule."""
     deterministic: bool
     """False if two tries on a deterministic backend had different digests."""
     backend: str = ""

@@ -23,11 +23,11 @@ from nemesis.plan import Plan, PlanError, load_plan
 
 MOST_RERUNS = 12
 BUDGET_S = 30.0
-"""No rerun starts after this time. The remaining faults are listed without blame."""
+"""No rerun starts after this time. The remaining faults are then marked neither as needed nor as not needed."""
 
 
 def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]) -> Results | None:
-    """The run's results with the causes in them; None if there are no reruns for this run."""
+    """Rerun the plan without each fault, and return the updated results. Returns None if the run does not qualify."""
     if not isinstance(runner, RecordedRunner) or not runner.deterministic or not (directory / "results.json").is_file():
         return None
     if threading.current_thread() is not threading.main_thread():  # backends fork and handle signals

@@ -28,9 +28,9 @@ class Begun(msgspec.Struct, frozen=True):
     time_ns: int
     targets: tuple[str, ...]
     leader: str
-    """The leader at that moment; empty if there was none or it is unknown."""
+    """The leader when the fault began; empty if there was none or it is unknown."""
     end_ns: int | None = None
-    """When it ended, if that is known."""
+    """When the fault ended, if that is known."""
 
 
 class Attempt(msgspec.Struct, frozen=True):
@@ -38,7 +38,7 @@ class Attempt(msgspec.Struct, frozen=True):
     """The rule of the first violation; empty if there is none."""
     sentence: str
     time_ns: int = 0
-    """When the first violation was evident; 0 if unknown."""
+    """When the first violation became detectable; 0 if unknown."""
     healed_ns: int = 0
     operations: int = 0
     begun: dict[int, Begun] = {}
@@ -55,13 +55,13 @@ class Attempt(msgspec.Struct, frozen=True):
     cause_ns: int = 0
     """When the earliest operation in the first violation's proof ended. The cause is usually near."""
     plan: Plan | None = None
-    """The plan as it was run, if the run can add to it."""
+    """The plan as it was run, if the scheduler can add faults during the run."""
     directory: str = ""
     """The run's record, if there is one. The caller keeps or discards it."""
     backend_processor_s: float = 0.0
     """The processor time of the run's processes that are not children of the caller."""
     by_role: dict[str, int] | None = None
-    """``kind role`` -> the faults that took effect on such a node; None if the roles are not known."""
+    """Number of effective faults, keyed by "<fault kind> <node role>". None if the roles are not known."""
 
     @property
     def rules(self) -> tuple[str, ...]:
@@ -74,7 +74,7 @@ class Runner(Protocol):
     backend: str
     deterministic: bool
     in_memory: bool
-    """Runs take milliseconds, start no programs and leave no record."""
+    """Whether runs take milliseconds, start no programs and leave no record."""
     coverage_points: dict[str, str]
     """Name -> description, for the coverage points that are known before any run."""
 
@@ -86,7 +86,7 @@ class Runner(Protocol):
         """If running the plan could hang or kill this process, run it in a separate one. Otherwise return None."""
 
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
-        """Make ``directory``, which does not exist yet, the checked run directory of that attempt."""
+        """Store the attempt's record and check results in ``directory``, which must not exist yet."""
 
     def explain_mismatch(self, plan: Plan, record: Path | None = None) -> str:
         """Describe where two runs of the plan diverge, after their digests differed. ``record``: one of them, if it was
@@ -100,7 +100,7 @@ class Runner(Protocol):
 
 
 Move = tuple[str, Plan]
-"""A simplification: a name that stays the same while the plan changes, and the candidate."""
+"""A shrinking step: (name, candidate plan). The name identifies the step across plans, so a failed step is not retried."""
 
 
 class Best(Protocol):
@@ -124,24 +124,24 @@ class Tactics(Protocol):
     many_faults: int
     """The random search runs while more faults than this remain."""
     search_replays: tuple[int, int]
-    """Budget of the random search, before and after delta debugging."""
+    """The number of runs allowed for the random search, before and after delta debugging."""
     leave_out_replays: int
-    """Budget of delta debugging."""
+    """The number of runs allowed for delta debugging."""
 
     def attempt(self, runner: Runner, plan: Plan, scratch: Path) -> Attempt:
         """Run a candidate. May be called in a worker process."""
 
     def confirms(self, best: Best, candidate: Plan) -> bool:
-        """A last check of a candidate that failed in the right way."""
+        """Whether to accept a candidate that has reproduced the failure."""
 
     def cut(self, best: Best) -> Iterator[Move]:
-        """Candidates without what came after the violation."""
+        """Yield candidates that drop everything after the violation."""
 
     def suspects(self, best: Best) -> list[int]:
         """Indexes of the faults that may have caused the violation, in the order in which they began."""
 
     def with_only(self, best: Best, kept: Sequence[int], *, persist: bool) -> Iterator[Plan]:
-        """Ways to run only the faults with these indexes. ``persist``: try harder, with more seeds."""
+        """Yield plans that keep only the faults with these indexes. ``persist``: try harder, with more seeds."""
 
     def random_candidate(self, best: Best, draw: Draw) -> Plan | None:
         """A much smaller plan under a new seed; None if there is none."""

@@ -9,7 +9,7 @@ The steps, in order:
 5. Simplify what remains, for at most ``ROUNDS`` rounds.
 
 The backend's ``Tactics`` supply the candidates of each step. With several jobs, candidates run side by side and the first
-one in order that fails is taken, so on a deterministic backend the number of jobs changes only how far the budget reaches.
+one in order that fails is taken, so on a deterministic backend the number of jobs affects only how soon the budget runs out.
 """
 
 from __future__ import annotations
@@ -57,18 +57,18 @@ class ShrinkResult(msgspec.Struct, frozen=True):
     faults_before: int
     faults_after: int
     replays: int
-    """Runs that it took."""
+    """The number of runs that shrinking used."""
     wall_s: float
     minimal: bool
-    """No single fault could be left out. False if the budget ended first."""
+    """True if no single fault could be left out. False if the budget ended first."""
     sentences: tuple[str, ...]
-    """One for each remaining fault."""
+    """A description of each remaining fault."""
     backend: str = "simulator"
     shown: int = 0
     """How many of ``share_runs`` further runs of the plan failed too; on a deterministic backend, with the same digest."""
     share_runs: int = 0
     stopped: str = ""
-    """Why it ended early, if it did."""
+    """Why shrinking ended early; empty if it did not."""
     confirmation: str = ""
     """For a plan that was shrunk in virtual time: how often it failed in real time."""
     plan_file: str = ""
@@ -78,7 +78,7 @@ class ShrinkResult(msgspec.Struct, frozen=True):
     run: str = ""
     """The run directory of the plan, with its report."""
     summary: str = ""
-    """What the remaining faults did, and at which sites, in one sentence."""
+    """What the remaining faults did, and where in the program, in one sentence."""
 
     @property
     def exit_code(self) -> int:
@@ -93,7 +93,7 @@ class Shrinker:
     """Shrinks one plan. ``plan`` and ``last`` are always the best plan so far and its run, even after an interrupt.
 
     ``budget`` and ``seconds`` bound the search. ``progress`` is called with each smaller plan. Runs are recorded below
-    ``scratch``, and only the record of ``last`` is kept there. ``as_recorded`` is an option of the Paxos simulator.
+    ``scratch``, and only the record of ``last`` is kept there. ``as_recorded``: count only violations that a record shows.
     """
 
     def __init__(
@@ -127,7 +127,7 @@ class Shrinker:
         self._errors = 0
 
     def shrink(self, recorded: Attempt | None = None, *, other_seeds: bool = False) -> ShrinkResult:
-        """``recorded``: a failed run of the plan on this backend, which saves the first run. ``other_seeds``: if the plan
+        """``recorded``: a failed run of the plan on this backend, so the first run can be skipped. ``other_seeds``: if the plan
         passes, try it under other seeds. Raises UserError if the plan cannot be run to its end."""
         with tempfile.TemporaryDirectory(prefix="torture-shrink-") as temporary, self._pool:
             self._scratch = self._scratch or Path(temporary)
@@ -310,7 +310,7 @@ class Shrinker:
         return None
 
     def _runs_of(self, candidates: Iterable[Plan]) -> Iterator[tuple[int, Plan]]:
-        """Each new and valid candidate with its position, as often as it is tried."""
+        """Yield (position, plan) for each new and valid candidate, once per try."""
         for position, candidate in enumerate(candidates):
             key = encode_plan(candidate)
             if key in self._tried or candidate == self.plan or not _is_valid(candidate):
@@ -334,7 +334,7 @@ class Shrinker:
         return [self._outcome(results[place]) for place in range(len(plans))]
 
     def _outcome(self, result: Callable[[], Attempt]) -> Attempt:
-        """Once the plan is known to fail, a run that cannot be carried out costs one candidate, not the whole shrink."""
+        """Return a run's attempt. Once the plan is known to fail, an error rejects one candidate and shrinking continues."""
         try:
             attempt = result()
         except (WorkerDied, UserError) as error:
@@ -345,7 +345,7 @@ class Shrinker:
         return attempt
 
     def _failure(self, attempt: Attempt) -> Attempt | None:
-        """The attempt, described by its violation of the kind that is being shrunk; None if it has none."""
+        """Return the attempt with its rule, sentence and time set to the failure being shrunk; None if that did not recur."""
         for one in attempt.violations:
             if self.runner.same_failure(self.rule, one.rule):
                 return replace(attempt, rule=one.rule, sentence=one.sentence, time_ns=one.time_ns)

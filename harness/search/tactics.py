@@ -40,7 +40,7 @@ def simpler_faults(best: Best) -> Iterator[Move]:
 
 def _simpler(fault: Fault, hit: tuple[str, ...]) -> Iterator[tuple[str, Fault]]:
     if fault.kind == VERIFY:
-        return  # with less time, it would fail a correct system
+        return  # a shorter verification step could fail a correct system
     if hit and not fault.target.startswith("agent:"):
         yield "named", replace(fault, target="agent:" + ",".join(hit))
     if fault.target.startswith("agent:") and "," in fault.target:

@@ -17,17 +17,17 @@ DIGEST_BYTES = 16
 
 
 class FailureCluster(msgspec.Struct):
-    """The runs that broke one rule first."""
+    """The runs whose first violation is of the same rule."""
 
     rule: str
     count: int
     first: RunRow
     directory: str
-    """Where the first of them is kept."""
+    """The directory of the first of these runs."""
 
 
 class CampaignResult(msgspec.Struct):
-    """The outcome of a campaign, also of an interrupted one."""
+    """The outcome of a campaign, even an interrupted one."""
 
     runs: int
     """How many runs finished."""
@@ -54,7 +54,7 @@ class CampaignResult(msgspec.Struct):
     backend: str = "simulator"
     system: str = ""
     undecided: list[FailureCluster] = []
-    """The runs that ended INCONCLUSIVE or in ERROR, grouped likewise."""
+    """The runs that ended INCONCLUSIVE or in ERROR, grouped by verdict."""
     mismatches: tuple[str, ...] = ()
     """One line for each repeated run whose digest differed."""
     untested: tuple[str, ...] = ()
@@ -97,7 +97,7 @@ class CampaignResult(msgspec.Struct):
 class CampaignState:
     def __init__(self, coverage_points: Iterable[str] = ()) -> None:
         self.started_s = time.monotonic()
-        """Moved forward by the time for which the process was stopped."""
+        """The start time, advanced by any time that the process spent suspended (Ctrl-Z)."""
         self.runs = self.events = self.commands = self.failures = self.reruns = 0
         self.processor_s = 0.0
         self.by_rule: Counter[str] = Counter()
@@ -107,7 +107,7 @@ class CampaignState:
         self.situations: Counter[str] = Counter(dict.fromkeys(coverage_points, 0))
         self.untested: set[str] = set()
         self.first: dict[str, tuple[Task, RunRow]] = {}
-        """Rule, or undecided verdict -> its first run."""
+        """The first run for each violated rule, and for the verdicts INCONCLUSIVE and ERROR."""
         self._digests = 0
 
     @property

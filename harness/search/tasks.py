@@ -1,4 +1,4 @@
-"""What a campaign's worker does: it turns tasks into rows.
+"""What a campaign's worker does: it runs each task and returns a summary (``RunRow``).
 
 Tasks and rows are plain data, so a worker may be a local process or on a Dask cluster. A batch carries the hash of the
 harness's code, and a worker with different code refuses it. System files and users' planted bugs travel inside the plan.
@@ -49,7 +49,7 @@ class Task(msgspec.Struct, frozen=True):
     frame: Frame = Frame()
     plan: Plan | None = None
     generated: bool = False
-    """The scheduler may adapt the plan so that its faults take effect."""
+    """Whether the scheduler may adapt the plan so that its faults take effect."""
     memory: bytes = b""
     """What the campaign has learned so far; see ``memory.py``."""
 
@@ -72,17 +72,17 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     deployment: str
     faults: int
     cells: dict[str, int] = {}
-    """``kind target`` -> number of faults in the plan."""
+    """Number of faults, keyed by "<fault kind> <target class>", or by "<fault kind> <node role>" if roles are known."""
     situations: tuple[str, ...] = ()
     undecided: str = ""
     """INCONCLUSIVE or ERROR, if the run neither passed nor failed."""
     missed: tuple[str, ...] = ()
-    """Coverage points that the run knew of and did not reach."""
+    """Coverage points that were declared in the run but not reached."""
     untested: tuple[str, ...] = ()
     plan: Plan | None = None
     """The plan as it was run, if that may differ from the task's."""
     directory: str = ""
-    """The record of a run that did not pass."""
+    """The directory with the run's record, if it did not pass."""
     archive: bytes = b""
     """That record as a tar archive without the nodes' disks, if the worker is on another machine."""
     learned: bytes = b""

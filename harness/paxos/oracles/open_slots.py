@@ -7,8 +7,8 @@ Rule
 Assumptions about the events
 * The proposer and a learner are in one agent (co-located roles), so ``chosen`` is reported before the leader begins another
   slot. The events come in the exact order in which they happened.
-* A slot that the leader's learner knows as chosen already, or that its snapshot covers, does not count if the leader
-  proposes in it again, since no further event will come for it.
+* A slot does not count as in flight if the leader proposes in it again although its learner already knows it as chosen or its
+  snapshot covers it, since no further event will come for that slot.
 * ``leader`` carries the leader's first new slot. Lower slots are inherited, and may outnumber the window.
 
 Slots taken over from earlier leaders are not checked, nor are proposers that run as separate processes.
@@ -22,7 +22,7 @@ from harness.record.rows import Ballot
 
 
 class OpenSlots:
-    """``Decisions`` handles each event first."""
+    """Checks proposal/window. ``Decisions`` must handle each event before this oracle does."""
 
     def __init__(self, sink: Sink, window: int, decisions: Decisions) -> None:
         self.sink = sink

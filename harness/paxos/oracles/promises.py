@@ -7,10 +7,10 @@ Rules
   leader lists the promises that it counted, these must exist.
 
 Assumptions about the events
-* That a promise was sent is inferred from its use: a leader had a quorum of durable promises, including each one that it
-  lists as counted. If it lists none, promise/forgotten applies to the quorum, not to a single acceptor. (If outgoing
-  messages are reported, ``AcceptorMemory`` checks each one.)
-* A vote is a promise too: ``Votes`` reports each vote that was cast in another ballot than the promised one.
+* Sent promises are inferred from their use: whoever becomes leader must have had a quorum of durable promises, including each
+  one that it lists as counted. If the leader lists none, promise/forgotten applies to the quorum, not to a single acceptor. (If
+  outgoing messages are reported, ``AcceptorMemory`` checks each one.)
+* A vote is a promise too: ``Votes`` passes on each vote whose ballot differs from the acceptor's current promise.
 
 Whether a promise reports all votes is checked by ``AcceptorMemory``.
 """
@@ -44,10 +44,10 @@ class Promises:
         """Each acceptor's current promise. It is missing between a restart and ``recovered``."""
         self.incarnation: dict[int, int] = {}
         self.promised_by: dict[Ballot, int] = {}
-        """Ballot -> the acceptors (bits) that promised exactly this ballot and have not forgotten it."""
+        """Ballot -> bit mask of the acceptors that promised exactly this ballot and have not forgotten it."""
         self.led: list[Ballot] = []
         self.counted: dict[Ballot, int] = {}
-        """Ballot -> acceptors (bits) whose promises its leader says it counted."""
+        """Ballot -> bit mask of the acceptors whose promises its leader says it counted."""
         self.handlers = handlers_of(self)
 
     def on_promised(
@@ -63,7 +63,7 @@ class Promises:
         self._record(agent, ballot)
 
     def voted(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
-        """A vote is a promise too. ``Votes`` calls this, unless the vote was cast in the ballot that is promised."""
+        """Treat a vote as a promise. ``Votes`` calls this unless the vote's ballot is the acceptor's current promise."""
         if self.incarnation.get(agent) != inc:
             self._restarted(agent, inc)
             self.memory.took_part(agent, time_ns, ballot, "votes at")

@@ -2,15 +2,15 @@
 
 Rules
 * read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis 6.4). A
-  node that had applied it may have answered its client before the read began.
-* read/inherited: it contains every slot that the leader's phase 1 found open. An earlier leader may have acknowledged them.
+  node that had applied such a slot may have answered its client before the read began.
+* read/inherited: the state contains every slot that phase 1 found open. An earlier leader may have acknowledged them.
 * read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read
-  arrived. A node that lost its disk does not count, even after its readmission if the leader is still in earlier slots.
+  arrived. A node that lost its disk does not count, except for slots from its readmission on.
 
 Assumptions about the events
 * ``request`` reports each command that reaches an agent, ``read`` each read that a leader answers from its state. A read
-  that is retried while it waits is checked against its first copy. Messages are reported before any of their batch is
-  handled, so a copy that arrives at the same instant as the answer may be answered separately.
+  that is retried while it waits is checked against the arrival of its first copy. All messages of a batch are reported before
+  any is handled, so a copy that arrives at the same instant as the answer may get an answer of its own.
 * ``told_snapshot`` reports each answer to a heartbeat that leaves an agent. The leader's messages to itself are not seen.
 """
 
@@ -24,7 +24,7 @@ from harness.record.rows import Ballot
 
 
 class Reads:
-    """``Decisions`` handles each event first."""
+    """Checks the read/* rules. ``Decisions`` must handle each event before this oracle does."""
 
     def __init__(self, sink: Sink, decisions: Decisions, answers: Answers, members: Memberships) -> None:
         self.members = members
@@ -32,14 +32,14 @@ class Reads:
         self.decisions = decisions
         self.answers = answers
         self.applied = 0
-        """Some agent has applied every slot up to this."""
+        """Some agent has applied every slot up to this one."""
         self.arrived: dict[int, dict[Key, tuple[int, int]]] = {}
         """Leader -> command -> (``applied``, time) when its first copy arrived."""
         self.latest: dict[tuple[int, Key], tuple[int, int]] = {}
-        """The same for the latest copy."""
+        """(leader, command) -> (``applied``, time) when its latest copy arrived."""
         self.first_new: dict[int, int] = {}
         self.confirmed: dict[Ballot, dict[tuple[int, int], int]] = {}
-        """Ballot -> (acceptor, its first slot as that member) -> when it last confirmed the ballot."""
+        """Ballot -> (acceptor, the first slot in which it may vote) -> when it last confirmed the ballot."""
         self.handlers = handlers_of(self, told_snapshot=self.on_followed, told_vote=self.on_followed)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:

@@ -28,8 +28,8 @@ class Recall:
         self.memory = memory
 
     def would_forget(self, agent: int, steps: Iterable[Step]) -> bool:
-        """``steps``: the agent's steps while it recovers from the disk that a power cut would leave, of the kinds in
-        ``RECOVERY_KINDS``."""
+        """Whether a power cut now would make the agent forget something. ``steps`` are the ``RECOVERY_KINDS`` steps of a trial
+        recovery from the disk that the power cut would leave."""
         return any(self._is_wrong(agent, *step) for step in steps)
 
     def _is_wrong(self, agent: int, kind: str, ballot: Any, slot: int, value: Any, extra: Any) -> bool:

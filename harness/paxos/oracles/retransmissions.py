@@ -2,17 +2,17 @@
 
 Rule
 * proposal/not-repeated: a leader repeats its Accept of the lowest open slot to every acceptor that has not answered, as
-  long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Omitting one is
-  wrong, since the others may be down permanently. All later slots wait for this one.
+  long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Skipping an acceptor is
+  wrong, since the others may be down permanently. All later slots wait for the lowest one.
 
 Assumptions about the events
 * Nothing is checked unless sent heartbeats and Accepts (``told_*``) and received votes (``heard_vote``) are reported.
-  ``told_accept`` is reported only while it is in ``wanted``.
+  ``told_accept`` is reported only after this oracle has added it to the set ``wanted``.
 * ``told_heartbeat`` carries the commit index and the reachable acceptors. The latter is None if a clock fault, a pause or a
   slow disk may delay the leader; such periods do not count.
-* Once per retransmission interval, a leader resends the Accepts that are at least an interval old. A pending sync postpones
-  this.
-* ``CountedVotes`` and ``Decisions`` handle each event first.
+* Once per retransmission interval, a leader resends the Accepts that are at least an interval old. A pending sync postpones the
+  resend.
+* ``CountedVotes`` and ``Decisions`` handle each event before this oracle does.
 """
 
 from typing import Any
@@ -23,8 +23,8 @@ from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 PATIENCE_INTERVALS = 3
-"""An Accept is repeated within this many intervals: two, plus one for messages in flight. A leader that asks the acceptors
-in turn may take one more for each."""
+"""An Accept is repeated within this many intervals: two, plus one for messages in flight. A leader that resends to one acceptor
+at a time may take one more interval per acceptor."""
 
 
 class _OpenSlot:
@@ -129,7 +129,7 @@ class Retransmissions:
         return self.votes.electorate.is_quorum(slot, self._heard(agent, ballot, slot))
 
     def _silent(self, agent: int, ballot: Ballot, slot: int) -> list[int]:
-        """The other acceptors whose vote it has not received."""
+        """The other acceptors whose vote the leader has not received."""
         heard = self._heard(agent, ballot, slot)
         voters = self.votes.electorate.at(slot).agents
         return [voter for voter in voters if voter != agent and not heard >> voter & 1]

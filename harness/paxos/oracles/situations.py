@@ -58,7 +58,7 @@ class Situations:
         self._led_last = -1
         self._highest_led: Ballot = NO_BALLOT
         self._reported: tuple[Ballot, dict[int, Ballot]] = (NO_BALLOT, {})
-        """The highest ballot promised, and slot -> ballot of a vote that its promises report."""
+        """(highest promised ballot, {slot: ballot of a vote}), with the votes that the promises for that ballot report."""
         self.handlers = handlers_of(self)
 
     # -- who leads ------------------------------------------------------------------------------------------------------
@@ -93,7 +93,7 @@ class Situations:
         if self._leads.pop(agent, None) is not None:
             self.reached.add("leader restarts")
 
-    # -- what it proposes -----------------------------------------------------------------------------------------------
+    # -- what is proposed -----------------------------------------------------------------------------------------------
 
     def on_told_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any

@@ -3,7 +3,7 @@
 Rules
 * vote/two-values: there is one value for each ballot and slot (Part-Time Parliament 2.1, B1).
 * vote/unsafe-value: a proposed value is that of the highest-ballot vote among the quorum whose promises were counted, or
-  free if none of them voted (B3; Paxos Made Simple 2.2, phase 2a). If it is not known which promises were counted, some
+  any value if none of them voted (B3; Paxos Made Simple 2.2, phase 2a). If it is not known which promises were counted, some
   quorum must allow the value.
 * vote/contradicts-quorum: once a quorum has voted for a value, proposals and votes of higher ballots in that slot have the
   same value (P2b).
@@ -11,7 +11,7 @@ Rules
 * decision/no-quorum: a value that a learner considers chosen was voted for by a quorum in one ballot (PMS 2.3).
 
 Assumptions about the events
-* That a vote was sent is inferred from its use: a chosen value had a quorum of durable votes. So vote/forgotten applies to
+* Sent votes are inferred from their use: a chosen value must have had a quorum of durable votes. So vote/forgotten applies to
   that quorum, not to a single acceptor. (If outgoing messages are reported, ``AcceptorMemory`` checks each one.)
 * An acceptor's *floor* is the last slot that it has compacted, or that its snapshot or recovered commit index covers. Votes
   up to the floor may be missing.
@@ -48,14 +48,14 @@ class Votes:
         self.sink = sink
         self.voters = voters
         self.quorum = quorum
-        """The initial quorum size. ``electorate`` has that of each slot."""
+        """The initial quorum size. ``electorate`` has the quorum size for each slot."""
         self.electorate = promises.electorate
         self.promises = promises
         self.slots: dict[int, dict[Ballot, Tally]] = {}
         self.latest: dict[int, dict[int, Ballot]] = {agent: {} for agent in voters}
         """Acceptor -> slot above its floor -> ballot of its vote."""
         self.written: dict[int, list[Tally]] = {agent: [] for agent in voters}
-        """Acceptor -> votes that no sync has begun to cover yet. ``DurableVotes`` removes them."""
+        """Acceptor -> votes written since its last sync began. ``DurableVotes`` removes them."""
         self.floor: dict[int, int] = dict.fromkeys(voters, 0)
         """Acceptor -> the slot up to which it knows everything as chosen."""
         self.chosen: dict[int, Any] = {}
@@ -108,7 +108,7 @@ class Votes:
         return is_quorum(slot, held) and not is_quorum(slot, held & ~bit)
 
     def learned(self, agent: int, time_ns: int, ballot: Any, slot: int, value: Any) -> None:
-        """A slot's first value, or a conflicting second one, was learned: a quorum must have voted for it."""
+        """Check that a quorum voted for a learned value. Called for a slot's first value, and for a conflicting one."""
         self.chosen.setdefault(slot, value)
         for tally in self.slots.get(slot, {}).values():
             if self.electorate.is_quorum(slot, tally.ever) and (tally.value is value or tally.value == value):
@@ -121,14 +121,14 @@ class Votes:
         self.sink.blame("decision/no-quorum", agent, what, time_ns, slot, (value,), ballot=ballot)
 
     def has_quorum(self, slot: int) -> bool:
-        """Whether a quorum voted for one value there, in one ballot."""
+        """Whether a quorum voted for one value in this slot, in one ballot."""
         return any(self.electorate.is_quorum(slot, tally.ever) for tally in self.slots.get(slot, {}).values())
 
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if slot < self.floor.get(agent, slot + 1):
             return
-        # The floor may repeat: the learner compacts first, the acceptor once the snapshot is durable, and it may vote in
-        # between.
+        # The same floor may be reported twice: when the learner compacts, and when the acceptor does (once the snapshot is
+        # durable). The acceptor may vote in between.
         self.floor[agent] = slot
         latest = self.latest[agent]
         for below in [at for at in latest if at <= slot]:
@@ -162,7 +162,7 @@ class Votes:
         self.latest[agent] = {at: now for at, now in recovered.items() if at > self.floor[agent]}
 
     def _check_lost_vote(self, agent: int, bit: int, slot: int, now: Ballot, time_ns: int) -> None:
-        """The acceptor has lost its votes in this slot at ballots above ``now``."""
+        """Record that the acceptor lost its votes above ballot ``now`` in this slot, and check that a chosen value survives."""
         tallies = self.slots[slot]
         for ballot, tally in tallies.items():
             if ballot > now:
@@ -245,9 +245,9 @@ class Votes:
     ) -> None:
         """Report a violation unless some quorum of promises allows this value in phase 1 of this ballot.
 
-        Acceptors that promised the ballot no longer vote below it, so their highest lower votes are fixed. In sorted order,
-        every quorum's highest vote is at or above the quorum-th. The leader may also safely use a page of a promise that it
-        did not count.
+        Acceptors that promised the ballot no longer vote below it, so their highest lower votes are fixed. With quorum size q,
+        every quorum's highest vote is at least the q-th lowest of these. The leader may also safely use votes from a partly
+        received promise that it did not count.
         """
         if slot in self.chosen and (self.chosen[slot] is value or self.chosen[slot] == value):
             return

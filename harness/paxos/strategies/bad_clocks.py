@@ -1,8 +1,8 @@
-"""Bad clocks: state left over from a faulty period must not block agents after the heal.
+"""Bad clocks: state left over from a faulty period must not block nodes after the heal.
 
-Elections fail repeatedly until the heal. Or most clocks run ahead under one leader, and are set back when it is gone.
-Agents are then left with long backoffs, a dead leader that seems recently heard, or retransmissions that seem far off.
-Little time remains after the heal, and often only one agent can lead. The load is small, so such runs are cheap.
+Either elections fail repeatedly until the heal, or most clocks run ahead and are set back once the leader has failed.
+Nodes are then left with long backoffs, a dead leader that still seems alive, or retransmission timers set far in the future.
+Little time remains after the heal, and often only one node can lead. The load is small, so such runs are cheap.
 """
 
 from msgspec.structs import replace
@@ -15,7 +15,7 @@ from nemesis.strategies.moves import agents, before_end, timeout_ns, timeouts, w
 from nemesis.triggers import ordinal
 
 _LOST = (12.0, 32.0)
-"""Length of a run with lost elections, in election timeouts: two or three for each candidate, whose waits grow."""
+"""Length of a run with lost elections, in election timeouts. Each candidate loses two or three, with growing backoff."""
 _SET_BACK = (8.0, 16.0)
 """Length of a run in which clocks are set back at the end, in election timeouts."""
 
@@ -52,7 +52,7 @@ def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _clocks_set_back(plan: Plan, draw: Draw) -> list[Fault]:
-    """Most clocks run further ahead than the settle time. The leader fails, and they are set back before an election."""
+    """Most clocks jump ahead by more than the settle time. The leader fails, and they jump back before the next election."""
     names = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
     jump: dict[str, Parameter] = {"offset_ns": stepped(int(timeout_ns(plan) * 5 * 20 ** draw()))}

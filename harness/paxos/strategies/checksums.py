@@ -15,13 +15,13 @@ from nemesis.strategies.moves import timeouts
 from nemesis.triggers import ordinal
 
 SHARE = 0.04
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that have checksums."""
 _DAMAGED = 0.8
 """The share of these plans in which memory is corrupted."""
 _MINORITY_AWAY = 0.4
-"""The share of those in which a minority is away at that time, so that there may be no majority checksum."""
+"""The share of the corruption plans that also pause or kill a minority, so that no checksum may have a majority."""
 _CHANGES = 0.2
-"""The share of this strategy's plans in which the membership changes instead."""
+"""The share of this strategy's plans in which the membership changes and no memory is corrupted."""
 _MOMENTS = ("applied", "applied", "chosen", "snapshot", "checksum")
 
 
@@ -37,12 +37,12 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def draws_checksums(plan: Plan, frame: Frame) -> bool:
-    """Whether the portfolio's plan of this seed has checksums. Never if its limits are given."""
+    """Whether the portfolio's plan of this seed has checksums. It never does if the caller fixed the limits."""
     return frame.limits is None and can_compare(plan) and stream(f"{plan.seed}/compares")() < SHARE
 
 
 def can_compare(plan: Plan) -> bool:
-    """A third learner must break the tie between two states, so none may lose its disk or be removed."""
+    """Whether states can be compared. A tie needs a third learner, so no learner may lose its disk or be removed."""
     lost = any(fault.kind in ("wipe", "corrupt", "members") for fault in plan.faults)
     return len(playing(plan.cluster, "learner")) > 2 and not lost
 
@@ -50,7 +50,7 @@ def can_compare(plan: Plan) -> bool:
 def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
     draw = stream(f"{plan.seed}/checksums")
     often, seldom = choice(draw, (1, 2, 5, 10)), choice(draw, (20, 50))
-    # Checksums are rarer where they are expensive: with costs, or if each takes a slot of its own.
+    # Checksums are rarer where they are expensive: if the plan models processing costs, or each checksum fills a slot.
     expensive = plan.costs is not None or plan.limits.batch_commands == 1
     limits = replace(plan.limits, checksum_every=seldom if expensive else often)
     faults = [damage(plan, draw)] if draw() < _DAMAGED and damages else []

@@ -2,7 +2,7 @@
 checksums and epochs.
 
 Each feature may be correct alone and wrong in combination: a node that forgot a leader confirms a read, or a snapshot omits
-the members. Chosen independently, they would hardly ever meet.
+the members. If features were chosen independently, they would rarely share a plan.
 """
 
 from pkgutil import resolve_name
@@ -21,14 +21,14 @@ from nemesis.strategies.names import released
 from nemesis.strategies.read_modes import with_reads
 
 SHARE = 0.1
-"""The share of the portfolio's plans with co-located roles."""
+"""Among the portfolio's plans with co-located roles, the share that combine features."""
 _EACH = 0.5
 """The probability of each feature."""
 _MODES: tuple[Reads, ...] = ("log", "index", "lease")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    """Reaches the portfolio by name, because the portfolio imports this module."""
+    """Looks up the portfolio at call time to avoid a circular import."""
     plain = resolve_name("harness.paxos.strategies.portfolio:plain")
     frame = replace(frame, deployment=frame.deployment or "collapsed")
     return replace(with_several(plain(seed, frame), frame), strategy=released("combined-features"))

@@ -1,11 +1,10 @@
 """Conflicting values: two leaders leave different values in one slot, each at few voters, and a third leader finds both.
 
-Phase 1 must then take the highest-ballot vote, whichever is reported first or more often. Random runs rarely get there. So
-the first leader reaches less than a quorum, and those voters leave. The second is elected without them, reaches one voter,
-and crashes. Then the first voters return and the others leave. Sometimes the third leader reaches few too.
+Phase 1 must then take the highest-ballot vote, regardless of arrival order or vote count. Random runs rarely get there. So the
+first leader reaches a minority, which is then partitioned. The second is elected without it, reaches one voter, and crashes.
+Then the minority returns and the others are partitioned. Sometimes the third leader also reaches only one voter.
 
-In other plans the second leader's voters heard only later slots, so it closes a gap with a no-op, which counts like any
-vote.
+In other plans the second leader's voters received only later slots, so it fills the gap with a no-op, a value like any other.
 """
 
 from collections.abc import Sequence
@@ -21,9 +20,9 @@ from nemesis.strategies.moves import BACK_NS, DOWN_NS, hop, hops, timeout_ns, wi
 from nemesis.strategies.permanent_faults import permanent_fault
 
 _RUN = (3.0, 6.0)
-"""Length of a run in election timeouts. The sequence needs one or two; its effects may come later."""
+"""Length of a run in election timeouts. The scenario takes one or two timeouts; its effects may come later."""
 _OVER_A_GAP, _WITHOUT_FIRST = 0.4, 0.2
-"""The shares of plans in which the second leader finds a gap, and in which the third is elected without the first's voters."""
+"""Shares of plans in which the second leader finds a gap, and the third is elected without the first leader's voters."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -36,7 +35,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def scenario(plan: Plan, draw: Draw) -> list[Fault]:
-    """The scenario from the first leader to the third, in one of the first slots."""
+    """Return the faults for all three leaders. The contested slot is one of the first in the log."""
     proposers, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
     first, second, other = (sample(draw, proposers, 3) * 3)[:3]
     third, slot = choice(draw, (first, second, other)), between(draw, 1, choice(draw, (2, 6)))
@@ -79,7 +78,7 @@ def _reached(draw: Draw, leader: str, voters: list[str], how_many: int) -> list[
 def _reach_only(
     plan: Plan, draw: Draw, leader: str, reached: list[str], trigger: str, miss_one: Sequence[str] = ()
 ) -> list[Fault]:
-    """From the trigger on, drop the leader's messages to all voters except ``reached``. ``miss_one`` lose only one."""
+    """From the trigger on, drop the leader's messages to voters outside ``reached`` (one message for ``miss_one``)."""
     length_ns = hops(plan, draw, 6.0, 12.0)
     lost: dict[str, Parameter] = {"probability": 1.0, "way": "out"}
     drop = Fault("drop", f"agent:{leader}", trigger=trigger, duration_ns=length_ns)
@@ -91,7 +90,7 @@ def _reach_only(
 
 
 def _isolate(plan: Plan, names: list[str], trigger: str, after_ns: int, length_ns: int) -> list[Fault]:
-    """Each of these agents is cut off from all others."""
+    """Each of these nodes is cut off from all others."""
     return [
         Fault("partition", f"agent:{name}", trigger=trigger, after_ns=after_ns, duration_ns=length_ns - after_ns)
         for name in names

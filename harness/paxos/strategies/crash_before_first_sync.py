@@ -1,8 +1,8 @@
-"""Crash before first sync: repeated restarts overwrite the tail of an agent's log.
+"""Crash before first sync: repeated restarts overwrite the tail of a node's log.
 
-Syncs are slow and writes many, so a power cut keeps a random subset of the unsynced ones. What the restarted agent
-truncates must be gone for good before it writes there. So its power fails again during its first sync, several times in a
-row.
+Syncs are slow and writes are frequent, so a power cut keeps a random subset of the unsynced writes. A restarted node must make
+its truncation of the log durable before it overwrites the tail. To test that, its power fails again during its first sync,
+several times in a row.
 """
 
 from msgspec.structs import replace
@@ -39,7 +39,7 @@ def _many_writes(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _short_incarnations(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
-    """Several short incarnations of one agent, or sometimes of all."""
+    """Crash and restart one node, or sometimes all nodes, several times in quick succession."""
     target = choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
     faults: list[Fault] = []
     for _ in range(between(draw, 2, 6)):

@@ -1,7 +1,7 @@
 """Crash in recovery: a bare quorum is left, its disks are slow, and the power fails.
 
-With a minority away, every vote counts. With slow syncs, some record is always unsynced. With duplicated messages, answers
-come from memory. A crash then, and another during recovery, shows whether anything was sent too early or forgotten.
+With a minority down or partitioned, every vote counts. With slow syncs, some record is always unsynced. Duplicate requests are
+answered from in-memory state. A crash then, and another during recovery, exposes replies sent too early and lost state.
 """
 
 from msgspec.structs import replace
@@ -30,7 +30,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _few_in_flight(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Often send few commands, because later syncs would hide that a record was not durable."""
+    """Often keep few commands in flight, because later syncs would hide that a record was not durable."""
     plan = frame.with_load(plan, clients=choice(draw, (1, 2, 3, 8)))
     return frame.with_limits(plan, window=choice(draw, (1, 1, 4, 16)))
 
@@ -55,7 +55,7 @@ def _bare_quorum_period(plan: Plan, draw: Draw, at_ns: int, lasts_ns: int) -> li
 
 
 def _crash(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> list[Fault]:
-    """One crash, at a time or just after some step of that agent."""
+    """One crash, at a fixed time or just after some step of that node."""
     kind, target = choice(draw, ("kill", "power", "power")), choice(draw, (f"agent:{agent}", "leader", "all"))
     begin_ns = before_end(plan, at_ns + spread(draw, lasts_ns, 0.0, 1.0))
     after_ns = choice(draw, (0, timeouts(plan, draw, 0.0, 0.3)))
@@ -68,7 +68,7 @@ def _crash(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> lis
 
 
 def _two_crashes(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> list[Fault]:
-    """Kill the agent with unsynced records, let it restart from the page cache, and then cut its power. Whatever it sent in
+    """Kill the node with unsynced records, let it restart from the page cache, and then cut its power. Whatever it sent in
     between must have been durable."""
     trigger = _moment(draw, agent, ("appended", "appended", "accepted", "promised", "prepare", "snapshot", "installed"))
     again_ns = SHORTEST_NS + timeouts(plan, draw, 0.06, 1.2)

@@ -21,7 +21,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     for _ in range(between(draw, 2, 5)):
         scenario = choice(draw, _SCENARIOS)
         if scenario is corrupt_log and any(fault.kind == "corrupt" for fault in faults):
-            continue  # a second absent acceptor could cost the majority
+            continue  # a second acceptor that refuses to start could leave no majority
         faults += scenario(plan, draw)
     at_ns = timeouts(plan, draw, 1.0, 3.0)
     while at_ns < plan.duration_ns:
@@ -32,7 +32,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _nth(draw: Draw, most: int) -> str:
-    """An ordinal for a trigger. The first few are as likely as all others up to ``most`` together."""
+    """An ordinal for a trigger. Half of the time it is at most 4th, otherwise at most ``most``."""
     return nth(draw, min(4, most), most)
 
 
@@ -80,7 +80,7 @@ def value_at_one_acceptor(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def new_leader(plan: Plan, draw: Draw) -> list[Fault]:
-    """A new leader, or an agent that begins phase 1, fails at once; or all others do."""
+    """A new leader, or a node that begins phase 1, fails at once; or all others do."""
     trigger = f"{_nth(draw, 6)} {choice(draw, ('leader', 'prepare'))}"
     kind = choice(draw, ("kill", "pause", "partition"))
     target = choice(draw, ("it", "it", "others")) if kind != "partition" else "it"
@@ -88,7 +88,7 @@ def new_leader(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
-    """While a minority is away, so that every vote counts, one more voter loses power. Then the minority returns."""
+    """While a minority is down or paused, so that every vote counts, one more voter loses power. Then the minority returns."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.5)
     away_ns = timeouts(plan, draw, 3.0, 8.0)
     kind = choice(draw, ("kill", "pause", "power"))
@@ -101,8 +101,8 @@ def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def handover(plan: Plan, draw: Draw) -> list[Fault]:
-    """A leader is isolated with votes that no other node has. Its successor crashes with its own votes in flight, just
-    before the first returns. The third leader must choose between different values in one slot."""
+    """A leader is isolated with votes that no other node has. Its successor crashes with its own votes in flight, just before
+    the first leader returns. The third leader must choose between different values in one slot."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
     away_ns = timeouts(plan, draw, 1.5, 3.5)
     fall_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.0, 0.3))
@@ -114,7 +114,7 @@ def handover(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def whole_cluster(plan: Plan, draw: Draw) -> list[Fault]:
-    """The power of all agents fails at once while slots are open."""
+    """The power of all nodes fails at once while some slots are undecided."""
     event, most = choice(draw, (("accepted", 200), ("propose", 100), ("chosen", 200), ("snapshot", 6), ("cut", 6)))
     trigger = f"{_nth(draw, most)} {event}"
     return [Fault("power", "all", trigger=trigger, duration_ns=random_length(plan, draw, "power"), params=_power(draw))]
@@ -132,7 +132,7 @@ def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
 
 def corrupt_log(plan: Plan, draw: Draw) -> list[Fault]:
     """Old records of an acceptor are corrupted while it is down, and it must refuse to start. A power cut first removes the
-    newest lines of its marker file, so that the log alone has to reveal the damage."""
+    newest lines of its marker file (``paxos_impl/marker.py``), so only the log itself can reveal the damage."""
     at_ns, length_ns = spread(draw, plan.duration_ns, 0.2, 0.9), random_length(plan, draw, "kill")
     target = choice(stream(f"{plan.seed}/rotten disk"), playing(plan.cluster, "acceptor"))
     return [Fault(kind, f"agent:{target}", at_ns=at_ns, duration_ns=length_ns) for kind in ("power", "corrupt")]

@@ -1,7 +1,7 @@
-"""Damaged disk: a portfolio plan in which an agent loses its disk, or its newest record is damaged.
+"""Damaged disk: a portfolio plan in which a node loses its disk, or its newest record is damaged.
 
-If it then votes again, two values may be chosen in one slot. That is most likely while the others that voted with it are
-away, so some plans arrange that.
+If it then votes again, two values may be chosen in one slot. That is most likely while the other members of its quorum are
+down, so some plans arrange that.
 """
 
 from msgspec.structs import replace
@@ -16,13 +16,13 @@ from nemesis.strategies.names import released
 from nemesis.triggers import ordinal
 
 SHARE = 0.08
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that damage a disk."""
 _OTHERS_AWAY = 0.4
-"""The share of these plans in which the others that voted are away."""
+"""The share of these plans in which the other members of the quorum are down."""
 WOULD_FORGET = "first would_forget"
-"""The trigger for a power cut of an agent whose disk lacks something that it has sent. In correct code it never fires."""
+"""The trigger for a power cut of a node whose disk lacks something that it has sent. In correct code it never fires."""
 _AGAIN = 0.5
-"""The share in which the agent loses its memory again after its readmission."""
+"""The share of these plans in which a node's disk is damaged again after the cluster has readmitted it."""
 _MOMENTS = ("accepted", "promised", "sent_accepted", "sent_promise", "synced")
 _MOMENTS_OF_LEADERS = ("leader", "propose")
 
@@ -35,12 +35,12 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def draws_lost_memory(plan: Plan) -> bool:
-    """Whether the portfolio's plan of this seed gets such a fault."""
+    """Whether the portfolio's plan of this seed damages a disk."""
     return can_forget(plan) and stream(f"{plan.seed}/forgets")() < SHARE
 
 
 def can_forget(plan: Plan) -> bool:
-    """A second absent agent could cost the majority."""
+    """Whether a majority remains if one disk is damaged: at least three acceptors, and no other corrupted log."""
     return len(playing(plan.cluster, "acceptor")) > 2 and not any(fault.kind == "corrupt" for fault in plan.faults)
 
 
@@ -72,7 +72,7 @@ def with_lost_memory(plan: Plan) -> Plan:
 
 
 def _faults_during_rejoin(plan: Plan, draw: Draw) -> list[Fault]:
-    """The agent restarts just before or after its readmission, or the leader is isolated once it has the agent's request."""
+    """The node restarts just before or after its readmission, or the leader is isolated once it is asked to readmit it."""
     faults = [
         Fault("kill", "it", trigger=trigger, after_ns=timeouts(plan, draw, 0.0, 1.5))
         for trigger in ("first memory_lost", "2nd memory_lost", "first rejoined")
@@ -87,8 +87,8 @@ def _faults_during_rejoin(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
-    """A bare quorum chooses values while a minority is away. When the minority returns, the only member of that quorum that
-    is still up has lost its disk."""
+    """A bare quorum chooses values while a minority is partitioned. When the minority returns, the only member of that quorum
+    that is still up has lost its disk."""
     voters = playing(plan.cluster, "acceptor")
     shuffled = sample(draw, voters, len(voters))
     quorum = len(voters) // 2 + 1

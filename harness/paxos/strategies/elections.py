@@ -11,7 +11,7 @@ from nemesis.strategies.moves import agents, hops, timeout_ns, timeouts
 
 
 def bare_quorum(plan: Plan, draw: Draw, candidate: str, without: Sequence[str]) -> list[str]:
-    """A bare quorum, which includes the candidate if it votes, and agents of ``without`` only if necessary."""
+    """Return a smallest majority. It includes the candidate if that is a voter, and avoids ``without`` if possible."""
     voters = playing(plan.cluster, "acceptor")
     others = sample(draw, [name for name in voters if name != candidate], len(voters))
     others.sort(key=lambda name: name in without)
@@ -22,8 +22,8 @@ def bare_quorum(plan: Plan, draw: Draw, candidate: str, without: Sequence[str]) 
 def force_election(
     plan: Plan, draw: Draw, candidate: str, quorum: Sequence[str], trigger: str, after_ns: int
 ) -> list[Fault]:
-    """Make exactly this quorum elect the candidate: advance their clocks until they would grant a pre-vote, and its clock
-    until it campaigns."""
+    """Make exactly this quorum elect the candidate: advance their clocks until they would grant a pre-vote, and the candidate's
+    clock until it campaigns."""
     jump = Fault("clock_jump", trigger=trigger, after_ns=after_ns)
     voters = [name for name in quorum if name != candidate]
     return [

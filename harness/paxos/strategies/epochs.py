@@ -1,6 +1,6 @@
 """Epochs: a portfolio plan whose clients bind most of their multi-key operations to an epoch.
 
-Such an operation must be refused if the leader changes before it is executed.
+Each new leader begins a new epoch. A bound operation must be refused if the leader changes before it is executed.
 """
 
 from msgspec.structs import replace
@@ -12,7 +12,7 @@ from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 
 SHARE = 0.02
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that bind operations to epochs."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:

@@ -1,8 +1,8 @@
-"""Extreme sizes: another strategy's plan with extreme sizes.
+"""Extreme sizes: another strategy's plan, with unusual cluster sizes, limits and timings.
 
 Ordinary sizes never test some rules: half of the acceptors is mistaken for a quorum only if their number is even, and a
-queue must be full to overflow. So this chooses even clusters, tiny pages, batches and queues, a snapshot after every slot,
-fast and slow retries, long client timeouts, shared keys and full lists. The faults are the other strategy's.
+queue must be full to overflow. So this strategy chooses even node counts, tiny pages, batches and queues, a snapshot after
+every slot, fast and slow retries, long client timeouts, shared keys and full lists. The faults are the other strategy's.
 """
 
 from msgspec.structs import replace
@@ -15,17 +15,17 @@ from nemesis.strategies.frame import Frame
 from nemesis.strategies.names import released
 
 _NODES = (None, None, None, None, 4, 4, 4, 4, 4, 6)
-"""None keeps the other strategy's size. Two nodes are left out, because neither may fail."""
+"""None keeps the other strategy's size. Two nodes are left out, because such a cluster tolerates no failure."""
 _APPENDS = 1600
 """Enough appends to fill a list, even if some are lost."""
 _SHORT = 16
 """A queue shorter than this can be filled by the clients."""
 _SMALL = 16
-"""The largest value for tiny pages, in bytes. With larger values, sending the state would take longer than the run."""
+"""The largest value size in bytes that is used with tiny pages. With more, a state transfer would outlast the run."""
 _CROWDED = 0.2
-"""Share of plans in which several commands wait for each slot and do not all fit into it, also after the heal."""
+"""Share of plans in which more commands are waiting than fit into one slot, even after the heal."""
 _FULL_LIST = 0.05
-"""Share of plans in which a list becomes full. They have many commands and cost as much as several others."""
+"""Share of plans in which a list becomes full. They have many commands and take as long as several other plans."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -51,7 +51,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _timing(draw: Draw) -> Timing:
-    """The election timeout stays, since faults are measured in it. A client has time to ask every server several times."""
+    """Keep the election timeout, the unit of all fault times. A client has time to ask every server several times."""
     retry, timeout = choice(draw, ((20, 500), (60, 500), (60, 1000), (60, 2000), (200, 2000)))
     return Timing(
         heartbeat_ns=choice(draw, (5, 20, 20, 45)) * MILLISECOND,
@@ -78,7 +78,7 @@ def _limits(limits: Limits, draw: Draw) -> Limits:
 
 
 def _crowded(limits: Limits, workload: Workload, draw: Draw) -> tuple[Limits, Workload]:
-    """The load after the heal is low enough for one command per slot, one slot at a time."""
+    """Make commands queue for slots. The load is still low enough for one command per slot, one slot at a time."""
     limits = replace(
         limits,
         window=1,

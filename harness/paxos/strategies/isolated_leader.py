@@ -3,8 +3,8 @@
 Its log then has votes in slots that the others have compacted. After installing their snapshot, it must not mistake those
 votes for chosen values. So its power fails while it writes the new state, or it becomes the next leader.
 
-In other plans most voters are gone, so the leader must step down. Or the leader can send but not receive. When it steps
-down, it must not refuse commands that it has proposed, and if it leads again it must not propose those that it refused.
+In other plans most voters are down, so the leader must step down. Or the leader can send but not receive. When it steps down,
+it must not refuse commands that it has proposed, and if it leads again it must not propose those that it refused.
 """
 
 from msgspec.structs import replace
@@ -18,7 +18,7 @@ from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _WAIT_NS = 200 * MILLISECOND
-"""The clients' retry interval. It is longer than a leader that receives nothing keeps leading."""
+"""The clients' retry interval. It is longer than the time after which a leader that receives nothing steps down."""
 
 _VOTERS_DOWN = 0.15
 """The share of plans in which voters go down instead of the leader being isolated."""

@@ -1,7 +1,7 @@
 """Large values: a few values so large that every byte limit is reached, with one fault scenario for each limit.
 
-After a few writes, snapshots are written and sent in pieces, batches and the window are full, and sessions drop results.
-Unlike in ``sizes.py``, bytes take no time, so a few hundred commands are enough.
+After a few writes, snapshots are written and sent in pieces, batches and the window are full, and client sessions evict cached
+results. Unlike in ``sizes.py``, processing and transfer take no time, so a few hundred commands are enough.
 """
 
 from msgspec.structs import replace
@@ -15,9 +15,9 @@ from nemesis.strategies.moves import agents, hop, hops, timeout_ns, timeouts
 from nemesis.triggers import ordinal
 
 SHARE = 0.04
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that use this strategy."""
 _TIMEOUTS = 18
-"""The length of a scenario in election timeouts. A learner counts as gone after ten."""
+"""The length of a scenario in election timeouts. The leader stops waiting for a silent learner after ten timeouts."""
 _MIXES = (
     {"read": 0.2, "write": 0.4, "cas": 0.4},
     {"read": 0.1, "write": 0.3, "cas": 0.1, "delete": 0.1, "append": 0.3, "counter": 0.1},
@@ -25,7 +25,7 @@ _MIXES = (
 
 
 def draws_heavy(seed: int, frame: Frame) -> bool:
-    """Whether the portfolio uses this strategy for the seed. Never if the load or the limits are given."""
+    """Whether the portfolio uses this strategy for the seed. It never does if the caller fixed the load or the limits."""
     return frame.workload is None and frame.limits is None and stream(f"{seed}/is heavy")() < SHARE
 
 
@@ -95,7 +95,7 @@ def _sender_fails(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _answers_lost(plan: Plan, draw: Draw) -> list[Fault]:
-    """Clients ask again for results that their sessions may have dropped."""
+    """Clients ask again for results that their sessions may have evicted from the cache."""
     if not plan.client_links_faulty:
         return _full_window(plan, draw)
     lost: dict[str, Parameter] = {"probability": choice(draw, (0.4, 0.6)), "peer": "clients", "way": "out"}
@@ -103,7 +103,7 @@ def _answers_lost(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _learners_away(plan: Plan, draw: Draw) -> list[Fault]:
-    """Learners are away for so long that the leader compacts the log without them."""
+    """Learners are down or partitioned for so long that the leader compacts the log without them."""
     one = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
     early_ns, late_ns = timeouts(plan, draw, 2, 3), timeouts(plan, draw, 3, 6)
     gone, at_ns = choice(draw, ((_all_learners(plan), late_ns), (one, early_ns), (one, 0)))

@@ -1,13 +1,12 @@
-"""Leader behind compaction: one agent (the *informed* one) has chosen values in a snapshot, and the next leader lacks them.
+"""Leader behind compaction: one node (the *informed* one) has chosen values in a snapshot, and the next leader lacks them.
 
-The others know those values only as votes. Either the informed agent's messages are lost after it learns them, or the next
-leader is away. Then one of four things happens:
+The others know those values only as votes. Either the informed node's messages are lost after it learns them, or the next
+leader is partitioned. Then one of four things happens:
 
-* The new leader's Prepare misses the informed agent, which votes in the new ballot for a slot that its snapshot covers, and
-  crashes.
-* The Prepare misses it, and it answers that the slot is compacted. The leader must stop proposing there.
-* It reports its compaction, and fails before it can pass on the values.
-* It stays up, and the leader must not start new slots right after the reported votes.
+* The informed node misses the new leader's Prepare, votes in the new ballot for a slot that its snapshot covers, and crashes.
+* The informed node misses the Prepare, and replies to an Accept that the slot is compacted. The leader must give up that slot.
+* The informed node reports its compaction, and fails before it can pass on the values.
+* The informed node stays up. The leader must not assume that the slots after the last reported vote are free.
 
 There are few commands, and snapshots every few slots.
 """
@@ -22,7 +21,7 @@ from nemesis.strategies.frame import Frame, begin
 from nemesis.strategies.moves import DOWN_NS, agents, hop, hops, nth, timeouts, with_random_duration
 
 _RUN = (5.0, 9.0)
-"""Length of a run in election timeouts: enough for one such sequence."""
+"""Length of a run in election timeouts: enough for one scenario."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -55,7 +54,7 @@ def _others(plan: Plan, draw: Draw, *without: str) -> list[str]:
 
 
 def _voters_needed(plan: Plan, leader: str) -> int:
-    """How many voters must elect the next leader besides itself."""
+    """How many votes the next leader needs, not counting its own."""
     voters = playing(plan.cluster, "acceptor")
     return len(voters) // 2 + 1 - (leader in voters)
 
@@ -68,7 +67,7 @@ def _cut_off(names: list[str], trigger: str, after_ns: int, lasts_ns: int, direc
 
 
 def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
-    """The informed agent misses the Prepare, votes for slots that its snapshot covers, and crashes."""
+    """The informed node misses the Prepare, votes for slots that its snapshot covers, and crashes."""
     event = choice(draw, ("chosen", "chosen", "applied"))
     trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
     others = _others(plan, draw, informed, leader)
@@ -87,7 +86,7 @@ def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> 
 
 
 def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
-    """The informed agent misses the Prepare, and answers Truncated while other votes wait for slow disks."""
+    """The informed node misses the Prepare, and answers Truncated while other votes wait for slow disks."""
     trigger = f"{nth(draw, 4, 12)} agent {informed} {choice(draw, ('applied', 'snapshot'))}"
     others = _others(plan, draw, informed, leader)
     election_ns = hops(plan, draw, 3.0, 8.0)
@@ -104,7 +103,7 @@ def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) 
 
 
 def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
-    """The informed agent is silenced until it has compacted what only it knows, elects the next leader, and fails for good."""
+    """The informed node is muted until it has compacted values that only it knows, votes for the next leader, and dies."""
     event = choice(draw, ("chosen", "chosen", "applied", "snapshot"))
     trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
     others = _others(plan, draw, informed, leader)
@@ -122,7 +121,7 @@ def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> list[
 
 
 def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
-    """The next leader is away while the others choose and compact more values. Then the informed agent elects it."""
+    """The next leader is partitioned while the others choose and compact values. Then the informed node helps elect it."""
     absent = leader if plan.cluster.deployment == "collapsed" else choice(draw, _others(plan, draw))
     trigger = f"{nth(draw, 4, 12)} agent {absent} accepted"
     others = sorted(_others(plan, draw, leader, absent), key=lambda name: name != informed)

@@ -1,9 +1,9 @@
-"""Log gaps: a leader's value reaches no agent, its next value reaches one, and later leaders must close the gap.
+"""Log gaps: a leader's value reaches no node, its next value reaches one, and later leaders must close the gap.
 
 The next leader closes it with a no-op. Its successor must distinguish "nothing accepted" from "no-op accepted", compare
-older votes, and find chosen slots after an open one. So several leaders follow each other, and each loses the Accepts of
-one slot to all voters and those of the next slots to most. The agent with the oldest votes often leads again, or installs a
-snapshot over them and crashes before it is durable.
+older votes, and find chosen slots after an open one. So there are several leaders in a row. Each one's Accepts for one slot
+reach no voter, and its Accepts for the next slots reach only a few. The node with the oldest votes often leads again, or
+installs a snapshot over them and crashes before the snapshot is durable.
 """
 
 from collections.abc import Sequence
@@ -27,7 +27,7 @@ from nemesis.strategies.moves import (
 )
 
 _RUN = (5.0, 9.0)
-"""Length of a run in election timeouts: three or four leaders follow each other within two or three."""
+"""Length of a run in election timeouts: three or four leader changes take two or three timeouts."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -54,8 +54,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _leave_gap(plan: Plan, draw: Draw, leader: str, slot: int) -> tuple[list[Fault], list[str]]:
-    """The leader's value in ``slot`` reaches no other agent, and its next values reach only a few. Returns the faults and
-    those agents."""
+    """The leader's value in ``slot`` reaches no other node, and its next values reach only a few. Returns the faults and
+    those nodes."""
     lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "limit": len(playing(plan.cluster, "acceptor"))}
     faults = []
     if draw() < 0.9:
@@ -78,7 +78,7 @@ def _instant_ns(plan: Plan) -> int:
 def _next_leader_campaigns(
     plan: Plan, draw: Draw, trigger: str, leader: str, successor: str, without: Sequence[str]
 ) -> list[Fault]:
-    """The leader is isolated, and the next one campaigns. Often the voters that it does not need are away too."""
+    """The leader is isolated, and the next one campaigns. Often the voters outside its quorum are isolated too."""
     kind, after_ns = choice(draw, ("partition", "partition", "kill", "power")), hops(plan, draw, 0.1, 3.0)
     waits_ns = after_ns + BACK_NS + hops(plan, draw, 1.0, 12.0)
     away_ns = waits_ns + hops(plan, draw, 4.0, choice(draw, (12.0, 40.0)))
@@ -102,7 +102,7 @@ def _next_leader_campaigns(
 def _second_leader_fails(
     plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], reached: list[str]
 ) -> list[Fault]:
-    """The second leader fails too. The third is often elected without the agent that has the values after the gap."""
+    """The second leader fails too. The third is often elected without the node that has the values after the gap."""
     first, second, third = who
     faults = _next_leader_campaigns(plan, draw, trigger, second, third, choice(draw, ((), reached)))
     crash = _crash(plan, draw, choice(draw, (first, third)), "3rd leader", 6.0)
@@ -124,7 +124,7 @@ def _second_leader_promises(
 def _second_leader_stays(
     plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], reached: list[str]
 ) -> list[Fault]:
-    """The second leader stays. The first installs a snapshot over its own votes, and crashes before it is durable."""
+    """The second leader stays. The first installs a snapshot over its own votes, and crashes before the snapshot is durable."""
     slow: dict[str, Parameter] = {"delay_ns": hops(plan, draw, 2.0, 12.0)}
     installed = f"first agent {who[0]} installed"
     crash = _crash(plan, draw, who[0], installed, 16.0)

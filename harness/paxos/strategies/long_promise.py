@@ -1,7 +1,7 @@
 """Long promise: a lagging candidate needs many promise pages from a bare quorum, and is interrupted between them.
 
-It stops receiving and resumes at its next ballot, or an acceptor restarts or compacts its log. No other acceptor can make
-up for what it misses.
+A long promise is sent in several messages (pages). Either the candidate stops receiving and resumes at its next ballot, or an
+acceptor restarts or compacts its log. No spare acceptor can supply the missing pages.
 """
 
 from msgspec.structs import replace
@@ -14,7 +14,7 @@ from nemesis.strategies.frame import Frame, framed
 from nemesis.strategies.moves import agents, before_end, hop, hops, timeout_ns, timeouts, with_few_open_slots
 
 SHARE = 0.02
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that use this strategy."""
 _TIMEOUTS = 10
 """The length of the scenario in election timeouts."""
 _COMPACTS = 0.3

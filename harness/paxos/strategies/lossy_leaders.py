@@ -1,9 +1,9 @@
 """Lossy leaders: each leader loses many of its messages, at random, and is soon replaced.
 
-One slot is then at one acceptor, the next slot at another one, or nowhere. The next leader finds votes above gaps and
-closes the gaps with no-ops, which again reach only some acceptors. The leader after it finds no-ops above values and values
-below no-ops. Most Prepares and promises arrive, since a leader that hears of no votes tests nothing. Some Prepares are
-late, so that two candidates of the same round both lead, one after the other.
+One slot's value then reaches one acceptor, and the next slot's value another or none. The next leader fills the gaps with
+no-ops, which again reach only some acceptors. The leader after it finds slots with both no-op votes and votes for values. Most
+Prepares and promises arrive, since a leader that hears of no votes tests nothing. Some Prepares are late, so that two
+candidates of the same round both lead, one after the other.
 """
 
 from msgspec.structs import replace
@@ -17,7 +17,7 @@ from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _TAKEOVER = 0.6
-"""About how many election timeouts a leader and its election take."""
+"""The approximate length of one election plus the leader's term, in election timeouts."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:

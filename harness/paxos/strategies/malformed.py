@@ -8,7 +8,7 @@ from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 
 SHARE = 0.04
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that include malformed requests."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -22,5 +22,5 @@ def draws_malformed(plan: Plan, frame: Frame) -> bool:
 
 
 def with_malformed(plan: Plan) -> Plan:
-    """Send fewer in plans with costs, because some of these requests are long."""
+    """Add malformed requests. Use a lower rate if the plan models processing costs, because some of them are long."""
     return replace(plan, workload=replace(plan.workload, malformed=0.5 if plan.costs is None else 0.02))

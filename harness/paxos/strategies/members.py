@@ -1,6 +1,6 @@
 """Members: a portfolio plan in which an operator adds, removes and replaces members at bad moments.
 
-A change (a *decree*) is chosen in one slot, and in force ``window`` slots later. Bugs need a fault in between, or a node
+A change (a *decree*) is chosen in one slot, and takes effect ``window`` slots later. Bugs need a fault in between, or a node
 that missed the change. So leaders fail just after applying a decree, remaining members are isolated during a removal, and
 changes follow each other as soon as allowed.
 """
@@ -17,13 +17,13 @@ from nemesis.strategies.moves import before_end, hop, hops, nth, perhaps_short_l
 from nemesis.triggers import ordinal
 
 SHARE = 0.06
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that change the membership."""
 _RETRY_TIMEOUTS = (6.0, 25.0)
 """How long an operator retries, in election timeouts."""
 _KEPT = (0.0, 0.2, 0.5, 1.0)
 """The share of the base plan's faults that is kept. With all of them, leaders change too often for many decrees."""
 _WIPED = 0.2
-"""The share in which an agent loses its disk."""
+"""The share of these plans in which a node loses its disk."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -41,13 +41,13 @@ def draws_changes(plan: Plan) -> bool:
 
 
 def can_change(plan: Plan) -> bool:
-    """An agent with a corrupted log stays down, so removing another member could cost the quorum."""
+    """Whether members may change. Not with a corrupted log: that node stays down, so a removal could leave no quorum."""
     replicas = plan.cluster.deployment == "collapsed" and plan.cluster.nodes > 1
     return replicas and not any(fault.kind == "corrupt" for fault in plan.faults)
 
 
 def with_changes(plan: Plan, frame: Frame) -> Plan:
-    """No memory is damaged, because two remaining members could not decide whose state is right."""
+    """Add membership changes. Drop memory corruption, because two remaining members could not tell whose state is right."""
     draw = stream(f"{plan.seed}/members")
     spares, kept = choice(draw, (1, 1, 2)), choice(draw, _KEPT)
     others = tuple(fault for fault in plan.faults[:-1] if draw() < kept and fault.kind != "rot")
@@ -62,7 +62,7 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
         faults.append(_lost_disk(plan, draw))
     for _ in range(between(draw, 2, 4)):
         faults += choice(draw, _SCENARIOS)(plan, draw)
-    if wipes and plan.cluster.nodes <= 3:  # neither of two members may lose its disk
+    if wipes and plan.cluster.nodes <= 3:  # a cluster of two cannot survive a lost disk
         faults = [fault for fault in faults if fault.params.get("change") != "remove"]
     faults = [one if one.at_ns is None else replace(one, at_ns=before_end(plan, one.at_ns)) for one in faults]
     plan = perhaps_short_logs(plan, draw, frame)
@@ -79,7 +79,7 @@ def _change_request(plan: Plan, draw: Draw, at_ns: int | None, trigger: str | No
 
 
 def _fault_before_change_takes_effect(plan: Plan, draw: Draw) -> list[Fault]:
-    """An agent fails just after applying the decree. The leader is the first to apply it."""
+    """A node fails just after applying the decree. The leader is the first to apply it."""
     kind = choice(draw, ("kill", "pause", "partition", "power"))
     target, params = choice(draw, ("it", "it", "leader", "others", "minority")), _params(draw, kind)
     trigger = f"{nth(draw, 2, 12)} members"
@@ -102,7 +102,7 @@ def _removed_while_away(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _added_while_away(plan: Plan, draw: Draw) -> list[Fault]:
-    """An agent that is to be added is down, or hears nothing. It must not count before it is back."""
+    """A node that is to be added is down, or hears nothing. It must not count towards a quorum before it is back."""
     name, kind = f"agent:r{plan.cluster.nodes}", choice(draw, ("kill", "pause", "partition"))
     at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.3), timeouts(plan, draw, 6.0, 10.0)
     asked_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.5, 2.0))
@@ -123,7 +123,7 @@ def _needed_member_removed(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _overlapping_changes(plan: Plan, draw: Draw) -> list[Fault]:
-    """Two operators ask, and slow disks delay the first decree coming into force."""
+    """Two operators request changes at once, and slow disks delay the point at which the first change takes effect."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
     slow: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.2, 0.7)}
     trigger = f"{nth(draw, 1, 6)} members"
@@ -177,7 +177,7 @@ def _all_power_fails(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _lost_disk(plan: Plan, draw: Draw) -> Fault:
-    """An agent loses its memory about when the members change."""
+    """A node loses its disk at about the time when the members change."""
     trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", timeouts(plan, draw, 0.0, 2.0)
     return Fault("wipe", "it", trigger=trigger, after_ns=after_ns, duration_ns=timeouts(plan, draw, 0.0, 1.0))
 

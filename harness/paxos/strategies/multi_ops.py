@@ -1,4 +1,4 @@
-"""MultiOps: a portfolio plan with multi-key operations: transactions, transfers, and guards and lists of any shape."""
+"""MultiOps: a portfolio plan with multi-key operations: transactions, transfers and random conditional commands."""
 
 from msgspec.structs import replace
 
@@ -9,7 +9,7 @@ from nemesis.strategies.frame import Frame
 
 MIX = {"txn": 0.25, "bank": 0.25, "guarded": 0.5}
 SHARE = 0.05
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that include multi-key operations."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:

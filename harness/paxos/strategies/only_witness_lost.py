@@ -1,9 +1,9 @@
-"""Only witness lost: one agent (the *informed* one) has learned more than all others, passes on part of it, and fails
+"""Only witness lost: one node (the *informed* one) has learned more than all others, passes on part of it, and fails
 permanently.
 
-The others must get what it has compacted from its snapshot or from their own votes. So an agent is silenced just after it
-learns or compacts something, while another is away. Later its promise elects a new leader, and at that step it goes down.
-Or another needed agent fails. Snapshots are frequent, hardly any values are kept, and the run ends soon after.
+The others must recover the compacted values from its snapshot or from their own votes. So the informed node is muted just after
+it learns or compacts a value, while another node is partitioned. Later it helps elect a new leader, and at that step it (or
+another needed node) goes down. Snapshots are frequent, hardly any log is kept, and the run ends soon after.
 """
 
 from msgspec.structs import replace
@@ -17,7 +17,7 @@ from nemesis.strategies.moves import before_end, nth, timeouts
 from nemesis.triggers import ordinal
 
 _RUN = (8.0, 14.0)
-"""Length of a run in election timeouts: enough for one such sequence."""
+"""Length of a run in election timeouts: enough for one scenario."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -37,14 +37,14 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _first_leader(plan: Plan, draw: Draw, informed: str) -> list[Fault]:
-    """Often make the informed agent the first leader, by a clock jump."""
+    """Often make the informed node the first leader, by a clock jump."""
     if draw() < 0.3 or plan.cluster.deployment == "classic":
         return []
     return [campaign_first(plan, informed)]
 
 
 def _silence(plan: Plan, draw: Draw, informed: str, away: str) -> list[Fault]:
-    """Silence the informed agent from some step on. Another agent is isolated at about the same time."""
+    """Silence the informed node from some step on. Another node is isolated at about the same time."""
     event = choice(draw, ("chosen", "snapshot", "cut", "applied"))
     trigger = f"{nth(draw, 5, 20, 60)} agent {informed} {event}"
     lasts_ns, before_ns = timeouts(plan, draw, 1.0, 4.0), timeouts(plan, draw, 0.5, 2.5)

@@ -1,6 +1,6 @@
 """Portfolio: one of the other strategies, chosen by weight. The plan names the strategy that generated it.
 
-Every plan also cuts an agent's power whenever its disk lacks something that it has sent (``would_forget``), so a recovery
+Every plan also cuts a node's power whenever its disk lacks something that it has sent (``would_forget``), so a recovery
 bug need not wait for a lucky crash. Most plans begin with an *opening*, a fault at one of the first leader's first Accepts,
 because many bugs show when leaders change with values in flight.
 
@@ -81,7 +81,7 @@ def plain(seed: int, frame: Frame) -> Plan:
 
 
 def cut_if_unsynced(plan: Plan) -> Fault:
-    """The power cut at ``would_forget``. In correct code it never begins."""
+    """Return the power cut that is triggered by ``would_forget``. It never fires in correct code."""
     return Fault("power", "it", trigger=WOULD_FORGET, duration_ns=timeout_ns(plan) // 2)
 
 

@@ -1,4 +1,4 @@
-"""Power sweep: one power cut in each plan, at one append or sync of one agent.
+"""Power sweep: one power cut in each plan, at one append or sync of one node.
 
 ``sweep`` enumerates all such plans, and ``generate`` picks a random one for the portfolio.
 """
@@ -22,10 +22,10 @@ UNSYNCED = ("lost", "torn")
 def sweep(
     plan: Plan, boundaries: Mapping[str, Mapping[str, int]], targets: tuple[str, ...] = ("it",)
 ) -> Iterator[Plan]:
-    """One plan for each append or sync, loss mode and target (``it``: that agent; ``all``: the cluster).
+    """One plan for each append or sync, loss mode and target (``it``: that node; ``all``: the cluster).
 
-    ``boundaries``: (agent name, appended or synced) -> its count in a run of ``plan``. The power cut comes before the
-    plan's own faults, and lasts one election timeout.
+    ``boundaries``: node name -> "appended" or "synced" -> its count in a run of ``plan``. The power cut comes before the plan's
+    own faults, and lasts one election timeout.
     """
     for (agent, counts), event in product(boundaries.items(), BOUNDARIES):
         for number, target, unsynced in product(range(1, counts.get(event, 0) + 1), targets, UNSYNCED):

@@ -1,9 +1,9 @@
 """Random quorums: repeated elections with a random candidate and a random bare quorum. Each leader reaches few voters.
 
-Two quorums may share only one member, and phase 1 must cope with what that member missed. Normally the fastest agent wins
+Two quorums may share only one member, and phase 1 must cope with what that member missed. Normally the fastest node wins
 with all votes. Here the clocks of a bare quorum jump until they would grant a pre-vote, and one jumps further to become the
-candidate, while the other agents are away. Each voter misses some of the leader's Accepts. Sometimes two candidates share a
-round, or a repeated candidate gets answers to its earlier attempt.
+candidate, while the other nodes are partitioned. Each voter misses some of the leader's Accepts. Sometimes two candidates share
+a round, or a node that campaigns again gets late answers to its earlier attempt.
 """
 
 from msgspec.structs import replace
@@ -27,7 +27,7 @@ from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _HOPS = 6
-"""The number of hops from the jump of the clocks to the first Accepts: pre-vote, phase 1 and its syncs."""
+"""The number of message delays from the clock jump to the first Accepts: pre-vote, phase 1 and its syncs."""
 _ELECTIONS = 12
 """The approximate number of elections in a run. A few are enough, and short runs are cheap."""
 

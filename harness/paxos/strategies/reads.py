@@ -1,8 +1,8 @@
 """Reads: leaders answer reads from their state while other nodes try to replace them.
 
 A read is stale if its leader does not know that it was deposed. So leaders are isolated from their peers but not their
-clients, paused, or delayed, and peers restart when they may forget a lease. With read-index reads, the peers' clocks also
-jump ahead to force an election. With leases, clocks stay within the drift bound, and some run at its limit.
+clients, paused, or delayed, and peers restart, which might make them forget a lease. With read-index reads, the peers' clocks
+also jump ahead to force an election. With leases, clocks stay within the drift bound, and some run at its limit.
 """
 
 from msgspec.structs import asdict, replace
@@ -18,13 +18,13 @@ from nemesis.strategies.read_modes import with_reads
 from nemesis.triggers import ordinal
 
 SHARE = 0.06
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that use read-index or lease reads."""
 _MODES: tuple[Reads, ...] = ("index", "lease")
 _MIX = {"read": 0.7, "write": 0.25, "append": 0.05}
 _KEEPS_FAULTS = 0.5
 """The share of these plans that keep their original faults."""
 _FAST = 0.6
-"""The share with a fast network, where the last lease reads come close to the lease's expiry."""
+"""The share of these plans with a fast network, where the last lease reads come close to the lease's expiry."""
 _DRIFTING = 0.7
 """Share of the plans with leases in which clocks drift."""
 _RESTARTED = 0.3
@@ -59,7 +59,7 @@ def read_mode_of(plan: Plan) -> Reads:
 def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
     """Set the read mode to ``way``, and isolate leaders from their peers while clients read."""
     draw = stream(f"{plan.seed}/old leaders")
-    # The last one is the portfolio's ``cut_if_unsynced``.
+    # The last fault is the portfolio's ``cut_if_unsynced``.
     kept = plan.faults if draw() < _KEEPS_FAULTS else plan.faults[-1:]
     faults: list[Fault] = []
     at_ns = timeouts(plan, draw, 1.5, 4.0)
@@ -86,7 +86,7 @@ def _read_heavy(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def _replaced_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """The others elect another leader, since their clocks jump. The old one hears of it late or not at all."""
+    """A clock jump makes the followers elect a new leader. The old leader learns of it late or not at all."""
     kind = choice(draw, ("delay", "delay", "delay", "partition", "pause"))
     late: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.5, 0.95), "way": "in"}
     length_ns = timeouts(plan, draw, 1.0, 2.0)

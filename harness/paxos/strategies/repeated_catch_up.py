@@ -1,8 +1,8 @@
-"""Repeated catch-up: an agent catches up after an absence, and gets the same answers again much later.
+"""Repeated catch-up: a node catches up after an absence, and gets the same answers again much later.
 
-Each agent is briefly away in turn. The catch-up answers arrive a second time, reordered and election timeouts later, and
-must not undo what it has learned since. Often the agent that was never away then fails, and the last to return must catch
-up from the others.
+Nodes take turns being briefly down or partitioned. The catch-up answers arrive again, reordered and several election timeouts
+later, and must not undo what the node has learned since. Often the one node that missed nothing then fails, and the last node
+to return must catch up from the others.
 """
 
 from msgspec.structs import replace
@@ -35,7 +35,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> list[Fault]:
-    """The agent misses a little, and gets every answer twice when it returns."""
+    """The node misses a few slots, and its incoming messages are duplicated when it returns."""
     away_ns = timeouts(plan, draw, 0.2, 1.5)
     kind = choice(draw, ("partition", "partition", "drop", "pause", "kill"))
     params: dict[str, Parameter] = {"probability": 0.5, "way": "in"} if kind == "drop" else {}
@@ -52,7 +52,7 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> list[Fault]:
 
 
 def _last_catch_up(plan: Plan, draw: Draw, order: list[str], last_ns: int) -> list[Fault]:
-    """One agent misses a lot. Just before it returns, the agent that was never away fails permanently."""
+    """One node misses many slots. Just before it returns, the node that missed nothing fails permanently."""
     kind, back_ns = choice(draw, ("kill", "pause", "partition")), timeouts(plan, draw, 0.05, 0.5)
     before_ns = back_ns + timeouts(plan, draw, 0.0, between(draw, 1, 2))
     gone_ns = max(0, plan.duration_ns - before_ns)

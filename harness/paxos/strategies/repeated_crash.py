@@ -1,8 +1,8 @@
-"""Repeated crash: an agent crashes again while it recovers, and then once more.
+"""Repeated crash: a node crashes again while it recovers, and then once more.
 
-Until the first sync after a restart, what the agent read may be only in the page cache, and its truncations and renames may
+Until the first sync after a restart, what the node read may be only in the page cache, and its truncations and renames may
 be undone. The same holds after installing a snapshot, until the checkpoint is durable. So crashes come in quick chains
-while syncs are slow, starting at any append or sync, or just after an install. Snapshots are frequent.
+while syncs are slow, starting at any append or sync, or just after a snapshot is installed. Snapshots are frequent.
 """
 
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _BEHIND = 0.4
-"""Share of chains that begin with an agent that has fallen behind."""
+"""Share of chains that begin with a node that has fallen behind."""
 _MOMENTS = ("appended", "appended", "appended", "synced", "synced", "snapshot", "installed", "promised", "prepare")
 
 
@@ -40,7 +40,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: list[Fault]) -> list[Fault]:
-    """The agent lags until it needs a snapshot, and crashes before that checkpoint is durable."""
+    """The node lags until it needs a snapshot, and crashes before that checkpoint is durable."""
     kind, away_ns = choice(draw, ("partition", "partition", "kill", "pause")), timeouts(plan, draw, 1.0, 4.0)
     trigger = f"{ordinal(between(draw, 1, 3))} agent {agent} installed"
     begun_ns = timeouts(plan, draw, 0.0, 0.2)
@@ -51,7 +51,7 @@ def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: list[Fault]) 
 
 
 def _chain(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
-    """Two or three crashes of one agent or of all, each within about two syncs of the previous restart."""
+    """Two or three crashes of one node or of all, each within about two syncs of the previous restart."""
     rank, event = between(draw, 1, choice(draw, (10, 60, 200))), choice(draw, _MOMENTS)
     triggered, target = draw() < 0.7, choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
     chain: list[Fault] = []

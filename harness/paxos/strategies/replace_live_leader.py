@@ -1,12 +1,12 @@
 """Replace live leader: leaders are replaced while they are alive and working, again and again.
 
-When the clocks of all agents but the leader jump ahead, the leader seems to have timed out, and they elect another one
+When the clocks of all nodes but the leader jump ahead, the leader seems to have timed out, and they elect another one
 within a few messages. The old leader goes on proposing until it hears of that. Some of its messages are lost, and some
 arrive much later. So every slot may hold values of two or three leaders, and votes for one ballot arrive during another
 one.
 
-Or the leader's own clock jumps: it steps down and leads again at once, in a higher ballot, while answers to its old ballot
-are still on their way.
+In other cases the leader's own clock jumps: it steps down and leads again at once, in a higher ballot, while answers to its old
+ballot are still on their way.
 """
 
 from msgspec.structs import replace
@@ -43,13 +43,13 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _losses(draw: Draw) -> list[Fault]:
-    """Many messages are lost, each by chance, so that slots stay open for long and are known to few."""
+    """Drop many messages at random, so that slots stay undecided for long and their values reach few nodes."""
     lossy, probability = draw() < 0.6, round(0.1 + 0.5 * draw(), 2)
     return [Fault("drop", "all", at_ns=0, duration_ns=-1, params={"probability": probability})] if lossy else []
 
 
 def _clock_jump(plan: Plan, draw: Draw, at_ns: int) -> Fault:
-    """Clocks jump by more than an election timeout, and back soon after; at a time, or just after some step."""
+    """Advance clocks briefly by more than an election timeout, at a fixed time or just after a protocol step."""
     target = choice(draw, ("others", "others", "others", "majority", "one", "all"))
     params, length_ns = jump_past_timeout(plan, draw), timeouts(plan, draw, 0.05, 0.6)
     if draw() < 0.5:

@@ -1,5 +1,5 @@
-"""Resumed election: a candidate has one promise's pages when its phase 1 fails. Before it retries, another leader gets new
-votes in the same slots, so those pages are stale.
+"""Resumed election: a candidate has received pages of one acceptor's promise when its phase 1 fails. Before it retries, another
+leader gets new votes in the same slots, so the votes that those pages report are stale.
 
 The scenario needs separate roles, because only then does a leader propose chosen values again.
 """
@@ -14,11 +14,11 @@ from nemesis.strategies.frame import Frame, framed
 from nemesis.strategies.moves import before_end, timeout_ns, timeouts, with_few_open_slots
 
 SHARE = 0.06
-"""The share of the portfolio's plans with separate roles."""
+"""Among the portfolio's plans with separate roles, the share that use this strategy."""
 _TIMEOUTS = 16
 """The length of the scenario in election timeouts."""
 _SHORT_LOAD, _FEW = 0.25, 12
-"""In this share of plans the load ends after ``_FEW`` operations, so later leaders only replace votes."""
+"""In this share of plans the load ends after ``_FEW`` operations, so later leaders only propose in old slots."""
 _SAME_ROUND = 0.3
 """The share of plans in which the other leader misses the candidate's ballot, and takes the same round."""
 

@@ -1,7 +1,7 @@
-"""Rolling outage: agents are away in turn, so each must catch up from agents that missed something themselves.
+"""Rolling outage: nodes go down or are partitioned in turn, so each must catch up from nodes that have gaps themselves.
 
-No agent sees everything: when one returns the next one leaves, and old answers arrive late and twice. At the end the agent
-that was away least fails permanently. Some plans have few snapshots, so that values are passed on; others have many.
+No node sees everything: when one returns the next one leaves, and old answers arrive late and twice. At the end the node whose
+turn is next fails permanently. Some plans have few snapshots, so that nodes catch up from the log; others have many.
 """
 
 from msgspec.structs import replace
@@ -56,7 +56,7 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int, away_ns: int) -> lis
 
 
 def _permanent_failure(plan: Plan, draw: Draw, name: str) -> list[Fault]:
-    """At the end one agent fails, and stays down while the others continue."""
+    """At the end one node fails, and stays down while the others continue."""
     before_ns = timeouts(plan, draw, 0.05, between(draw, 1, 3))
     kind = choice(draw, ("kill", "pause", "partition"))
     return [Fault(kind, f"agent:{name}", at_ns=max(0, plan.duration_ns - before_ns), duration_ns=-1)]

@@ -1,8 +1,8 @@
-"""Same-round leaders: two consecutive leaders with the same round, each reaching different agents.
+"""Same-round leaders: two consecutive leaders with the same round, each reaching different nodes.
 
-Ballots are ordered by round and then by node, and the second part is tested only if two leaders share a round. So the
-clocks of two proposers jump at once, and the Prepares of the higher id are delayed. The first leader's value reaches one
-voter, the second's reaches others, and a third leader finds both.
+Ballots are ordered by round and then by node id, and the id matters only if two leaders share a round. So the clocks of two
+proposers jump at once, and the Prepares of the one with the higher id are delayed. The first leader's value reaches one voter,
+the second's reaches others, and a third leader finds both.
 """
 
 from msgspec.structs import replace
@@ -66,7 +66,7 @@ def _leader_pair(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 
 def _third_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """Another agent becomes candidate. In most cases one voter is away, so that a bare quorum is left."""
+    """Another node becomes candidate. In most cases one voter is partitioned, so that a bare quorum is left."""
     candidate = choice(draw, playing(plan.cluster, "proposer"))
     away = sample(draw, [name for name in playing(plan.cluster, "acceptor") if name != candidate], 1)
     faults, lasts_ns = _election(plan, draw, at_ns, [candidate]), hops(plan, draw, 5.0, 15.0)

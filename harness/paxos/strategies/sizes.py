@@ -1,6 +1,6 @@
-"""Sizes: a portfolio plan in which size costs time, with many keys, large values, many clients or a slow machine.
+"""Sizes: a portfolio plan that models CPU and network costs, with many keys, large values, many clients or a slow machine.
 
-Without costs, no agent is ever busy enough to lose its leadership, and no phase 1 is too long to finish. The portfolio uses
+Without costs, no node is ever busy enough to lose its leadership, and no phase 1 is too long to finish. The portfolio uses
 moderate sizes; this strategy on its own also uses large ones. The faults are those of the base plan.
 """
 
@@ -14,18 +14,18 @@ from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, settle_share
 
 SHARE = 0.12
-"""The share of the portfolio's plans."""
+"""The share of the portfolio's plans that model costs."""
 _VALUES = ((1000, 100), (100, 1000), (30, 4000), (5, 8000))
 """(keys, bytes of a value)"""
 _RATES = (60.0, 120.0, 120.0, 400.0)
 _LISTS_SHARE = 0.1
-"""The largest share of a processor's or link's time for reading lists. They grow, so they need a bound."""
+"""The largest share of a processor's or link's time for reading lists. Lists grow, so their reads need a bound of their own."""
 _BUSY_SHARE = 0.5
 """The largest share of a processor's or link's time for the whole load."""
 _MESSAGES = 10
 """The messages that a leader of five nodes sends and receives per operation."""
 _SETTLE_TIMEOUTS = 20
-"""The fewest election timeouts after the heal. Clients ask rarely, so the leader must settle in the first half."""
+"""The shortest settle time, in election timeouts. Requests are rare then, so leadership must be stable in the first half."""
 _LARGE = 0.5
 """The share of this strategy's own plans that are large."""
 _LARGE_VALUES = ((10_000, 400), (1000, 4000), (200, 16_000))

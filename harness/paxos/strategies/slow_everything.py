@@ -67,7 +67,7 @@ def _long_fault(plan: Plan, draw: Draw, kind: str, at_ns: int, length_ns: int) -
         "duplicate": {"probability": round(0.5 + 0.5 * draw(), 2), "jitter_ns": spread(draw, timeout, 1.0, 8.0)},
         "stutter": {"running": round(0.03 + 0.3 * draw(), 2), "period_ns": spread(draw, timeout, 0.1, 1.0)},
         "slow_sync": {"delay_ns": spread(draw, timeout, 0.3, 1.5)},
-        # Set back at the heal, so that earlier timestamps seem to lie in the future.
+        # The jump is undone at the heal, so that earlier timestamps seem to lie in the future.
         "clock_jump": {"offset_ns": stepped(int(timeout * 3 * 30 ** draw()))},
     }
     name = "partition" if kind in ("holes", "one_way") else kind

@@ -1,7 +1,7 @@
-"""Snapshot catch-up: an agent falls behind the others' compaction, and is disturbed while it catches up.
+"""Snapshot catch-up: a node falls behind the others' compaction, and is disturbed while it catches up.
 
 Snapshots are frequent and pages small, so catching up takes many messages. These are lost, delayed and duplicated; the
-sender changes or crashes; and the agent loses power just after installing its new state.
+sender changes or crashes; and the node loses power just after installing its new state.
 """
 
 from msgspec.structs import replace
@@ -35,7 +35,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _absence(plan: Plan, draw: Draw, victim: str, at_ns: int, away_ns: int) -> list[Fault]:
-    """The agent is down, or hears only some messages. As leader, it is left with votes that no other agent has."""
+    """The node is down, or hears only some messages. If it was the leader, it is left with votes that no other node has."""
     kind = choice(draw, ("partition", "partition", "drop", "delay", "kill", "pause", "power"))
     params: dict[str, dict[str, Parameter]] = {
         "partition": {"shape": choice(draw, ("isolate", "one_way")), "direction": "deaf"},
@@ -48,7 +48,7 @@ def _absence(plan: Plan, draw: Draw, victim: str, at_ns: int, away_ns: int) -> l
 def _faults_during_catch_up(plan: Plan, draw: Draw, victim: str, at_ns: int) -> list[Fault]:
     faults = []
     if at_ns < plan.duration_ns and draw() < 0.3:
-        # Answers take longer than its timeout, so it asks another peer, and both send their snapshots.
+        # Answers take longer than the victim's timeout, so it asks another peer, and both send their snapshots.
         late: dict[str, Parameter] = {"delay_ns": spread(draw, plan.timing.retransmit_ns, 0.4, 1.5), "way": "in"}
         faults.append(Fault("delay", victim, at_ns=at_ns, duration_ns=3 * plan.timing.retransmit_ns, params=late))
     if at_ns < plan.duration_ns and draw() < 0.7:
