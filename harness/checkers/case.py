@@ -23,11 +23,11 @@ from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
 NOT_APPLIED = "past it"
-"""Why a command counts as skipped although no learner reported it: its client executed this one or a later one before."""
+"""The skip reason in a slot that no learner applied: the client's session has already executed this command or a later one."""
 _LAST_NOTES = ("network", "simulated")
 """The kinds of the last notes that a run writes."""
 SEEN = "violation"
-"""The kind of note for a violation that the simulator saw, but that no row of its record shows."""
+"""The kind of the note that records a violation which the simulator detected, but which the recorded rows do not show."""
 Value = tuple[Command, ...]
 Rows = TypeVar("Rows")
 Learner = tuple[str, int]
@@ -74,7 +74,7 @@ class Call(msgspec.Struct, gc=False):
 
 
 class Chosen(msgspec.Struct, frozen=True, gc=False):
-    """A value, and the first learner that had it."""
+    """The value chosen for a slot, and the first learner that learned it."""
 
     value: Value
     learner: Learner
@@ -92,11 +92,11 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     operation: OperationName
     chosen: Chosen
     call: Call | None
-    """The operation that sent it; None: no client requested it."""
+    """The client operation that sent the command, or None if no client requested it."""
     applied: tuple[Learner, AgentEvent] | None
-    """The first learner that applied the slot, with the row; None: none did."""
+    """The first learner that applied the slot, with its ``applied`` row. None if no learner applied it."""
     skip: str | None
-    """Why the sessions did not execute it, according to that learner; None: it was executed."""
+    """Why that learner's client-session table skipped the command (as a duplicate, say). None if it was executed."""
 
 
 class Replay(msgspec.Struct, frozen=True):
@@ -105,9 +105,9 @@ class Replay(msgspec.Struct, frozen=True):
     outcomes: list[Outcome | None]
     """The result that each of ``Case.executions`` must give; None for a command that is not a client's operation."""
     local: dict[int, Any]
-    """Index of the call of a local read -> the value that it must return, which is the value after the slot that it names."""
+    """The expected result of each local read, by call index: the key's value after the slot that the read's reply names."""
     again: dict[int, list[Outcome]] = {}
-    """Call index of a retried read -> its answers at the other positions where it was chosen."""
+    """For each retried read, by call index: its results at the other log positions where it was chosen."""
 
 
 class Case:
@@ -131,7 +131,7 @@ class Case:
         )
         return rows
 
-    # What a simulated run adds.
+    # Information that only simulated runs record.
 
     @cached_property
     def _simulated(self) -> FaultEvent | None:
@@ -178,7 +178,7 @@ class Case:
 
     @cached_property
     def acknowledged(self) -> dict[int, Call]:
-        """Index -> an acknowledged operation that changed the store. A compare-and-set that found another value did not."""
+        """The acknowledged operations that changed the store, by index. This excludes a compare-and-set that did not match."""
         return {
             call.index: call
             for call in self.calls
@@ -187,7 +187,7 @@ class Case:
 
     @cached_property
     def local_reads(self) -> list[Call]:
-        """Local reads that were answered and name their slot, in the order of their invocations."""
+        """Successful local reads whose reply names the slot that they read at, in the order of their invocations."""
         return [
             call for call in self.calls if call.f == LOCAL_READ and call.type == "ok" and isinstance(call.seen, int)
         ]
@@ -271,7 +271,7 @@ class Case:
 
     @cached_property
     def holes(self) -> list[int]:
-        """Up to 10 slots below the highest one that no log has: an incomplete record, or in the simulator undecided slots."""
+        """Up to 10 gaps in the merged log. A gap means an incomplete record or, in the simulator, an undecided slot."""
         missing: list[int] = []
         expected = 1
         for slot in self.log:
@@ -315,12 +315,12 @@ class Case:
 
     @cached_property
     def executions(self) -> list[Entry]:
-        """The entries without those that sessions skipped."""
+        """The entries that were executed, and not skipped by the client-session table."""
         return [entry for entry in self.entries if entry.skip is None]
 
     @cached_property
     def execution_of(self) -> dict[int, Entry]:
-        """Index of a call -> where it was executed first."""
+        """The log entry that first executed each call, by call index."""
         found: dict[int, Entry] = {}
         for entry in reversed(self.executions):
             if entry.call is not None:
@@ -360,7 +360,7 @@ class Case:
 
     @cached_property
     def started_ns(self) -> int:
-        """Time 0 of the run on the record's clock: when the load began, if that was noted, else the record's first instant."""
+        """Time 0 of the run on the record's clock: the start of the load if recorded, or else the earliest timestamp."""
         if self._load_began_ns is None:
             return min(self._times(first=True), default=0)
         return min([self._load_began_ns, *(row.time_ns for row in self.operations[:1])])
@@ -398,7 +398,7 @@ class Case:
 
     @cached_property
     def positions_before_cut(self) -> dict[str, int]:
-        """Learner -> the slot its state covered when the final power cut began; empty if there was none."""
+        """The last slot that each learner had applied when the final power cut began. Empty if there was no such cut."""
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut
@@ -450,7 +450,7 @@ def _last_executed(entries: Iterable[Entry]) -> dict[int, int]:
 
 
 def skipped(row: AgentEvent) -> Mapping[int, str]:
-    """Position in the value -> why the sessions did not execute that command, according to an ``applied`` row."""
+    """The reason for each command that an ``applied`` row reports as skipped, keyed by its position in the slot's value."""
     extra = row.extra
     if not extra or not extra[1]:
         return _NOTHING_SKIPPED
@@ -463,8 +463,7 @@ _NOTHING_SKIPPED: Mapping[int, str] = {}
 def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], list[str]]:
     """Pair events into calls. Returns (process, seq) -> call, in order of invocation, and the problems found."""
     calls: dict[OperationName, Call] = {}
-    # `in_flight` has each process's last invocation, until one of its operations completes. `overtaken` has other open
-    # ones.
+    # `in_flight` holds each process's latest open invocation. `overtaken` holds older invocations that are still open.
     in_flight: dict[int, Call] = {}
     overtaken: dict[OperationName, Call] = {}
     problems: list[str] = []
@@ -547,7 +546,7 @@ def brief(value: Any) -> str:
 
 
 def _command(command: Any) -> str:
-    """A command of the record or of the running system: (process, seq, session, f, key, value, expected)."""
+    """Format a command, recorded or live, which has the fields (process, seq, session, f, key, value, expected)."""
     parts = msgspec.to_builtins(command)
     if not isinstance(parts, (list, tuple)) or len(parts) < 6:
         return repr(command)
@@ -558,5 +557,5 @@ def _command(command: Any) -> str:
 
 
 def _refused_to_start(row: AgentEvent) -> bool:
-    """Whether the agent read its log and stopped, in which case nothing is missing before that row."""
+    """Whether the agent stopped with an error while reading its log. A missing ``started`` row is then expected."""
     return row.kind == "stopped" and isinstance(row.extra, dict) and "error" in row.extra

@@ -8,12 +8,12 @@ write    replaces the value
 cas      replaces it if it equals ``expected`` (None: never written); a failed one reports the value it found
 delete   leaves {"tombstone": id}, where id is the command's value
 append   adds to the list; reports its length afterwards; a tombstone counts as the empty list. Lists hold LIST_BOUND
-         values, the oldest leave
+         values, and drop the oldest beyond that
 multi    tests several keys (``is``, ``not``, ``at-least``), then executes the first or the second of two lists of operations,
-         at once; ``add`` among them adds to a number; reports whether the tests held, and every answer
+         atomically; an ``add`` in such a list adds to a number; reports whether the tests held, and every result
 =======  =============================================================================================================
 
-Commands that are not client operations, such as opening a session, do not change the store. ``KNOWN`` names the others.
+Commands that are not client operations, such as opening a session, do not change the store. ``KNOWN`` lists the rest.
 """
 
 from typing import Any
@@ -44,7 +44,7 @@ _DONE = Outcome()
 
 
 class KeyValueModel:
-    """One copy of the store. ``step`` executes a command; the caller leaves out those that sessions skip."""
+    """One copy of the store. ``step`` executes a command; the caller omits those that client sessions skip as duplicates."""
 
     def __init__(self) -> None:
         self.state: dict[str, Any] = {}
@@ -81,7 +81,7 @@ class KeyValueModel:
         for test, key, wanted in tests:
             found = state.get(key)
             if test == "epoch":
-                continue  # it was executed, so it held; ``oracles/epochs.py`` checks that
+                continue  # the command was executed, so this test held; ``oracles/epochs.py`` checks that
             if test == "at-least":
                 held = held and (found if isinstance(found, int) else 0) >= wanted
             else:

@@ -11,7 +11,7 @@ from harness.record.rows import NOT_TESTED
 from nemesis.faults import KINDS
 
 NEEDS = {"durability": "power"}
-"""Check -> the kind of fault without which it proves little."""
+"""The kind of fault that a check needs in order to be meaningful, keyed by the name of the check."""
 
 
 def unavailable(case: Case) -> dict[str, str]:
@@ -34,7 +34,7 @@ def mark_not_tested(checks: Sequence[CheckResult], missing: Mapping[str, str]) -
 
 
 def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
-    """The text with which the sentence of a PASS ends."""
+    """The "Not tested: …" suffix for the summary of a passing run, or "" if nothing was unavailable."""
     simulated = [kind for kind in missing if kind in KINDS and KINDS[kind].device in ("clock", "simulation")]
     others = [kind for kind in missing if kind not in simulated]
     here = [check.name for check in checks if check.not_tested] + _grouped(others)
@@ -44,7 +44,7 @@ def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
 
 
 def _grouped(kinds: Sequence[str]) -> list[str]:
-    """Several kinds that hit the same device are named together."""
+    """The fault kinds' names for a message. Several link, disk or clock faults collapse to one name, such as "disk faults"."""
     devices: dict[str, list[str]] = {}
     for kind in kinds:
         device = KINDS[kind].device if kind in KINDS else kind

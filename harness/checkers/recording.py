@@ -47,7 +47,7 @@ class Op(msgspec.Struct, frozen=True, gc=False):
     f: str
     """The client method: read, write, cas, …"""
     key: str
-    """The key that it used."""
+    """The key that the operation used."""
     value: Any
     """The argument; ``[expected, new]`` for cas."""
     result: Any
@@ -57,18 +57,18 @@ class Op(msgspec.Struct, frozen=True, gc=False):
     node: str | None
     """The node that answered, if ``type`` is ok."""
     start_ns: int
-    """When it was invoked."""
+    """When the operation was invoked."""
     end_ns: int | None
-    """When it returned; None if ``type`` is info."""
+    """When the operation returned; None if ``type`` is info."""
     error: str | None
-    """The error, if it did not succeed."""
+    """The error, if the operation did not succeed."""
     process: int
-    """The client. It gets a new number after an ``info``."""
+    """The client's process number. As in Jepsen, a client gets a new number after an ``info``."""
     seq: int
 
     @property
     def time_ns(self) -> int:
-        """When it ended; when it started, if it never ended."""
+        """When the operation ended, or when it started if it never ended."""
         return self.start_ns if self.end_ns is None else self.end_ns
 
     def __str__(self) -> str:
@@ -96,17 +96,17 @@ class InjectedFault(msgspec.Struct, frozen=True):
     kind: str
     """The kind of fault, such as kill."""
     nodes: tuple[str, ...]
-    """Its targets. Empty for a partition that has groups but no target."""
+    """The nodes that the fault targeted. Empty for a partition that has groups but no target."""
     start_ns: int
-    """When it started."""
+    """When the fault started."""
     end_ns: int
-    """When it ended."""
+    """When the fault ended."""
     index: int
-    """Its position in the plan; -1 for the power loss that ends a run."""
+    """The fault's position in the plan; -1 for the power loss that ends a run."""
     groups: tuple[tuple[str, ...], ...] = ()
     """The sides of a partition."""
     everywhere: bool = False
-    """Whether it hit every node of a cluster of several."""
+    """Whether the fault hit every node. Always False in a single-node cluster."""
     action: str = ""
     """The name of an operator action."""
 
@@ -119,7 +119,7 @@ class InjectedFault(msgspec.Struct, frozen=True):
         return self.start_ns
 
     def hit(self, node: str | None) -> bool:
-        """Whether it targeted the node or one of its processes, or left it outside the largest side of a partition."""
+        """Whether the fault targeted the node or one of its processes, or left it outside the largest side of a partition."""
         if len(self.groups) > 1:
             sizes = sorted(map(len, self.groups))
             return any(node in group and len(group) <= sizes[-2] for group in self.groups)
@@ -147,9 +147,9 @@ class Exit(msgspec.Struct, frozen=True):
     time_ns: int
     node: str
     code: int | None
-    """Negative: the number of the signal that ended it."""
+    """The exit code, or minus the signal number if a signal ended the process."""
     output: str
-    """Its last lines."""
+    """The last lines that the process printed."""
 
 
 Evidence = Op | LogLine | InjectedFault | Exit
@@ -210,7 +210,7 @@ class Recording:
         return found
 
     def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:
-        """The record lists isolated nodes without the others, and a bridge on both sides."""
+        """Turn a partition's recorded groups into disjoint sides: unlisted nodes form a side, and bridge nodes are dropped."""
         members = Counter(node for group in groups for node in group)
         sides = [tuple(node for node in group if members[node] == 1) for group in groups]
         sides.append(tuple(node for node in self.nodes if members and node not in members))

@@ -1,7 +1,7 @@
 """The nodes of a run, derived from its plan: agent ids, names, voters, learners.
 
-Agent ids are ``0 … n-1`` in the order replicas, or proposers, acceptors, learners; names are ``r0``, ``p0``, ``a0``,
-``l0``, … as in the file names of the record. A ballot's node is the agent id of its proposer.
+An *agent* is a node. Ids run from 0 over the replicas (``r0``, …) or, with separate roles, over the proposers (``p0``, …),
+acceptors (``a0``, …) and learners (``l0``, …). Record files use these names. A ballot's node is its proposer's id.
 """
 
 import msgspec
@@ -14,7 +14,7 @@ class Roster(msgspec.Struct, frozen=True):
     names: tuple[str, ...]
     """Name of each agent; its id is the position."""
     voters: frozenset[int]
-    """The agents that vote at first. The members of a cluster with co-located roles may change."""
+    """The initial voters. If each node has all roles (co-located roles), the membership may change during the run."""
     learners: frozenset[int]
     proposers: frozenset[int]
 

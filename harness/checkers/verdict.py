@@ -56,7 +56,7 @@ FILES = {
 def assemble(
     directory: Path, plan: Plan, *, world: str, interrupted: bool, reproduce: str, environment: Mapping[str, Any]
 ) -> Results:
-    """Check the run in ``directory``. ``world``: its backend's released name; ``reproduce``: the command to run it again."""
+    """Check the run in ``directory``. ``world`` is the backend's name in results.json; ``reproduce`` is the replay command."""
     case = Case(RecordedRun(directory), plan)
     checks = list(check_case(case))
     faults: tuple[FaultResult, ...] = ()
@@ -175,7 +175,7 @@ def counts(case: Case) -> dict[str, Any]:
 def metrics(
     calls: Sequence[Call], faults: Sequence[FaultResult], begin_ns: int, end_ns: int, available: Availability
 ) -> dict[str, Any]:
-    """Numbers over the time of load and faults, ``[begin_ns, end_ns)``. Latency counts from the scheduled start."""
+    """Metrics for the load phase, ``[begin_ns, end_ns)``. Latency counts from each operation's scheduled start."""
     latency: dict[str, list[int]] = {}
     done = 0
     for call in calls:

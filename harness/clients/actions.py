@@ -13,7 +13,7 @@ class Operator:
         self._system = system
         self._cluster = cluster
         self.outcomes: dict[str, str] = {}
-        """Key of an action -> running, done, or the error that it raised."""
+        """The state of each action, by the key given to ``begin``: running, done, or the error that the action raised."""
 
     def begin(self, key: str, action: str, node: Node) -> None:
         self.outcomes[key] = RUNNING

@@ -1,13 +1,13 @@
-"""Runs the user's client objects against a black-box system, one thread for each.
+"""Runs the user's client objects against a black-box system, each in its own thread.
 
 * The load is an open loop: operations are due by the clock. An idle client takes the next due time and sleeps until then. If no
   client is idle, operations queue up; those that would wait too long are shed and counted.
 * The invocation is recorded before the call, the completion after it. ``Refused`` and a failure to connect are ``fail``. Any
-  other exception is ``info``: the operation may have happened, or may happen later. So is exceeding the operation timeout.
+  other exception is ``info``: the operation may have happened, or may happen later. A timeout is also ``info``.
 * A *roaming* client moves to the next node after every operation that did not succeed.
-* With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a node
-  that is cut off is still asked. If one blocks for too long, a new one takes its place while it keeps waiting. The load on the
-  healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
+* With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a
+  partitioned node still gets requests. If one blocks for too long, it keeps waiting and a new one takes its place. The load on
+  the healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
 """
 
 import math
@@ -46,12 +46,12 @@ LONGEST_BACKOFF_S = 1.0
 BACKOFF = 0.1
 """A pinned client's pause, as a share of the time for which it has been failing."""
 PATIENCE_NS = 200_000_000
-"""A pinned client is replaced after waiting this long, or after ``PATIENCE_LATENCIES`` usual latencies if that is longer."""
+"""A blocked pinned client is replaced after this time, or ``PATIENCE_LATENCIES`` times the mean latency if that is longer."""
 PATIENCE_LATENCIES = 8
 READS_WITHOUT_RATE = 50.0
 """Reads per second of each pinned reader, if the load has no rate."""
 SKIPPED_READS = 4
-"""A client of a surge discards up to this many reads in a row."""
+"""To send mostly writes, a surge client discards up to this many consecutive reads that the workload generates."""
 STUCK_MAX = 2000
 """Limit on threads that are stuck in a client and cannot be ended. Beyond it, no client is replaced."""
 STACK_BYTES = 1 << 19
@@ -66,7 +66,7 @@ Role = Literal["roaming", "pinned", "reader", "surge", "probe"]
 
 @dataclass
 class Surge:
-    """Extra load on one node. It gets another client only when all its clients are busy, because connections are expensive."""
+    """Extra load on one node. A client is added only when all existing ones are busy, because connections are expensive."""
 
     key: str
     position: int
@@ -75,7 +75,7 @@ class Surge:
     reads: float
     """The share of reads."""
     due_ns: int
-    """Of the latest operation that a client has taken."""
+    """The due time of the latest operation that one of the surge's clients has claimed."""
     clients: int = 0
     idle: int = 0
 
@@ -83,16 +83,16 @@ class Surge:
 class Client:
     def __init__(self, index: int, process: int, role: Role = "roaming") -> None:
         self.index = index
-        """Its index in the load; a replacement keeps it."""
+        """The client's index in the workload. A replacement client gets the same index."""
         self.process = process
-        """Its number in the history, which changes after an ``info``."""
+        """The client's process number in the history, which changes after an ``info``."""
         self.role = role
         self.seq = 0
         self.turn = index
-        """Selects the node that it asks."""
+        """The client sends its requests to the node at index ``turn % len(nodes)``."""
         self.connection: Any = None
         self.began_ns = 0
-        """The start time of the operation in flight; 0: none."""
+        """The start time of the operation in flight, or 0 if there is none."""
         self.request: Request | None = None
         self.surge: Surge | None = None
         self.rate = 0.0
@@ -101,15 +101,15 @@ class Client:
         self.refusals = 0
         """The number of consecutive failures."""
         self.declined = False
-        """Its last operation was declined by a node that seems healthy."""
+        """Whether the last operation was declined by a node that seems healthy, such as a follower."""
         self.replaced = False
-        """Another client has replaced it. Its operation in flight is its last, and is still recorded."""
+        """Whether another client has replaced this one. It then finishes and records its operation in flight, and stops."""
         self.timed_out = False
-        """Its operation was recorded as timed out; a late answer is ignored."""
+        """Whether the client's operation was recorded as timed out. A late answer is then ignored."""
 
 
 class BlackBoxClients:
-    """All clients of one process. ``system`` connects them; ``workload`` says what they ask."""
+    """All clients of one process. ``system`` connects them; ``workload`` generates their requests."""
 
     def __init__(
         self, plan: Plan, system: System, cluster: Cluster, workload: Workload, record: Callable[[Operation], None]
@@ -129,8 +129,7 @@ class BlackBoxClients:
         self.lost = 0
         """The number of threads whose operation timed out and has not returned."""
         self.ok_counts = [0] * plan.workload.clients
-        """The progress of the roaming clients. Only they must make progress: a pinned client may be at a node that serves
-        nobody.
+        """Successful operations per roaming client. Only these must make progress: a pinned client's node may serve nobody.
         """
         self.marked = list(self.ok_counts)
         self._marked = threading.Event()
@@ -143,7 +142,7 @@ class BlackBoxClients:
         self._interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
         self._reader_rate = read_share and (rate * read_share / len(self.nodes) or READS_WITHOUT_RATE)
         self._retry_s = min(SLOWEST_RETRY_S, 1.5 / rate) if rate > 0 else 0.0
-        """The retries of pinned clients must not turn a light load into a heavy one."""
+        """The shortest pause before a retry, so that retrying pinned clients cannot turn a light load into a heavy one."""
         self._next_ns = 0
         """Due time of the next operation that no client has taken."""
         self.running = False
@@ -155,7 +154,7 @@ class BlackBoxClients:
         self._pauses: dict[int, threading.Event] = {}
         """Node -> an event that is set when the pause of its clients ends."""
         self._surges: dict[str, int] = {}
-        """Key of a surge -> its operations so far."""
+        """The number of operations so far, by surge key."""
         self._surging: dict[tuple[str, int], Surge] = {}
         self.paused = 0
         """How often a client was paused."""
@@ -163,7 +162,7 @@ class BlackBoxClients:
         self.methods: dict[str, str] = {}
         """Kind of operation -> the method of the client."""
         self.last_invoked: dict[str, int] = {}
-        """Kind of operation -> the number of invocations when it was last invoked."""
+        """For each kind of operation, the value of ``counts["invoke"]`` at its latest invocation."""
         self.started_ns = 0
         self._released = threading.Event()
         self._released.set()
@@ -178,7 +177,7 @@ class BlackBoxClients:
         for index in range(roaming):
             self._add_client(index, index, "roaming")
         for node in range(len(self.nodes)):
-            # Clients of the whole cluster have no node, but one that is replaced in time still keeps the load going.
+            # If clients connect to the whole cluster, add one pinned client anyway: replacing it early keeps the load going.
             if self.plan.workload.pinned and self.workload.stateless_clients and (self._pinned or not node):
                 self._add_client(roaming + node, node, "pinned")
             if self._reader_rate:
@@ -198,14 +197,14 @@ class BlackBoxClients:
             self._released.set()
 
     def pause(self, node: int) -> None:
-        """Each client of that node stops after its next successful operation, keeping whatever it then holds."""
+        """Each client of that node stops after its next successful operation, keeping any lock or lease that it holds."""
         self._pauses.setdefault(node, threading.Event())
 
     def resume(self, node: int) -> None:
         self._pauses.pop(node, threading.Event()).set()
 
     def surge(self, key: str, node: int, clients: int, rate: float, reads: float = 0.0) -> None:
-        """Add clients that send changes to that node, or to another if it serves no clients."""
+        """Add clients that send extra writes to this node, or to another node if this one serves no clients."""
         position = next((position for position, one in enumerate(self.nodes) if one.number == node), node)
         self._surges.setdefault(key, 0)
         if self.workload.stateless_clients:
@@ -261,7 +260,7 @@ class BlackBoxClients:
         }
 
     def mark(self) -> None:
-        """Count progress from here on. A client whose next operation is far off asks at once."""
+        """Reset the baseline for ``progress``. Roaming clients that are in a long wait send their next request at once."""
         self.marked = list(self.ok_counts)
         self._marked.set()
 
@@ -463,7 +462,7 @@ class BlackBoxClients:
     def _record(
         self, client: Client, type_: OperationType, now_ns: int, value: Any, intended_ns: int = 0, error: str = ""
     ) -> None:
-        """Record a row as ``linearizability.recorded`` reads it. The completion of a change repeats its argument."""
+        """Record a row as ``linearizability.recorded`` reads it. A write's completion repeats its argument."""
         request = client.request
         assert request is not None
         self.counts[type_] += 1

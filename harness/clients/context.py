@@ -1,4 +1,4 @@
-"""What every process on the clients' machine needs besides the plan, and the function that loads the system there."""
+"""The settings that each client-side process needs besides the plan, and the function that loads the user's system there."""
 
 import importlib
 from collections.abc import Callable
@@ -19,14 +19,14 @@ class Context(NamedTuple):
     """The working directory of client programs."""
     environment: dict[str, str] = {}  # noqa: RUF012
     state: bytes = b""
-    """What ``setup`` has stored."""
+    """The serialized attributes that the system's ``setup`` hook has stored."""
 
 
 _context = Context()
 
 
 def call_in_context(channel: SeqQueue, context: Context, function: Callable[..., object], *arguments: Any) -> None:
-    """The entry point of a process."""
+    """The entry point of a client-side process: store ``context``, and then call ``function``."""
     global _context
     _context = context
     function(channel, *arguments)
@@ -36,7 +36,7 @@ def open_system(plan_text: bytes) -> tuple[Plan, System, ClientPrograms | None]:
     """Load the system. If it has ``client_command``, its ``connect`` is replaced by one that starts that program."""
     plan = decode_plan(plan_text)
     system = system_of(plan)
-    for package in system.packages:  # now, or each client's first operation would wait for the import
+    for package in system.packages:  # import now, so that no client's first operation is delayed
         importlib.import_module(package)
     restore(system, _context.state, classes=True)
     if not has_hook(system, "client_command"):

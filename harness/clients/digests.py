@@ -1,4 +1,4 @@
-"""Asks every node for its state digest (``System.digest``) until they agree. Runs in the clients' box."""
+"""Asks every node for its state digest (``System.digest``) until they agree. Runs in the clients' sandbox."""
 
 import hashlib
 import json
@@ -12,7 +12,7 @@ from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 
 SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.1, 0.5
-"""Between rounds. In virtual time, a round costs as much as a pause of several hundred milliseconds."""
+"""The pause between polling rounds. Simulating a round costs as much as simulating several hundred idle milliseconds."""
 ANSWER_S = 5.0
 """How long to wait for one call, and for a node that gives no digest while the others agree."""
 LONGEST = 80
@@ -25,7 +25,7 @@ class Comparison:
         self._silent: set[str] = set()
         """The nodes that gave no digest last time, and are not waited for again."""
         self._lags = False
-        """The digests have differed at first, so later comparisons start with a pause."""
+        """Whether an earlier comparison needed more than one round. If so, later comparisons start with a pause."""
 
     def rounds(self, required: Collection[int]) -> Iterator[tuple[bool, dict[str, Any]]]:
         """Polls the nodes, and yields whether they agree, with the evidence. ``stable``: no digest changed in the second

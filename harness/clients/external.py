@@ -35,13 +35,13 @@ QUOTED_BYTES, LOGGED_BYTES = 600, 8 << 20
 NEW_PER_NODE = 6
 """The limit on a node's processes that have not answered yet. Without it, a node that hangs would cause a storm of starts."""
 REFUSALS_MAX, CONNECTION_FAILURES_MAX = 32, 4
-"""A process is not reused after this many failures in a row, in case it is to blame itself."""
+"""A process is not reused after this many failures in a row, in case the process itself is broken."""
 START_TIMEOUTS = 3
 """A process gets this many operation timeouts to read its first request."""
 EXIT_S = 0.2
 REPEATED, FATAL_COUNT, FATAL_AFTER_S = 3, 10, 3.0
-"""A protocol error is reported once it has happened ``REPEATED`` times. It ends the start of a run after ``FATAL_COUNT``
-times and ``FATAL_AFTER_S`` seconds."""
+"""A protocol error is reported once it has happened ``REPEATED`` times. If the program has never answered, ``FATAL_COUNT`` such
+errors over at least ``FATAL_AFTER_S`` seconds abort the run's startup."""
 NOT_CONNECTED = re.compile(r"connect|\bECONN|\bdial\b|unreach|no route|timed? ?out", re.IGNORECASE)
 PROBES: dict[str, tuple[Any, ...]] = {
     **dict.fromkeys(("read", "members", "count", "echo", "dequeue"), ("ready",)),
@@ -85,7 +85,7 @@ class ClientPrograms:
         self._answered = False
         self._log_bytes = LOGGED_BYTES
         self.broken = ""
-        """Why the program cannot work, if that is clear."""
+        """The reason why the client program cannot work at all, or "" if none is known."""
 
     def connect(self, node: Node, cluster: Cluster) -> object:
         def available() -> bool:
@@ -167,7 +167,7 @@ class ClientPrograms:
             process.end()
 
     def remarks(self) -> Iterator[str]:
-        """Faults cause timeouts too, so these are reported only if the program has printed something."""
+        """Describe repeated protocol errors. Faults cause timeouts too, so timeouts count only if the program had output."""
         for kind, example in self._examples.copy().items():
             if self._counts[kind] >= REPEATED and (kind != HUNG or NOTHING not in example):
                 yield f"the client program was restarted {self._counts[kind]} times; for example, {example}"
@@ -228,7 +228,7 @@ class _Process:
         self._has_answered = False
 
     def exchange(self, function: str, arguments: tuple[Any, ...], timeout_s: float) -> Answer:
-        """Raises _Misbehaved, after which the process is gone."""
+        """Send one request and return its answer. On a protocol error, kills the process and raises _ProtocolError."""
         if self._popen.returncode is not None:
             raise ClientError("the client program has been stopped")
         self.reusable = False
@@ -285,7 +285,7 @@ class _Process:
             self._unsent = b""
 
     def _transfer(self, timeout_s: float) -> None:
-        """Wait for output, and take what is there."""
+        """Send any unsent input, wait up to ``timeout_s`` for output, and read what is available."""
         if self._unsent:
             self._send(self._unsent)
         for fd, _ in self._poll.poll(1 if self._unsent else max(0.0, timeout_s) * 1000):
@@ -300,7 +300,7 @@ class _Process:
                 self._errors = both if len(both) <= QUOTED_BYTES else both[:half] + b" ... " + both[-half:]
 
     def end(self, grace_s: float = EXIT_S) -> int:
-        """Close its input, and kill it and its children after ``grace_s``. Returns its exit code."""
+        """Close the process's stdin, and kill it and its children after ``grace_s``. Returns the exit code."""
         if self._popen.returncode is None:
             self._unsent, until_s = b"", time.monotonic() + grace_s
             self._pipes[0].close()

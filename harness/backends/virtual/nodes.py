@@ -32,11 +32,11 @@ if TYPE_CHECKING:
 INHERITED = re.compile(
     r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|M)SAN_OPTIONS"
 )
-"""The harness's variables that nodes get. Every other one would make a replay depend on the shell that it runs in."""
+"""The environment variables that nodes inherit from the harness. Any other would make a replay depend on the user's shell."""
 FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", "LSAN_OPTIONS": "detect_leaks=0", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
 """Variables that every node gets. LeakSanitizer is off because it needs ptrace for itself."""
 FOR_CLIENTS = {"PYTHONDONTWRITEBYTECODE": "1", "JAVA_TOOL_OPTIONS": "-XX:+PerfDisableSharedMem"}
-"""Client programs can write to the host's files. What these runtimes leave there would change the next run."""
+"""Client programs can write to the host's files. These settings disable cache files that would affect the next run."""
 PATH_STEP = 1024
 REASON_LINES = 2000
 """How many of a program's last lines are searched for the reason why it ended."""
@@ -76,7 +76,7 @@ class VirtualNode:
 
     @property
     def up(self) -> bool:
-        """A node whose only running process a fault keeps down is still up."""
+        """Whether a process runs. The node also counts as up if a fault has stopped a named process, not the whole node."""
         return any(part.alive or (name and part.kept_down and not self.stopping) for name, part in self.parts.items())
 
     def selected(self, process: str) -> list[Part]:
@@ -165,7 +165,7 @@ class VirtualNode:
             part.expected_to_die, part.kept_down = True, bool(process)
 
     def on_process_end(self, ended: Ended, note: Note) -> None:
-        """Raises CannotRun if the program has probably ended because a call was refused, or its disk is too small."""
+        """Raises CannotRun if the likely cause of the exit is an unsupported system call or a disk that is too small."""
         part = self.parts[ended.program]
         part.alive = bool(ended.left)
         part.exit_code = part.exit_code or ended.code

@@ -25,8 +25,7 @@ _NAMESPACES = {"net": Space.NETWORK, "uts": Space.HOST_NAME, "ipc": Space.IPC, "
 
 
 def prepare(directory: Path, processors: int) -> None:
-    """Set up the tracer's mounts; it is the first process of its namespaces. ``directory``: the run directory. Raises
-    OSError."""
+    """Set up the mounts of the tracer, which is PID 1 of its namespace. ``directory`` is the run directory. Raises OSError."""
     mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
     socket.sethostname("clients")
     _replace_run(directory)
@@ -83,10 +82,10 @@ def _home(name: str) -> Path:
 
 
 class Box:
-    """The namespaces of one node. No packet passes its network interface, which only shows the node's address."""
+    """The namespaces of one node. Its network interface carries no packets: it only lets programs see the node's address."""
 
     def __init__(self, name: str, address: str, image: Root | None = None) -> None:
-        """Create the box after its ``make_disk``, and before ``show_disk`` for any node."""
+        """Call this after ``make_disk`` for this node, and before ``show_disk`` for any node."""
         self.name, self._image = name, image
         self._namespaces = {"net": make_box(address)}
         with _restoring_namespaces():
@@ -136,7 +135,7 @@ class Box:
 
 
 def _wait_for_interface(any_socket: int) -> None:
-    """The kernel notices the link, and then adds an IPv6 address, a moment later. No program may see that happen."""
+    """Wait until the link is up, and disable IPv6. The kernel sets up both asynchronously, which no program may observe."""
     with suppress(FileNotFoundError):
         Path(f"/proc/sys/net/ipv6/conf/{DEVICE}/disable_ipv6").write_text("1")
     request = DEVICE.encode().ljust(40, b"\0")

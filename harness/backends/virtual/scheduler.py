@@ -1,7 +1,7 @@
 """Virtual time, and the choice of the thread that runs next.
 
 ``run`` may be interrupted and continued at any time without changing what happens, so a run does not depend on how often the
-harness looks at it.
+harness polls it.
 """
 
 import heapq
@@ -23,7 +23,7 @@ YIELD_NS, LONGEST_YIELD_NS = 2_000, 2_000_000
 STALE_TIMERS_MAX = 20_000
 _NANOSLEEP = NUMBERS["nanosleep"]
 _IDLE_CALLS = frozenset({NUMBERS["futex"], NUMBERS["epoll_pwait"], _NANOSLEEP})
-"""The Go runtime's idle threads wait in these. Their handlers wake its monitor if other code calls them."""
+"""The calls in which Go's idle threads wait. If other code makes them, their handlers wake Go's monitor thread (sysmon)."""
 
 
 class Scheduler:
@@ -32,20 +32,19 @@ class Scheduler:
         self.now = BOOT_NS
         self.runnable: list[Thread] = []
         self.events: list[tuple[int, str]] = []
-        """Watched events that the harness has not seen yet: node and kind. Nothing runs until it has."""
+        """(node, kind) of each watched event that the harness has not fetched yet. No thread runs until the list is empty."""
         self.watched: frozenset[str] = frozenset()
         self.sites = SiteWatcher()
         self.suspended: Thread | None = None
-        """The thread that caused the events. It runs next."""
+        """The thread that was suspended because it caused ``events``. It runs next."""
         self.running: Thread | None = None
         self.causes: dict[tuple[int, str], Thread | None] = {}
         """For each node and watched kind, the thread that caused the latest event."""
         self.ready = select.epoll()
         self.on_ready: dict[int, Callable[[int], None]] = {}
-        """Descriptor of the tracer -> the handler of its epoll events."""
+        """The handlers of epoll events, keyed by the tracer's file descriptor."""
         self._timers: list[tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]] = []
-        """(time, serial number, action, arguments). The timeout of a wait has no action, but a thread and its
-        ``wait_count``."""
+        """(time, serial number, action, arguments). For a wait's timeout: no action, and arguments (thread, ``wait_count``)."""
         self._serial = 0
         self._sweep_at = STALE_TIMERS_MAX
         self._draw = self.stream("threads").random
@@ -100,7 +99,7 @@ class Scheduler:
                 self.now = until_ns
 
     def _sweep(self) -> None:
-        """Drop the timers of waits that have ended, which long timeouts would otherwise pile up."""
+        """Drop the timers of waits that have already ended. With long timeouts, they would otherwise pile up."""
         self._timers[:] = [one for one in self._timers if one[2] is not None or one[3][0].wait_count == one[3][1]]
         heapq.heapify(self._timers)
         self._sweep_at = 2 * len(self._timers) + STALE_TIMERS_MAX
@@ -119,7 +118,7 @@ class Scheduler:
             self.wake_monitor(thread.process)
 
     def wake_monitor(self, process: Process) -> None:
-        """Wake the Go runtime's monitor, because a thread is about to block and may hold one of the runtime's processors."""
+        """Wake Go's monitor thread (sysmon), because a thread is about to block and may hold a Go processor (P)."""
         if (monitor := process.monitor) is not None:
             monitor.short_sleeps = 0
             if monitor.number == _NANOSLEEP:
@@ -131,7 +130,7 @@ class Scheduler:
             self.runnable.append(thread)
 
     def delay(self, thread: Thread, duration_ns: int) -> Waiting:
-        """Let time pass. Signals do not end this wait."""
+        """Block the thread for ``duration_ns``. Signals do not end this wait."""
         deadline = thread.machine.monotonic() + duration_ns
         if duration_ns and thread is not thread.process.monitor:
             self.wake_monitor(thread.process)

@@ -31,7 +31,7 @@ _SYNCHRONOUS_WAKE_UP = 1
 
 
 class When(NamedTuple):
-    """A call is intercepted only if ``argument & mask`` is one of ``values``; without values, if it is not zero."""
+    """Intercept a call only if ``argument & mask`` is in ``values``, or is nonzero when ``values`` is empty."""
 
     argument: int
     values: tuple[int, ...] = ()
@@ -42,7 +42,7 @@ def build_filter(passed: Collection[str], absent: Collection[str], conditions: M
     """A BPF program. Every call that it does not name is intercepted, including those of future kernels."""
     program = [(_LOAD, 0, 0, 4), (_IF_EQUAL, 1, 0, x86_64.AUDIT_ARCH), (_RETURN, 0, 0, _ERRNO | errno.ENOSYS)]
     program += [(_LOAD, 0, 0, 0), (_IF_EQUAL, 0, 6, x86_64.NUMBERS["read"])]
-    high, low = divmod(ADDRESSES["after_direct_read"], 2**32)  # a read from there is passed
+    high, low = divmod(ADDRESSES["after_direct_read"], 2**32)  # reads made from this address are not intercepted
     program += [(_LOAD, 0, 0, 8), (_IF_EQUAL, 0, 3, low), (_LOAD, 0, 0, 12), (_IF_EQUAL, 0, 1, high)]
     program += [(_RETURN, 0, 0, _ALLOW), (_LOAD, 0, 0, 0)]
     blocks = {name: _conditional(when) for name, when in conditions.items()}
@@ -67,7 +67,7 @@ def _conditional(when: When) -> list[tuple[int, int, int, int]]:
 
 
 def install(program: bytes) -> int:
-    """Filter this process and its descendants; returns the listener. Raises OSError, on kernels before 5.19 too."""
+    """Filter this process and its descendants; returns the listener. Raises OSError, for example on kernels before 5.19."""
     table = ctypes.create_string_buffer(program)
     header = struct.pack("HP", len(program) // 8, ctypes.addressof(table))
     libc.prctl(_NO_NEW_PRIVILEGES, 1, 0, 0, 0)
@@ -79,7 +79,7 @@ def install(program: bytes) -> int:
 
 
 def prefer_same_core(listener: int) -> None:
-    """A hint to the kernel's scheduler, which kernels before 6.6 ignore."""
+    """Ask the kernel to run the tracer and its tracees on the same core. Kernels before 6.6 ignore this hint."""
     libc.ioctl(listener, ctypes.c_ulong(_SET_FLAGS), _SYNCHRONOUS_WAKE_UP)
 
 

@@ -5,7 +5,7 @@
   other thread runs. Go's futex wake-ups are deferred in the same way.
 
 The tracer allows each shortcut for one descriptor after a traced call, and withdraws it when the socket's state changes.
-Go programs take them through patches (``go_runtime.py``), and the clients through Python's socket module.
+Go programs are patched to use the shortcuts (``go_runtime.py``), and so is Python's socket module in the client processes.
 """
 
 import _socket
@@ -96,9 +96,9 @@ def complete_deferred(thread: Thread) -> int:
 
 @cache
 def socket_module_patches() -> list[tuple[int, bytes]]:
-    """Addresses and contents that redirect Python's socket module, by replacing what the dynamic linker has stored for it.
+    """(address, bytes) patches that make Python's socket module use the shortcuts, by overwriting its pointers to libc.
 
-    The launcher calls this first. A client's own memory map differs between runs, and reading it would move the client's heap.
+    The launcher caches the result: a client's memory map differs between runs, so reading it would change the client's heap.
     """
     module, patches = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe")), []
     regions = (line.split(maxsplit=5) for line in Path("/proc/self/maps").read_text().splitlines())

@@ -37,9 +37,9 @@ from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
 
 CALLS_PER_TURN = (10**9, 10**9, 40, 5)
-"""Each run picks one: a thread is preempted after this many calls on average, or in effect runs until it waits."""
+"""The mean number of system calls before a thread is preempted. Each run picks one value; 10**9 disables preemption."""
 RECENT_CALLS = 300
-"""A program that ends within this many calls of a refused one has probably ended because of it. Printing does not count."""
+"""An exit within this many system calls of an unsupported call is attributed to that call. Printing does not count."""
 FLUSH_ROWS = 20_000
 
 
@@ -63,8 +63,7 @@ class Simulation:
         homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
         self._boxes = [sandbox.Box(name, address, setup.roots.get(name)) for name, address in setup.nodes]
         self._logs: dict[tuple[Machine, str], tuple[OutputLog, dict[int, int], int]] = {}
-        """For each running program: its log, the tracer's ends of its streams by inode number, and the id of its first
-        process."""
+        """For each running program: its log, the tracer's ends of its output streams (by inode number), and its first pid."""
         self._closed_logs: list[OutputLog] = []
         self._started_ns: int | None = None
         self._undo: dict[int, list[faults.Undo]] = {}
@@ -117,13 +116,13 @@ class Simulation:
     # -- programs
 
     def prepare_disk(self, node: int, files: Mapping[str, str], empty: bool) -> None:
-        """Write the system's own files, and fill the volumes of an empty disk from the node's image."""
+        """Write the files that the system definition provides, and fill the volumes of an empty disk from the node's image."""
         if empty and (image := self.nodes[node].image) is not None:
             fill_volumes(image, self.disk(node))
         self.disk(node).put_files(files)
 
     def start(self, node: int, program: Program) -> int:
-        """Returns the process id, or 0 if it has ended at once."""
+        """Start the program on the node and return its process id."""
         machine, box = self.nodes[node], self._boxes[node]
         machine.powered = True
 

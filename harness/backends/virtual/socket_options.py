@@ -15,7 +15,7 @@ Key = tuple[int, int]
 SEND_BUFFER, RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_SNDBUF), (SOL_SOCKET, socket.SO_RCVBUF)
 SMALLEST_BUFFERS = {SEND_BUFFER: 4608, RECEIVE_BUFFER: 2304}
 LARGEST_BUFFER = 4 << 20
-"""net.core.rmem_max and wmem_max. The host's settings must not decide a run."""
+"""net.core.rmem_max and wmem_max. They are fixed, so that the host's settings cannot affect a run."""
 UNSUPPORTED = {
     (SOL_SOCKET, 57),
     (SOL_SOCKET, 60),
@@ -38,7 +38,7 @@ class Options:
     def __init__(self, family: int, kind: int) -> None:
         self._family, self._kind = family, kind
         self.values: dict[Key, bytes] = {}
-        """What the program has set."""
+        """The option values that the program has set."""
 
     def buffer_bytes(self, key: Key, default: int) -> int:
         """Linux doubles the size that a program asks for."""

@@ -8,7 +8,7 @@ from harness.backends.boxes.disk.volume import PAGE, Inode, Volume, gaps
 
 
 class Space:
-    """``inodes`` returns all inodes of the disk."""
+    """The space accounting of one disk of ``size`` bytes. The callback ``inodes`` returns all inodes of the disk."""
 
     def __init__(self, volume: Volume, size: int, inodes: Callable[[], Iterable[Inode]]) -> None:
         self._volume, self._inodes = volume, inodes
@@ -19,7 +19,7 @@ class Space:
         """Whether a call has failed because of ``size``, and not because of a fault. Reset when half of the disk is free."""
 
     def occupied(self) -> int:
-        """Removed files count until their removal is durable."""
+        """The bytes in use. Removed files count until their removal is durable."""
         status = os.statvfs(self._volume.store)
         return (status.f_blocks - status.f_bfree) * PAGE
 
@@ -39,7 +39,7 @@ class Space:
         return sum(high - low for part in _pages(inode.reserved) for low, high in gaps(written, *part))
 
     def take(self, inode: Inode | None, start: int, length: int) -> int:
-        """How many of these bytes fit. Raises OSError (ENOSPC) if none does. ``inode``: None for a file without a name."""
+        """Return how many bytes of a write fit on the disk, or raise ENOSPC if none do. ``inode`` is None for unnamed files."""
         self.credit -= length + 2 * PAGE
         if self.credit >= 0:
             return length
@@ -47,7 +47,7 @@ class Space:
         owned = [] if inode is None else _pages([*volume.written(inode, first, end), *inode.reserved])
         missing = gaps(owned, first, end)
         if not volume.full and self.free() < sum(high - low for low, high in missing):
-            volume.commit_names()  # as ext4 does before it gives up
+            volume.commit_names()  # frees removed files, as ext4 does before it reports ENOSPC
         left = 0 if volume.full else max(0, self.free())
         for low, high in missing:
             if high - low > left:

@@ -1,6 +1,6 @@
 """Recognizes a thread that spins on memory, as in a spin lock, so that the thread it waits for can run.
 
-When the tracer notices a spin depends on real time. That is harmless: a loop counts as a spin only if the thread has made no
+The moment of detection depends on real time. That is harmless: a loop counts as a spin only if the thread has made no
 call for a long time, and two rounds have identical registers at every instruction. The number of rounds then has no effect.
 """
 
@@ -41,7 +41,7 @@ def examine(thread: Thread, longest: int) -> int:
             states.append(_step(thread))
             half = len(states) // 2
             if states[0] == states[half] and states[:half] == states[half:]:
-                place = min(states)  # always leave it at the same place in the loop
+                place = min(states)  # always stop the thread at the same point in the loop
                 while _step(thread) != place:
                     if (half := half - 1) < 0:
                         return HARMLESS_STOP

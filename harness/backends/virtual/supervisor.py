@@ -46,12 +46,12 @@ LONG_SPIN, SLICE_LENGTHS = 16, 61
 CALLS_BEFORE_YIELD, UNLOGGED_BEFORE_YIELD = 500, 50_000
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 SPIN_NS, LONGEST_SPIN_NS, SPINS_MAX = 10_000, 10**10, 25
-"""A thread that spins waits ``SPIN_NS`` for each instruction of its loop, and twice as long each time."""
+"""A spinning thread is delayed by ``SPIN_NS`` per instruction of its loop. The delay doubles with each consecutive spin."""
 FIRST_EXAMINED_S = 0.5
 """A thread is examined for a spin only after computing this long. A loop that counts in memory looks like a spin but ends by
 itself, and stopping it would make the run depend on real time."""
 EXAMINED_PER_S = 4000
-"""The length of the loops that are looked for, in instructions for each second that the thread has computed."""
+"""The longest spin loop to look for, in instructions per second that the thread has been computing."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
 _MPROTECT = x86_64.NUMBERS["mprotect"]
 CANNOT_RUN = 127
@@ -110,7 +110,7 @@ class Supervisor:
         self.watchdog = Watchdog()
         self.breakpoints = Breakpoints()
         self.real_start_ns = pages.created_ns
-        """The host's wall clock when the run began. A file time after it would leak real time."""
+        """The host's wall clock when the run began. A later file timestamp would reveal real time to the program."""
         self.terminals = -1
         """The device of the terminals that programs print to."""
         self.executed: dict[str, None] = {}
@@ -125,7 +125,7 @@ class Supervisor:
     # -- starting and ending processes
 
     def spawn(self, machine: Machine, program: str, fork: Callable[[int], int]) -> Process | None:
-        """``fork`` starts a process that passes its argument to ``become_tracee``. None if that process could not be set up."""
+        """Start and trace a process; None if its setup fails. ``fork`` receives the pipe that ``become_tracee`` waits on."""
         wait_for_tracer, release = os.pipe()
         pid = fork(wait_for_tracer)
         seized = ptrace(tracee.SEIZE, pid, None, tracee.OPTIONS) == 0
@@ -178,7 +178,7 @@ class Supervisor:
         if not any(other.listener == process.listener for other in machine.processes):
             os.close(process.listener)
         with suppress(ChildProcessError):
-            while os.waitpid(-1, os.WNOHANG)[0]:  # zombies that it left to us, as the first process of the namespace
+            while os.waitpid(-1, os.WNOHANG)[0]:  # the tracer is PID 1, so it inherits the process's zombies
                 pass
         machine.processor_s += processor_s(resource.RUSAGE_CHILDREN) - before_s
         code = os.waitstatus_to_exitcode(status)
@@ -212,7 +212,7 @@ class Supervisor:
             os.waitpid(thread.tid, ALL_CHILDREN)
         process.threads.remove(thread)
         thread.alive = False
-        if process.threads[0].tid != process.pid:  # descriptors can only be borrowed through a thread that lives
+        if process.threads[0].tid != process.pid:  # ``borrow`` needs the pidfd of a live thread
             os.close(process.handle)
             try:
                 process.handle = os.pidfd_open(process.threads[0].tid, _PIDFD_THREAD)
@@ -248,8 +248,8 @@ class Supervisor:
         return True
 
     def before_death(self, process: Process) -> None:
-        """Record the binaries that the process has loaded. If it has threads, keep its files open until ``reap``: the
-        kernel ends threads in any order, so an epoll would see the files close before the process ends, or after."""
+        """Record the binaries that the process has loaded. If it is multithreaded, keep its files open until ``reap``. Threads
+        die in any order, so epoll could otherwise report the closed files either before or after the exit."""
         if len(process.threads) > 1:
             fds = sorted(map(int, os.listdir(f"/proc/{process.threads[0].tid}/fd")))  # noqa: PTH208
             process.last_files = [own_fd for fd in fds if (own_fd := process.borrow(fd)) >= 0]
@@ -321,7 +321,7 @@ class Supervisor:
             thread.notification, number, a, b, c, d, e, f = unpack(received)
             if (
                 number == _MPROTECT
-            ):  # allocators call it at moments that may differ in a replay, so it must change nothing
+            ):  # allocators call mprotect at moments that may differ in a replay, so it must not affect the schedule
                 process.handlers[number](thread, a, b, c)
                 result, same_slice = None, True
                 continue
@@ -360,7 +360,7 @@ class Supervisor:
 
     @staticmethod
     def _error_result(thread: Thread, error: OSError) -> int:
-        """The error of a handler is the call's result, unless the kernel has already executed the call."""
+        """Turn a handler's error into the system call's result. Re-raise it if the kernel has already executed the call."""
         if thread.notification is None or not error.errno:
             raise error
         return -error.errno

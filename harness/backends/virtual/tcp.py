@@ -5,8 +5,9 @@ arrive in pieces, half-close, resets, keepalive, and silence after a power cut. 
 control, Nagle's algorithm and TIME_WAIT.
 
 The tracer takes what a program sends from its memory, and writes it into the receiver's socket pair on arrival. Two properties
-of Unix sockets give the program TCP's poll events. A socket whose sent bytes lie unread is not writable, so the tracer *plugs*
-it with junk. Closing an end with unread bytes gives the other end ECONNRESET, so the tracer always leaves one byte unread.
+of Unix sockets give the program TCP's poll events. First, a socket with too much unread output is not writable, so the tracer
+*plugs* it with junk to make sends block. Second, closing an end with unread bytes gives the other end ECONNRESET, so the tracer
+always leaves one byte unread, to be able to reset the connection.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ SYN, SYN_ACK, ACK, FIN, RESET, PROBE = range(6)
 Segment = bytes | int
 
 WINDOW_BYTES = 1 << 20
-"""What a program may have sent that has not yet reached its peer's receive buffer."""
+"""The most bytes in flight: sent by the program, but not yet in the peer's receive buffer."""
 RECEIVE_BUFFER_BYTES, PLUG_BYTES = 100_000, 4096
 FIRST_RETRY_NS, FIRST_SYN_RETRY_NS, LONGEST_RETRY_NS = 200_000_000, 10**9, 120 * 10**9
 GIVE_UP_NS, GIVE_UP_CONNECTING_NS = 925 * 10**9, 127 * 10**9
@@ -71,7 +72,7 @@ class TcpSocket(InetSocket):
         self.peer: TcpSocket | None = None
         self.target = machine
         self.held = 0
-        """The number of active faults that keep its segments from leaving."""
+        """The number of active faults that hold back this socket's outgoing segments."""
         self.last_sent_ns = 0
         self._listener: TcpSocket | None = None
         self._unsent: deque[tuple[int, Segment]] = deque()
@@ -80,7 +81,7 @@ class TcpSocket(InetSocket):
         self._in_flight_bytes = self._delivered_bytes = self._doublings = self._backlog = 0
         self._window_bytes, self._capacity_bytes, self._low_water_bytes = WINDOW_BYTES, RECEIVE_BUFFER_BYTES, 0
         self._last_arrival_ns = 0
-        """When the latest of its segments reaches the other machine."""
+        """When the last segment that this socket has sent reaches the other machine."""
         self._stalled = self._plugged = self._congested = self._defers_writes = False
         self._sent_fin = self._received_fin = self._connect_returned = self._connect_failed = False
         self._retry_ns = FIRST_RETRY_NS
@@ -182,7 +183,7 @@ class TcpSocket(InetSocket):
         return -errno.EISCONN if returned or self.state == LISTENING else 0
 
     def disconnect(self, thread: Thread, fd: int) -> TcpSocket:
-        """Put an unconnected socket with the same options in its place, because a closed socket pair cannot be reopened."""
+        """Replace this socket by an unconnected one with the same options, because a closed socket pair cannot be reopened."""
         flags = self.flags(thread, fd) & os.O_NONBLOCK
         flags |= int(thread.proc_file(f"fdinfo/{signed(fd)}").split()[3], 8) & os.O_CLOEXEC
         self.abort()
@@ -209,7 +210,7 @@ class TcpSocket(InetSocket):
         return Stream.read(self, thread, fd, spans, flags)
 
     def offer_shortcuts(self, thread: Thread, fd: int) -> int:
-        """The shortcuts that are valid now. A direct read stays valid, because it leaves errors to the tracer."""
+        """The shortcuts (see ``shortcuts.py``) allowed now. Direct reads need no revoking: the tracer handles their errors."""
         if self.state != OPEN:
             return 0
         reads = not self._unread and self._low_water_bytes <= 1 and not self.blocks(thread, fd, 0)
@@ -224,7 +225,7 @@ class TcpSocket(InetSocket):
                     process.set_shortcuts(fd, 0)
 
     def answer_read(self, thread: Thread, own_fd: int, spans: Spans, flags: int) -> int | None:
-        """After the bytes in the socket pair come those that SHUT_RD or SO_RCVLOWAT has kept out of it, and then the error."""
+        """Once the socket pair is empty, return the bytes held back by SHUT_RD or SO_RCVLOWAT, and then any pending error."""
         if not (self.error or self._unread) or flags & _URGENT or queued_bytes(own_fd):
             return None
         if self._unread and isinstance(data := self._unread[0], bytes):
@@ -427,7 +428,7 @@ class TcpSocket(InetSocket):
     def _send(self, segment: Segment) -> None:
         if self._powered_off:
             return
-        if self.target is self.machine:  # as on Linux, it has arrived when the call returns
+        if self.target is self.machine:  # as on Linux, loopback data arrives before the call returns
             if type(segment) is bytes:
                 now_ns = self.machine.scheduler.now
                 self.network.record_message(now_ns, now_ns, self.machine, self.machine, segment)
@@ -450,7 +451,7 @@ class TcpSocket(InetSocket):
             self._retry_ns = FIRST_RETRY_NS
             arrives_ns, rest = max(self._last_arrival_ns, scheduler.now + min(delays)), segment
             if type(segment) is bytes:
-                # Only nodes receive pieces: a careless client would get the system blamed.
+                # Split only messages to nodes: a client that mishandles short reads would cause a false violation.
                 if network.split_share and self.target.number != CLIENTS and (split := network.split(len(segment))):
                     scheduler.at(arrives_ns, self._arrive, segment[: split[0]])
                     arrives_ns, rest = arrives_ns + split[1], segment[split[0] :]
@@ -488,7 +489,7 @@ class TcpSocket(InetSocket):
             self._answer_with_reset()
 
     def _answer_with_reset(self) -> None:
-        """The other machine's kernel does not know this connection."""
+        """Simulate the reset that the other machine's kernel sends for a connection that it does not know."""
         if self.peer is None or self.peer._powered_off:
             self.peer = TcpSocket(self.target, self.family)
             self.peer.peer, self.peer.target, self.peer.state, self.peer._lost = self, self.machine, CLOSED, True

@@ -55,11 +55,11 @@ class _Signed(dict[int, int]):
 
 
 signed = _Signed({small: small for small in range(1024)}).__getitem__
-"""An argument of type int: the upper half of its register is undefined. Small values need no Python call."""
+"""Decode a system call argument of type int, ignoring the register's upper half. Small values are a fast dict lookup."""
 
 
 def bit(number: int) -> int:
-    """A signal in a signal set."""
+    """The bit that represents signal ``number`` in a signal mask."""
     return 1 << number - 1
 
 
@@ -83,24 +83,24 @@ class Process:
         self.handle = os.pidfd_open(pid)
         self.memory = os.open(f"/proc/{pid}/mem", os.O_RDWR)
         self.files: dict[int, Description] = {}
-        """Descriptors that it has used since they were opened."""
+        """The open descriptors that the process has used at least once."""
         self.last_files: list[int] = []
-        """The tracer's copies of its descriptors while it dies."""
+        """Duplicates of the process's descriptors, which the tracer holds open while the process exits."""
         self.futexes: dict[int, list[Thread]] = {}
         self.signal_files: list[Any] = []
         self.timers: dict[int, Any] = {}
         self.aio_contexts: dict[int, Any] = {}
         self.stopped = False
-        """Whether it is stopped, by a fault or by SIGSTOP from another process of the node."""
+        """Whether the process is stopped, by a fault or by SIGSTOP from another process of the node."""
         self.unreported = (0, 0)
-        """WUNTRACED or WCONTINUED and the signal, until the parent has waited for that change."""
+        """The state change that the parent has not yet collected with wait: (WUNTRACED or WCONTINUED, signal)."""
         self.nice: int = 0 if parent is None else parent.nice
         self.parent_death_signal = 0
         self.vfork_parent: Thread | None = None
         self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers
         self.monitor: Thread | None = None
         self.shortcuts: dict[int, int] = {}
-        """The tracer's copy of its table of shortcuts, without the zeros; see ``shortcuts.py``."""
+        """The tracer's copy of the nonzero entries in the process's table of shortcuts; see ``shortcuts.py``."""
 
     def borrow(self, fd: int) -> int:
         """Duplicate one of the process's descriptors into the tracer. Returns a negative number if it is not open."""
@@ -146,30 +146,30 @@ class Thread:
         self.alive = True
         self.notification: int | None = None
         self.calls = self.spins = 0
-        """How often it has stopped for the tracer, and how many of the latest stops were spins."""
+        """``calls`` counts the thread's stops for the tracer. ``spins`` counts the consecutive stops in a spin loop."""
         self.loop = 0
-        """The length, in instructions, of the loop in which it last spun."""
+        """The length, in instructions, of the loop in which the thread last spun."""
         self.number = -1
         """The number of the system call in progress."""
         self.signal = 0
-        """The signal to deliver when it leaves its ptrace stop."""
+        """The signal to deliver when the thread leaves its ptrace stop."""
         self.waits = False
         self.wait_count = 0
-        """Counts its waits, so that the timer of an earlier wait cannot end a later one."""
+        """Counts the thread's waits, so that the timer of an earlier wait cannot end a later one."""
         self.deadline: int | None = None
         self.deadline_is_wall = False
         self.futex: tuple[dict[int, list[Thread]], int] | None = None
-        """The table and key of the queue in which it waits."""
+        """The futex queue in which the thread waits, as (table of queues, key)."""
         self.retry_until: int | None = None
         """Deadline of a call that the kernel restarts again and again."""
         self.signalled = False
-        """A signal may be pending for it."""
+        """A signal may be pending for the thread."""
         self.yield_streak = 0
-        """How often it has yielded since it last had a reason to wait."""
+        """How often the thread has yielded since it last really blocked."""
         self.short_sleeps = 0
-        """How many short sleeps it has asked for in a row."""
+        """How many short sleeps the thread has asked for in a row."""
         self.held = 0
-        """The number of active faults that starve or stall it."""
+        """The number of active faults that starve or stall the thread."""
         process.threads.append(self)
 
     # -- memory
@@ -248,7 +248,7 @@ class Thread:
         self.settle()
 
     def settle(self) -> None:
-        """A signal wakes a parked thread for a moment. Kernels before 6.17 drop an answer that arrives just then."""
+        """Wait until the thread sleeps again. A signal wakes it briefly, and kernels before 6.17 drop an answer sent then."""
         while DROPS_EARLY_ANSWERS and self.state() == "R":
             os.sched_yield()
 
@@ -325,4 +325,4 @@ class Thread:
 
 
 FIRST_RESULT = object()
-"""As an argument of an injected call: the result of the first one."""
+"""A placeholder argument for ``Thread.inject``, which replaces it by the result of the first injected call."""

@@ -40,13 +40,13 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
     heartbeats, and for the output of ``--trace``."""
     set_process_name("torture-launch")
     for name in (*PRELOADED, *packages):
-        with suppress(Exception):  # the clients' process reports it
+        with suppress(Exception):  # the client process will report the import error
             importlib.import_module(name)
     caches = [
         Path(str(vars(module).get("__cached__"))) for module in sys.modules.values() if type(module) is ModuleType
     ]
     if any(cache.exists() and began_s - 0.05 <= cache.stat().st_mtime <= time.time() for cache in caches):
-        os.execv(sys.executable, sys.orig_argv)  # compiling a module leaves another heap than loading its bytecode
+        os.execv(sys.executable, sys.orig_argv)  # compiling a module and loading its bytecode leave different heaps
     socket_module_patches()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     gc.collect()

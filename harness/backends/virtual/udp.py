@@ -20,7 +20,7 @@ from harness.backends.virtual.tracee import Spans, Thread, Waiting
 
 DATAGRAM_BYTES_MAX = 65507
 BUFFER_BYTES, OVERHEAD_BYTES = 212_992, 832
-"""Linux's default receive buffer, and what each datagram takes of it besides its data."""
+"""Linux's default receive buffer, and the overhead that each datagram adds to its payload there."""
 _PACKET_INFO, _RECEIVE_TTL, _TIMESTAMP, _TIMESTAMP_NS, _HOPS = 8, 12, 29, 35, 64
 
 
@@ -33,7 +33,7 @@ class Datagram(NamedTuple):
 
 
 class UdpSocket(InetSocket):
-    """Its items are datagrams, or a single None for the error after "port unreachable"."""
+    """A simulated UDP socket. ``items`` holds the received datagrams, or a single None for a "port unreachable" error."""
 
     kind = socket.SOCK_DGRAM
     _queued_bytes = 0

@@ -34,14 +34,14 @@ def announce_signal(process: Process, number: int, target: Thread | None = None)
 
 
 def raise_sigpipe(thread: Thread, flags: int) -> None:
-    """The thread has written to a broken pipe or connection. ``flags``: those of its call."""
+    """The thread has written to a broken pipe or connection. ``flags`` are the flags of its send call."""
     if not flags & socket.MSG_NOSIGNAL:
         libc.syscall(NUMBERS["tgkill"], thread.process.pid, thread.tid, signal.SIGPIPE)
         announce_signal(thread.process, signal.SIGPIPE, thread)
 
 
 def takes_signal(thread: Thread, mask: int | None = None) -> bool:
-    """Whether a signal ends the thread's wait. If so, it is delivered when the call returns. ``mask``: the call's own."""
+    """Whether a signal ends the wait; it is delivered when the call returns. ``mask`` is the call's signal mask, if any."""
     state = thread.signal_state()
     thread.signalled = bool(state.pending)
     ignored = state.ignored | (IGNORED_BY_DEFAULT & ~state.caught)
@@ -53,8 +53,8 @@ def takes_signal(thread: Thread, mask: int | None = None) -> bool:
 
 
 def end_short_sleeps(process: Process) -> None:
-    """Wake the threads that poll with short sleeps, because a thread of the process is about to wait for the disk. They may
-    be watching for that, as Go's monitor does to let other goroutines run."""
+    """Wake the threads that poll with short sleeps, because a thread of the process is about to wait for the disk. They may be
+    watching for blocked threads, as Go's sysmon does so that other goroutines can run."""
     for thread in process.threads:
         if thread.short_sleeps and thread.number in _SLEEPS:
             process.machine.scheduler.wake(thread)
@@ -78,7 +78,7 @@ def until_ready(
 ) -> Waiting:
     """Wait for poll events on the thread's descriptors. After READY, a call that would wait for them returns at once.
 
-    ``hang_ups``: POLLHUP and POLLERR count whatever was asked for, as for poll but not for select."""
+    With ``hang_ups``, POLLHUP and POLLERR end the wait even if they were not requested, as in poll but not in select."""
     borrowed: dict[int, int] = {}
     try:
         for fd, events in wanted.items():

@@ -1,7 +1,7 @@
 """Notices a thread that will not give control back, which would otherwise hang the whole simulation.
 
-The tracer's own clock is virtual, so real time is counted in timer ticks. A tick also ends a wait whose SIGCHLD came just
-before it began.
+The tracer's own clock is virtual, so real time is counted in timer ticks. A tick also unblocks the tracer if a SIGCHLD arrived
+just before the tracer began to wait for it.
 """
 
 import os
@@ -21,7 +21,7 @@ SPIN_S = 5.0
 SPINS_MAX, SPINS_WITHIN_NS = 60, 10**9
 """Recognizing a spin takes tens of milliseconds, so a thread that spins more often makes a run too slow."""
 GROWTH_PAGES = 65_536
-"""A thread gets ``SPIN_S`` again whenever its process has grown by this many pages."""
+"""A thread's ``SPIN_S`` budget is reset whenever its process has grown by this many pages."""
 STUCK_S = 3.0
 """How long a thread may sleep in the kernel. No call that the tracer lets through should sleep."""
 

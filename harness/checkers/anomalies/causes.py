@@ -15,7 +15,7 @@ MAX_DESCRIBED = 5
 def describe(
     run: Recording, since_ns: int, until_ns: int, reruns: Reruns | None, verified_ns: int = 0
 ) -> tuple[list[InjectedFault], list[InjectedFault], str]:
-    """Returns the faults that the violation needs, the others that are worth showing, and sentences about both.
+    """Return the faults without which a rerun passed, the other faults worth showing, and a text that describes both.
 
     ``verified_ns``: when the system was last verified to work.
     """
@@ -50,7 +50,7 @@ def _describe_each(faults: Sequence[InjectedFault], limit: int) -> str:
 
 
 def _count_by_kind(faults: Sequence[InjectedFault]) -> str:
-    """``the kill, 2 × delay and the final power cut``"""
+    """For example, ``the kill, 2 × delay and the final power cut``."""
     names = [f"final {one.kind}".replace("power", "power cut") if one.index < 0 else one.label for one in faults]
     counts = {name: names.count(name) for name in names}
     return listed([f"the {name}" if count == 1 else f"{count} × {name}" for name, count in counts.items()])

@@ -40,7 +40,7 @@ class Miss(msgspec.Struct, frozen=True):
     """An acknowledged write; or, if there is none, a read of the newer value."""
     value: Any
     write: Access | None
-    """The write of that value, acknowledged or not."""
+    """The operation that wrote ``value``, acknowledged or not."""
     last_seen: Access | None
     """The last read, at any time, that returned a value that ``read`` missed."""
 
@@ -108,7 +108,7 @@ class KeyHistory:
         return any(self.shows(one, miss.value) or not self._missed_by(one) for one in later)
 
     def later_misses(self, miss: Miss) -> Iterator[Miss]:
-        """A copy of the miss for each read that lacked the value since it was last seen, in order."""
+        """Yield a copy of ``miss`` for each read that lacks the value and began after the value was last seen."""
         since_ns = max(miss.newer.op.time_ns, miss.last_seen.op.time_ns if miss.last_seen else 0)
         for read in self.reads:
             lacks = not self.shows(read, miss.value) if self.is_container else read.value == miss.read.value

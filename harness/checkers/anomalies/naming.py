@@ -37,7 +37,7 @@ _BY_RULE = {
     "G-single": ("Read skew", "a transaction saw some effects of another and missed others"),
     "G2-item": ("Write skew", "each transaction missed a write of the next"),
 }
-"""The last part of a rule id -> the anomaly and its meaning, where the rule alone decides."""
+"""(anomaly, meaning) for the rules that determine the anomaly on their own, keyed by the last part of the rule id."""
 _FALLBACK = {
     **dict.fromkeys(
         ("forked-lists", "forked-sets", "incompatible-order", "two-values", "two-orders"),
@@ -45,7 +45,7 @@ _FALLBACK = {
     ),
     **dict.fromkeys(("consumed-twice", "lost-update"), ("Lost update", "two operations replaced the same value")),
 }
-"""The same, for rules where a missed write is the better explanation if there is one."""
+"""Like ``_BY_RULE``, but used only if no read that missed a write is found, which would be the better explanation."""
 _WITHOUT_OPERATIONS = {
     **dict.fromkeys(("recovery/no-progress", "recovery/operation-stuck", "recovery/node-lost"), "Outage"),
     "recovery/node-ended": "Crash",
@@ -180,7 +180,7 @@ class Explainer:
         return self._keys[key]
 
     def _explain_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
-        """It is a stale read if the missed value appears again, and a lost write only with evidence that it is gone."""
+        """Classify a miss: a stale read if the value appears again, a lost write only given evidence that the value is gone."""
         newer, read, seen = miss.newer.op, miss.read.op, miss.last_seen
         split = self._split_brain(newer, read)
         if seen and self._is_final(seen.op) and self._is_final(read) and not key.caught_up(miss):
@@ -204,7 +204,7 @@ class Explainer:
         return Explanation(anomaly, _describe_miss(key, miss) + more, [newer, read])
 
     def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:
-        """Whether the system built on the older value, or still returned it when it had had time to catch up."""
+        """Whether a compare-and-set succeeded on the older value, or a read returned it after the node had time to catch up."""
         run, newer_ns = self._run, miss.newer.op.start_ns
         changes_ns = [fault.end_ns for fault in run.faults if fault.kind in (*causes.CRASHES, *causes.ISOLATING)]
         changes_ns += [time_ns for time_ns, _ in run.leaders]
@@ -219,7 +219,7 @@ class Explainer:
         return bool(final_reads) and op.start_ns + self._case.started_ns >= final_reads[0].time_ns
 
     def _could_be_lost(self, miss: Miss) -> bool:
-        """A value that nobody read again may just have been overwritten. It counts as lost only after a crash or a failover."""
+        """Whether a crash or failover could have lost the value. If not, it may just have been overwritten before any read."""
         run, newer, read = self._run, miss.newer.op, miss.read.op
         if _builds_on(read):
             return True

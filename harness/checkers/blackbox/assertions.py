@@ -26,7 +26,7 @@ ABOUT = "The program's own Antithesis-style assertions hold."
 MAX_NAMED = 5
 
 Seen = tuple[Assertion, str, int, LogLine | None]
-"""An assertion with its node and incarnation, and its log line if it was printed instead of written to the file."""
+"""(assertion, node, incarnation, log line). The line is None unless the assertion was printed to the node's log."""
 
 
 def check(case: Case) -> CheckResult | None:

@@ -26,7 +26,7 @@ NAME = "crashes"
 ABOUT = "No node panics, fails an assertion, exits on its own or fails to restart, unless its disk was made to fail."
 ANOMALIES = {"panic": "Panic", "assertion": "Failed assertion", "sanitizer": "Sanitizer report"}
 SAME_CRASH_NS = 3_000_000_000
-"""An exit this soon after a report belongs to it."""
+"""An exit this soon after a logged panic, assertion or sanitizer report counts as the same crash."""
 START_NS = 10_000_000_000
 """A process that exits this soon after its start, and has served no operation, failed to start."""
 _DELIBERATE = (0, -signal.SIGTERM, -signal.SIGKILL, 128 + signal.SIGTERM, 128 + signal.SIGKILL)
@@ -96,7 +96,7 @@ def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
 
 
 def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
-    """If the node's run ends with failed starts, one of them after the heal, report the first of them."""
+    """If the node's last starts all failed, including one after the faults were healed, report the first of these failures."""
     failed: list[Exit] = []
     for one in reversed(exits):
         if not _exited_while_starting(case, run, one):

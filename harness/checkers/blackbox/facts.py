@@ -31,12 +31,12 @@ def note(case: Case, kind: str) -> dict[str, Any]:
 
 
 def verifications(case: Case) -> list[FaultEvent]:
-    """The row that ends each verification: the plan's ``verify`` steps, and the one after the final heal."""
+    """The fault log's closing row of each verification (the plan's ``verify`` steps, and the check after the final heal)."""
     return [row for row in case.faults if row.kind == VERIFY and "outcome" in row.evidence]
 
 
 def declared(case: Case) -> Declared:
-    """The patterns and checkers of the system file."""
+    """The log patterns and checkers that the user's system file declares."""
     return msgspec.convert(note(case, NOTE), Declared)
 
 
@@ -80,10 +80,10 @@ def restarts(case: Case, name: str) -> list[tuple[int, int]]:
 
 
 def may_stop(case: Case, name: str, time_ns: int) -> bool:
-    """Whether a disk fault entitles the node to stop at this time of the record's clock.
+    """Whether a disk fault excuses an exit of the node at ``time_ns`` (on the record's clock).
 
-    After disk damage it may stop for the rest of the run. After it has hit an I/O error, it may stop until it is next taken
-    down after the fault ended.
+    Disk damage excuses exits for the rest of the run. An I/O error that the node has hit excuses them until the fault has ended
+    and the harness has taken the node down again.
     """
     for begin in case.faults:
         if begin.edge != "begin" or begin.time_ns - _RECORDING_DELAY_NS > time_ns or not _hits(begin, name):

@@ -1,4 +1,4 @@
-"""Count failovers. This check never fails a run, but a PASS without a failover says so.
+"""Count failovers. This check never fails a run, but the summary of a passing run says if no failover happened.
 
 If the system names no leader, a failover is an outage of one node during which the other nodes first stop accepting writes,
 and then accept them again.
@@ -106,7 +106,7 @@ def _counted(failovers: int) -> str:
 
 
 def _failover_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:
-    """The time to the new leader, from the start of the oldest fault that was still active on the old one."""
+    """The time until the new leader appeared, from the start of the oldest fault still active on the old leader."""
     ended = {row.fault for row in case.faults if row.edge == "end" and row.time_ns < new.time_ns}
     begins = (row for row in case.faults if row.edge == "begin" and old.time_ns <= row.time_ns <= new.time_ns)
     cause = next((row for row in begins if row.fault not in ended and set(row.targets) & set(old.targets)), None)

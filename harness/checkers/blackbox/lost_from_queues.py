@@ -11,7 +11,7 @@ from harness.record.results import CheckResult, Verdict, Violation
 
 
 def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
-    """``since_ns``: when the final drain began. ``name`` and ``about`` are those of the check."""
+    """``since_ns``: when the final drain began. ``name`` and ``about`` are copied into the result."""
     queues = sorted({call.key for call in case.calls if call.f == "enqueue"})
     emptied = {
         queue: last for queue in queues if (last := _last_dequeue(case, queue, since_ns)) and last.result is None

@@ -25,7 +25,7 @@ def _steps(call: Call) -> Iterator[tuple[Any, Any, Any]]:
 
 
 def _lost_writes(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Violation]:
-    """Weak isolation levels may order the writes to a register freely, so it must only hold some value."""
+    """Find lost appends and writes. Weak isolation may reorder writes, so a register counts as lost only if it is empty."""
     seen: dict[Any, set[Any]] = {}
     reader: dict[Any, Call] = {}
     for call in final:

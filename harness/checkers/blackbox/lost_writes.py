@@ -1,9 +1,9 @@
 """Durability: every acknowledged write is still there when all nodes are read after the final power loss.
 
 Linearizability implies this, but this check lists each lost write. Every value is written once, so a value that is read
-identifies its write. A write is lost if a node's last read of its key returns a value whose write had ended before it began.
-Writes with an unknown outcome and deleted keys are left to the linearizability check. For queues see ``lost_from_queues.py``.
-At the consistency levels that ignore real time, any write to a register may be the one that remains.
+identifies its write. A write is lost if a node's last read of its key returns the value of another write that had ended before
+this write began. Writes with an unknown outcome and deleted keys are left to the linearizability check. For queues see
+``lost_from_queues.py``. At the consistency levels that ignore real time, any write to a register may be the one that remains.
 
 Rules
 -----
@@ -47,7 +47,7 @@ def check(case: Case) -> CheckResult | None:
     for call in case.calls:
         by_key.setdefault(call.key, []).append(call)
     final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
-    # The verification after the final reads writes again, which must not hide what they found.
+    # The verification after the final reads writes again. Keep its reads apart, so they cannot hide a loss.
     verification_ns = final[1].time_ns if final is not None else case.ended_ns
     reads = list(
         {

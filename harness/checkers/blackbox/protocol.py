@@ -5,7 +5,7 @@ Rules
 * protocol/no-message: every line on standard output is one message to an existing destination.
 * protocol/wrong-answer: every reply to a client has the right type, in_reply_to and fields.
 * protocol/node-ended: no node exits on its own.
-* protocol/never-succeeded: every kind of request that was sent at least ten times succeeded once, and at least one did.
+* protocol/never-succeeded: some request succeeded, and so did every kind of request that was sent at least ten times.
 """
 
 import re
@@ -21,7 +21,7 @@ from harness.record.results import CheckResult, Violation
 NAME = "protocol"
 ABOUT = "Nodes follow the Maelstrom protocol."
 BAD_ANSWER = "BadAnswer"
-"""The start of an operation's error if the client rejected the reply."""
+"""The prefix of an operation's error message if the client rejected the reply."""
 MIN_ATTEMPTS = 10
 LOG_LINES_SEARCHED = 100
 ERROR_LINE = re.compile(r"\w(Error|Exception)\b|\b(error|panic|exception)\b")

@@ -5,7 +5,7 @@ Rules
 * recovery/no-progress: every client gets an answer within `recovery_s` after the faults are healed.
 * recovery/operation-stuck: every kind of operation that has succeeded succeeds again, at the nodes that served it, within
   `recovery_s` after the faults are healed and in each `verify` step.
-* recovery/node-ended: no node exits after the faults are healed, or at any time after printing its system's `bug_line`.
+* recovery/node-ended: no node exits after the faults are healed, and none ever exits after printing the system's `bug_line`.
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 """
 
@@ -86,7 +86,7 @@ def _exits(case: Case) -> Iterable[Violation]:
 
 
 def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
-    """One violation for each kind of operation that a failed verification waited for."""
+    """One violation for each kind of operation that did not succeed during the failed verification in ``row``."""
     began_ns = row.time_ns - row.evidence["took_ns"]
     calls = [call for call in case.calls if call.call_ns <= row.time_ns]
     anything_works = any(call.type == "ok" and call.call_ns >= began_ns for call in calls)

@@ -31,7 +31,7 @@ SIGNATURES: tuple[tuple[str, str, str], ...] = (
     (PANIC, "corrupted", r"^(malloc\(\): .*corrupted|corrupted (size|double-linked))"),
     (PANIC, "by signal", r"crashed by signal: \d+|was terminated by signal (6|11): "),  # Redis, PostgreSQL
 )
-"""(kind, text that a file must contain for the pattern to be tried, pattern of a line)"""
+"""(kind, substring, regex for a log line). For speed, the regex is tried only on files that contain the substring."""
 _PYTHON_HANDLERS = (
     "Exception in thread ",
     "Exception ignored in thread started by",
@@ -74,7 +74,7 @@ def reports(file: LogFile) -> Iterator[tuple[str, int]]:
 
 
 def _python_bug(lines: list[LogLine], start: int) -> Iterator[tuple[str, int]]:
-    """A thread that dies of a broken connection is ordinary under faults; one that dies of a programming error is not."""
+    """Report the traceback after ``start`` only if it shows a programming error. Connection errors are normal under faults."""
     texts = [line.text for line in lines[start : start + _TRACEBACK_LINES]]
     first = next(
         (position for position, text in enumerate(texts[:_HEADER_LINES]) if text.startswith("Traceback")), len(texts)

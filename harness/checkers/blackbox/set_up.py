@@ -1,4 +1,4 @@
-"""Set-up: whether the system file describes the program well enough for the run to mean something.
+"""Set-up: check that the user's system file configures the program correctly, so that the run is a meaningful test.
 
 If no operation of some kind ever succeeded, the client is probably wrong. If the program keeps its files outside
 ``node.folder``, power loss does not reach them. Both make the run inconclusive. Other oddities are reported and do not
@@ -17,7 +17,7 @@ from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 NAME = "set-up"
 ABOUT = "Clients are served, and the program keeps its files in the folder that power cuts affect."
 MIN_FAILURES = 10
-"""If this many operations of one function all fail, that is not chance."""
+"""A function (such as read) that never succeeded counts as broken only if it was tried at least this often."""
 NO_ANSWER = "the client did not return in time"
 DISK_FAULTS = ("power", "corrupt", "wipe", "disk_full", "sync_error", "io_error", "slow_sync")
 
@@ -46,7 +46,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
-    """A sentence and the most frequent errors, if all operations, or all of one function, failed."""
+    """Yield a message and the most frequent errors if every operation failed, or every operation of one function."""
     by_function: dict[str, list[Call]] = {"": list(case.calls)}
     for call in case.calls:
         by_function.setdefault(call.f, []).append(call)

@@ -19,7 +19,7 @@ from harness.systems.resolve import system_of
 
 
 def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
-    """``taken``: the names of the other checks. The system's code is loaded only if the run recorded that it has checkers."""
+    """Run the checkers under names that are not in ``taken``. Loads the user's code only if the run recorded any checkers."""
     names = declared(case).checkers
     if not names:
         return

@@ -7,7 +7,7 @@ Rules
 * consistency/stale-read (read-after-write): a read reflects every write that ended before it began.
 * consistency/read-your-writes, consistency/monotonic-reads (sequential, session): a client never reads an older state than
   it has written or read before.
-* consistency/causality (sequential, session): a read that reflects an add also reflects what its client had added or read.
+* consistency/causality (sequential, session): a read that sees an add also sees what the adding client had added or read.
 * consistency/lost-update (sequential): no two compare-and-sets replace the same write.
 * consistency/no-order (sequential, session): an order of the writes explains the results of all clients.
 * consistency/lost-write, consistency/not-converged: the final reads reflect the acknowledged writes, and agree.
@@ -72,7 +72,7 @@ def _title(level: str) -> str:
 
 
 def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]]:
-    """The id of an operation -> its session. An unknown outcome ends a session, and so does each of ``breaks``."""
+    """Map ``id(op)`` to its session. A client's session ends after an unknown outcome, or an operation in ``breaks``."""
     names, count, broken = {}, dict[Any, int](), set(map(id, breaks))
     for op in sorted([*ops, *breaks], key=lambda op: (op.call, op.index)):
         names[id(op)] = (op.process, count.setdefault(op.process, 0))
@@ -81,7 +81,7 @@ def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]
 
 
 def _final_reads(ops: list[Op], since: int | None) -> list[Op]:
-    """The reads from ``since`` on. Without it: each client's last read, if it began after the last write ended."""
+    """The reads from ``since`` on. If ``since`` is None, each client's last read, provided it began after all writes ended."""
     reads = [op for op in ops if op.f == "read" and op.result is not UNKNOWN]
     if since is None:
         since = max((op.ret + 1 for op in ops if op.f != "read" and not op.pending), default=-NEVER)

@@ -28,7 +28,7 @@ class OutOfSteps(Exception):
 
 
 class RegisterHistory:
-    """``ops`` are ordered by their calls, and ``sessions`` hold positions in it. Checks raise RuleViolation or OutOfSteps."""
+    """``ops`` are in call order, and each session lists indexes into ``ops``. Checks raise RuleViolation or OutOfSteps."""
 
     def __init__(self, ops: list[Op], sessions: list[list[int]], init: Any, steps: int) -> None:
         self.ops, self.sessions, self.init, self.steps = ops, sessions, init, steps
@@ -109,7 +109,7 @@ class RegisterHistory:
             raise RuleViolation("stale-read", why, *([] if write == INITIAL else [ops[write]]), newer, op)
 
     def search(self, test: Callable[[Sources], None]) -> None:
-        """Find sources that pass the test, which must hold for every part of a solution."""
+        """Find a source for every read such that ``test`` passes. ``test`` must accept every subset of a valid assignment."""
         choices: list[Iterator[Sources]] = [iter([{}])]
         first: RuleViolation | None = None
         while choices:
@@ -133,7 +133,7 @@ class RegisterHistory:
         raise RuleViolation("no-order", why, *first.ops)
 
     def _add_forced(self, sources: Sources) -> list[int]:
-        """Add the reads that match only one write. Returns the other reads that need a source."""
+        """Assign a source to each read that matches only one write. Returns the reads that still need a source."""
         waiting, undecided = [*(read for read in self.read if not self.ops[read].pending), *sources.values()], []
         while waiting:
             if (read := waiting.pop()) in self.read and read not in sources:
@@ -148,7 +148,7 @@ class RegisterHistory:
         return undecided
 
     def _choices(self, sources: Sources, read: int) -> Iterator[Sources]:
-        """The sources with each choice for this read. The write that its client saw or wrote last comes first."""
+        """Extend ``sources`` by each candidate write for this read, starting with the one its client last saw or wrote."""
         session = next(session for session in self.sessions if read in session)
         seen = (one if one in self.wrote else sources.get(one) for one in reversed(session[: session.index(read)]))
         last = next((item for item in seen if item is not None), INITIAL)
@@ -168,7 +168,7 @@ class RegisterHistory:
         return RuleViolation(rule, f"{show(second)} saw an older value than the earlier {show(first)}", first, second)
 
     def check_sequential(self, sources: Sources) -> None:
-        """Compare-and-sets join writes into chains. All sessions must agree on one order of the chains."""
+        """Check sequential consistency: compare-and-sets link writes into chains, which all sessions must see in one order."""
         successor: dict[int, int] = {}
         for swap, write in sources.items():
             if swap in self.wrote and (other := successor.setdefault(write, swap)) != swap:
@@ -196,7 +196,7 @@ class RegisterHistory:
             raise RuleViolation("no-order", f"no single order of the writes fits all clients: {orders}", *chain(*pairs))
 
     def check_sessions(self, sources: Sources) -> None:
-        """Each session has its own order of the writes. A write enters it as late as possible, after all that it depends on."""
+        """Check the session guarantees. Each session orders the writes itself: each as late as possible, after its causes."""
         sessions = self._sessions(sources)
         causes = {read: {write} for read, write in sources.items()}
         for earlier, later in chain.from_iterable(map(pairwise, sessions)):

@@ -12,7 +12,7 @@ from harness.record.rows import client_name
 
 
 class SetHistory:
-    """``ops`` are ordered by their calls, and ``sessions`` hold positions in it. The checks raise RuleViolation."""
+    """``ops`` are ordered by their calls, and each session lists indexes into ``ops``. Checks raise RuleViolation."""
 
     def __init__(self, ops: list[Op], sessions: list[list[int]], init: frozenset[Any]) -> None:
         self.ops, self.sessions = ops, sessions
@@ -64,7 +64,7 @@ class SetHistory:
                 raise RuleViolation("future-read", why, read, add)
 
     def check_sessions(self) -> None:
-        """Check that a read has all that its session has seen or added, and all that the adds of its elements depended on."""
+        """Check that each read contains what its session saw or added before, and the causal dependencies of its elements."""
         causes: dict[int, list[tuple[int, Op]]] = {}
         """Element -> each of its adds, with what that add's session had seen or added before."""
         newly_seen: list[tuple[Op, int]] = []

@@ -15,20 +15,20 @@ class Postponed(msgspec.Struct, gc=False):
     structure: Snapshot
     paths: list[Path]
     seen: Configs | None = None
-    """At a return: all paths found for it so far, including the postponed ones."""
+    """If the event is an operation's return: all paths found for that event so far, including the postponed ones."""
     size: int = 0
     """How many configurations this keeps in memory."""
 
 
 class Alternatives:
-    """A stack of postponed configurations. It stores at most ``most``, and resumes ``width`` of them at a time."""
+    """A stack of postponed configurations. It holds up to ``most`` configurations, and resumes ``width`` at a time."""
 
     def __init__(self, most: int, width: int) -> None:
         self.max_stored = most
         self.width = width
         self.waiting: list[Postponed] = []
         self.tried: dict[int, Configs] = {}
-        """Event -> the configurations already continued after it, while others are postponed."""
+        """The configurations already explored from each event, by event index. Kept only while some are postponed."""
         self.stored = 0
         """How many configurations are stored, whether tried or postponed."""
 
@@ -61,7 +61,7 @@ class Alternatives:
         return from_paths(fresh)
 
     def keep_best(self, frontier: Frontier, at: int) -> None:
-        """Keep the ``width`` configurations with the fewest debts, and postpone the others."""
+        """Keep the ``width`` configurations with the fewest debts (see ``configurations``), and postpone the others."""
         configs = frontier.configs
         if len(configs) <= self.width and sum(map(len, configs.values())) <= self.width:
             return

@@ -110,7 +110,7 @@ def _search_keys(ops: list[Op], model: Model, steps: int, configurations: int, s
 
 
 def _check_transactions(history: History, model: MultiRegister, engine: Engine, steps: int) -> Result | None:
-    """Check transactions by their dependencies. None leaves them to the search, which knows only strict serializability."""
+    """Check transactions by their dependencies. None defers to the search, which checks only strict serializability."""
     if model.level != MultiRegister.level:
         found = check_level(history, model, steps) if type(model) is MultiRegister else None
         why = f"{model.level} can be checked only for transactions of the model multi-register: [[f key value], …]"
@@ -170,7 +170,7 @@ def zones_apply(model: Model) -> bool:
 
 
 def _check_zones(ops: list[Op], model: Model) -> tuple[Encoded, Zones]:
-    """Check by zones. A key that is illegal only if its initial value was never written again is left to the search."""
+    """Run the zones engine. Skip a key whose violation may vanish if its unknown initial value was also written later."""
     doubtful: set[Any] = set()
     while True:
         encoded = encode(

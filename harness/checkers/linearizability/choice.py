@@ -197,7 +197,7 @@ class _Alternative(msgspec.Struct, frozen=True):
 
     name: str
     after_verdict: bool
-    """The first model's verdict for which this one may disagree."""
+    """Try this model only if the inferred model's ``Result.legal`` has this value. Otherwise the two cannot disagree."""
     another_object: bool
     """Whether it models another kind of object, rather than a stronger or weaker guarantee."""
     guarantee: str
@@ -222,8 +222,8 @@ OTHER_MODEL_STEPS = 500_000
 def compare_other_models(history: History, name: str, result: Result) -> Result:
     """Qualify the verdict of an inferred model with those of other models that fit.
 
-    If a model of another object disagrees, the result is unknown and names both. If it is only a stronger or weaker
-    guarantee, a note goes into ``stats["other_models"]``.
+    If the model of a different kind of object disagrees, the result is unknown and names both models. If the disagreeing model
+    is only a stronger or weaker guarantee, a note goes into ``stats["other_models"]``.
     """
     notes = []
     for other in _ALTERNATIVES.get(name, ()):

@@ -135,7 +135,7 @@ class Counter(Model):
 
 
 class FifoQueue(Model):
-    """A first-in, first-out queue. A dequeue of nothing means that it was empty."""
+    """A first-in, first-out queue. A dequeue that returns None means that the queue was empty."""
 
     name = "fifo-queue"
     about = "a queue: enqueue, dequeue, drain (until it is empty); first in, first out"
@@ -180,7 +180,7 @@ class FifoQueue(Model):
         return queues.expand_drains(ops, only_shared=True)
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """A value cannot be ahead of one whose dequeue returned before its own dequeue was called."""
+        """A state is a dead end if a is ahead of b in the queue, but b's dequeue returned before a's dequeue was called."""
         enqueued = Counts(op.value for op in ops if op.f == "enqueue")
         dequeues = [op for op in ops if op.f == "dequeue" and op.result is not UNKNOWN]
         dequeue_of = {op.result: op for op in dequeues if enqueued[op.result] == 1}

@@ -6,7 +6,7 @@ up, gives each read its earliest possible time. That finds many violations, but 
 
 If all changes have the same size, a second pass is exact. The n-th change takes effect before any read of n or more returns,
 and after the last read of less was called. That gives consecutive intervals, so the changes can be scheduled like jobs with
-deadlines: each n takes, of the changes called by the end of its interval, the one that returned first.
+deadlines: the n-th change is the unused one that returned first, among those called by the end of the n-th interval.
 """
 
 import bisect

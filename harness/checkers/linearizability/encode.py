@@ -1,10 +1,10 @@
 """Encode operations as columns for the zones engine, and find the keys that it cannot check.
 
 A register is encoded as it is. A list becomes a chain of its lengths: an append is a compare-and-set from one length to the
-next, and a read of n elements reads length n. An append's position comes from its reply or from a read. Positions that
-nothing reveals are filled with pending appends, earliest call first, which is optimal because they have no deadline.
+next, and a read of n elements reads length n. An append's position comes from its reply or from a read. The remaining positions
+are filled with pending appends, earliest call first, which is optimal because they have no deadline.
 
-A text with distinguishable pieces is a chain too: an append leads from the previous text to the new one, and any read that
+A text whose appended pieces are unique is a chain too: an append leads from the previous text to the new one, and any read that
 contains a piece shows its predecessor. An append that nobody read is treated like a write that nobody read.
 
 The search gets the rest: values written twice, a failed compare-and-set that does not report what it found, appends to
@@ -48,7 +48,7 @@ class Encoded(msgspec.Struct, eq=False):
     """Keys left to the search, and why."""
     findings: list[EncodingViolation]
     settled: set[Any]
-    """Keys whose unknown initial value must be one that was read but never written."""
+    """Keys whose unknown initial value has been inferred: it is the value that was read but never written."""
 
 
 class _Unsuitable(Exception):

@@ -142,7 +142,7 @@ def assumed(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
 def add_witnesses(
     ops: tuple[Op, ...], every: Sequence[Op], illegal: Callable[[tuple[Op, ...]], bool]
 ) -> tuple[tuple[Op, ...], tuple[str, ...]]:
-    """The operations that force a violation, plus those whose results prove that they took effect, if that is needed."""
+    """Return ``ops`` and reasons. If ``ops`` alone are legal, add operations whose results prove that they took effect."""
     if illegal(ops):
         return ops, ()
     values = [value for value in map(_produces, ops) if value is not None]
@@ -161,7 +161,7 @@ def add_witnesses(
 
 
 def _witness(value: Any, ops: Sequence[Op]) -> Op | None:
-    """The smallest result that contains the value, or else a pending compare-and-set that expects it."""
+    """The operation with the smallest result that contains the value, or else a pending compare-and-set that expects it."""
     shown = [(size, at) for at, op in enumerate(ops) if not op.pending and (size := _size_of_result_with(op, value))]
     if shown:
         return ops[min(shown)[1]]

@@ -1,14 +1,14 @@
 """The frontier of the search: all configurations that the events so far allow, advanced one event at a time.
 
-An operation must take effect before it returns. At each return, every configuration in which it has not is extended with
-other operations in flight until it has. Each path stops there, because anything else can still happen later.
+An operation must take effect before it returns. At each return, every configuration that has not linearized it yet is extended
+with in-flight operations until it has. The extension stops there, because the others can still take effect later.
 
 ``configurations`` defines *debts*, and ``transitions`` the *kind* of an operation. These prunings never lose a solution:
 1. *Queries* in flight take effect as soon as they fit.
-2. *Hidden overwrites*: an overwrite in flight can always go directly before the next one, or where its value is already
-   current, and nobody sees it there. After that it may still take effect visibly, but need not.
+2. *Hidden overwrites*: an overwrite in flight can always be linearized unobserved: just before the next overwrite, or while
+   its value is already current. After that it may still take effect visibly, but need not.
 3. *Demand*: an overwrite (or pending operation) takes effect visibly only at its own return, or if another operation in
-   flight fits after it. That holds even if it leaves the state unchanged, since others can hide before it.
+   flight fits after it. That holds even if the state stays the same, since it lets other overwrites take effect unobserved.
 4. *Symmetry*: of operations with the same request and result, the one that must return first takes effect first.
 5. *Dominance*: a configuration is dropped if another can do everything it can (see ``configurations``).
 """
@@ -34,7 +34,7 @@ class InFlight(msgspec.Struct):
     position: int
     kind: int
     bit: int
-    """Its debt bit, and for a change also its bit in ``done``. An overwrite uses the next bit too, for "it was seen"."""
+    """The operation's bit in ``debts`` or, for a change, in ``done``. An overwrite's next bit means "took effect visibly"."""
 
 
 class Snapshot(msgspec.Struct, frozen=True):
@@ -77,7 +77,7 @@ class Frontier:
         self.free_bits: list[int] = []
         self.next_bit = 0
         self.init_unknown = model.init is UNKNOWN
-        """If so, a query may reveal the initial state, which changes what is known."""
+        """Whether the initial state is unknown. A query may then reveal it, and so change the model's state."""
         self.configs: Configs = {(self.transitions.state(model.init), 0): [0]}
         self._enabled: dict[int, _Enabled] = {}
 
@@ -110,7 +110,7 @@ class Frontier:
         )
 
     def restore(self, then: Snapshot) -> None:
-        """Restore the operations that were in flight and pending then."""
+        """Restore the operations that were in flight and pending at the snapshot."""
         self.queries, self.overwrites, self.changes = list(then.queries), list(then.overwrites), list(then.changes)
         self.pending = {kind: list(bits) for kind, bits in then.pending}
         self.free_bits, self.next_bit = list(then.free_bits), then.next_bit
@@ -128,7 +128,7 @@ class Frontier:
         return bool(after)
 
     def forget_states(self) -> None:
-        """Free the state table while nothing is in flight, or a growing list would fill the memory."""
+        """Free the state table, which the states of a growing list would make huge. Nothing may be in flight."""
         states = self.transitions.forget([state for state, _ in self.configs])
         self.configs = {(state, 0): [0] for state in states}
         self._enabled.clear()
@@ -163,7 +163,7 @@ class Frontier:
                 self.configs = from_paths(hopeful)
 
     def ret(self, position: int, seen: Configs, width: int, *, resumed: bool) -> list[Path] | None:
-        """Advance past an operation's return. Returns the postponed paths, or None, with nothing changed, if none survives.
+        """Advance past an operation's return. Returns the postponed paths, or None (changing nothing) if no path survives.
 
         ``seen`` collects the paths found. ``resumed``: the configurations are postponed paths, and already in ``seen``.
         """
@@ -174,7 +174,7 @@ class Frontier:
             if self._took_effect(path, target, group):
                 self._keep(path, target, group, kept)
                 if group is not self.overwrites or path[2] & 2 * target.bit:
-                    continue  # the last chance of an unseen overwrite: continue from it too
+                    continue  # otherwise it is a hidden overwrite: also try to make it take effect visibly
             if add(seen, *path):
                 todo.append(path)
         later = self._extend(todo, target, group, kept, seen, width) if todo else []
@@ -262,7 +262,7 @@ class Frontier:
                     path = new_state, new_done, new_debts & ~(enabled.fitting_queries | enabled.hides)
                     if self.transitions.prunes_hopeless and self._is_dead_end(*path):
                         continue
-                    # A hidden overwrite could also take effect itself now, and the other one later.
+                    # A returning overwrite must take effect visibly here: being hidden by another one does not end the path.
                     if path[2] & seen_bit if seen_bit else self._took_effect(path, target, group):
                         self._keep(path, target, group, kept)
                     elif add(seen, *path):
@@ -271,7 +271,7 @@ class Frontier:
         return []
 
     def _is_useful(self, state: int, done: int, debts: int) -> bool:
-        """Whether any operation in flight or pending can use this state."""
+        """Whether any operation in flight or pending could be linearized next in this state."""
         enabled = self._enabled_in(state)
         return enabled.pending_can_change or bool(enabled.fitting_queries & debts or enabled.fitting_changes & ~done)
 
@@ -300,7 +300,7 @@ class Frontier:
         return enabled
 
     def _is_dead_end(self, state: int, done: int, debts: int) -> bool:
-        """Whether an operation in flight that has not taken effect never can."""
+        """Whether some operation in flight has not taken effect yet, and can no longer do so from this state."""
         is_hopeless = self.transitions.is_hopeless
         return any(not done & change.bit and is_hopeless(change.kind, state) for change in self.changes) or any(
             debts & query.bit and is_hopeless(query.kind, state) for query in self.queries

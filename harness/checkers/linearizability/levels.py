@@ -5,8 +5,8 @@
 * The new elements of Li are added in an interval [p_i, q_i] between the reads of lower levels and those of level i. So every
   read of a lower level is called by p_i, and every read of level i returns at q_i or later. Every add of a new element
   returns at p_i or later, and some add of it is called by q_i. Adds of unread elements return after all reads are called.
-* Calls thus bound p_1 <= q_1 <= p_2 <= … from below, and returns from above. A solution exists iff the smallest one fits, so
-  one pass decides. Otherwise the two operations that gave the conflicting bounds are the proof.
+* Calls thus bound p_1 <= q_1 <= p_2 <= … from below, and returns from above. A solution exists iff the earliest possible times
+  satisfy the upper bounds, so one pass decides. Otherwise the two operations that gave the conflicting bounds are the proof.
 """
 
 from collections.abc import Iterable
@@ -35,7 +35,7 @@ class _Level(msgspec.Struct):
     added_first: Op | None = None
     """The add of a new element that returned first."""
     needed_last: Op | None = None
-    """The last called among the first adds of each new element."""
+    """Take the earliest add of each new element: this is the one among them that was called last."""
 
 
 def check_set(ops: Iterable[Op], init: frozenset[Any]) -> SetFinding | None:

@@ -5,9 +5,9 @@ empty, so it needs an instant between its call and return at which no value was 
 present from the return of its enqueue until the call of the operation that removed it. A dequeue without a reply may have
 removed any value.
 
-A FIFO queue also requires that of two values enqueued one after the other, the second is not dequeued first, and that an
-empty dequeue has such an instant too. These conditions are sufficient (Henzinger, Sezgin, Vafeiadis: Aspect-Oriented
-Linearizability Proofs, 2013).
+A FIFO queue also requires that of two values enqueued one after the other, the second is not dequeued first, and that a dequeue
+that returns nothing also spans an instant with no value definitely present. These conditions are sufficient (Henzinger, Sezgin,
+Vafeiadis: Aspect-Oriented Linearizability Proofs, 2013).
 """
 
 import bisect
@@ -30,7 +30,7 @@ class QueueFinding(msgspec.Struct):
 
 
 def expand_drains(ops: Sequence[Op], *, only_shared: bool = False) -> list[Op]:
-    """Replace each drain by concurrent dequeues and a final empty one. ``only_shared``: only if other dequeues overlap it."""
+    """Replace each drain by concurrent dequeues and a final empty one. ``only_shared`` keeps drains that overlap no dequeue."""
     dequeues = [op for op in ops if op.f != "enqueue"]
     found: list[Op] = []
     for op in ops:
@@ -64,7 +64,7 @@ def fifo_applies(ops: Sequence[Op]) -> bool:
 
 
 def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
-    """Let pending dequeues take the values that must be gone, the most urgent first, and drop the other pending ones.
+    """Assign the values that must have been removed to pending dequeues, earliest deadline first. Drop the unused dequeues.
 
     If ``check_fifo`` accepts the result, the original is legal. If not, another guess might still be.
     """

@@ -15,7 +15,7 @@ from harness.checkers.model import LIST_BOUND
 
 
 class Not(msgspec.Struct, frozen=True):
-    """An unknown initial value that is none of these."""
+    """An unknown initial value that is known to differ from all of ``values``."""
 
     values: frozenset[Any]
 
@@ -87,7 +87,7 @@ class Register(CasRegister):
 
 
 class KeyValue(CasRegister):
-    """The built-in Paxos's store: a register per key that also takes appends."""
+    """The key-value store of the built-in Paxos: one register per key, which also supports appends."""
 
     name = "kv"
     about = "key-value store: read, write, cas, delete; append on separate keys"

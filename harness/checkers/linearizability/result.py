@@ -26,7 +26,7 @@ class Result(msgspec.Struct):
     certificate: list[Op] | None = None
     """If requested: a legal order, per key, of the operations that took effect."""
     mistake: str = ""
-    """Set if the history is legal once failures count as unknown: which operation was probably a timeout."""
+    """A hint that names the failure that was probably a timeout. Set if the history is legal when failures count as unknown."""
     stats: dict[str, Any] = {}
 
     @staticmethod

@@ -3,8 +3,8 @@
 It processes events in order and keeps every configuration that they allow (``frontier``). If none is left, the history is not
 linearizable, and that event shows why.
 
-* Only the ``WIDTH`` configurations with the fewest debts advance. The others are tried if those fail (``backtracking``).
-* Before backtracking far, it checks whether the history is illegal from a completed write onward (``windows``). Most
+* Only the ``WIDTH`` configurations with the fewest constraints advance. The others are tried if those fail (``backtracking``).
+* Before backtracking far, it checks whether a short window that starts at a completed write is illegal (``windows``). Most
   violations are local, so this is cheap and gives a short explanation.
 
 Steps and configurations are limited by a budget. Beyond it the result is unknown, never a guess.
@@ -27,7 +27,7 @@ WIDTH = 128
 WINDOW_STEPS = 100_000
 """Windows are tried after this many backtracking steps, and again after each doubling."""
 MAX_CACHED_STATES = 10_000
-"""The state table is freed above this size when nothing is in flight, or a growing list would fill the memory."""
+"""Above this size, the state table is freed once nothing is in flight. The states of a growing list would exhaust memory."""
 
 
 class SearchResult(msgspec.Struct):
@@ -51,7 +51,7 @@ class SearchResult(msgspec.Struct):
 def _by_window(
     ops: list[Op], model: Model, time: int, steps: int, configurations: int
 ) -> tuple[SearchResult | None, int]:
-    """(violation or None, steps used) from checking the suffixes that end at this time."""
+    """(violation or None, steps used) from checking the windows of the history that end at ``time``."""
     steps_left = steps
     for part in ending_at(time, ops, model):
         if len(part) == len(ops):

@@ -27,7 +27,7 @@ class Model:
     keyed: ClassVar[bool] = False
     """Whether each key is a separate object that is checked alone."""
     queries: ClassVar[frozenset[str]] = frozenset({"read"})
-    """Functions that never change the state. The search applies them as soon as they fit."""
+    """Functions that never change the state. The search linearizes them as soon as their result is legal."""
     overwrites: ClassVar[frozenset[str]] = frozenset()
     """Functions, such as a write, that are legal in every state and whose effect does not depend on it."""
     functions: ClassVar[frozenset[str]] = frozenset()
@@ -48,7 +48,7 @@ class Model:
         raise NotImplementedError
 
     def check_history(self, history: History) -> Result | None:
-        """Check a whole history directly, if the property is not about one order or has a fast test. None means: search."""
+        """Check a whole history without the search, if the model has a faster or different test. None defers to the search."""
         return None
 
     def prepare(self, ops: list[Op]) -> list[Op]:

@@ -1,11 +1,11 @@
 """Shrink an illegal history, using only steps that cannot create a violation.
 
 Dropping arbitrary operations would fabricate violations, such as a read without its write. The allowed steps are:
-1. Cut after the completion at which no state was left. Operations in flight become pending.
+1. Cut the history after the completion that no order could explain. Operations in flight become pending.
 2. Drop what ended before a completed write was called (see ``windows``).
 3. Drop a query, or a compare-and-set that changes nothing.
-4. For registers, drop a write or compare-and-set whose new value nobody read, expected or found, or at once all
-   compare-and-sets that lead to no such value.
+4. For registers, drop a write or compare-and-set whose new value nobody observed (read, expected or found). Also drop,
+   all together, the compare-and-sets that lead to no observed value.
 5. For registers, drop a pending compare-and-set that expects a value that never existed.
 6. Make a completed operation pending.
 
@@ -188,7 +188,7 @@ def _unobserved_changes(model: Model) -> Removable:
 
 
 def _unobserved_cas_chains(ops: list[Op], model: Model) -> set[int]:
-    """Indexes of the compare-and-sets that lead to no observed value. They may form a chain, so all or none go."""
+    """Indexes of the compare-and-sets that lead to no observed value. They may form a chain, so drop all or none."""
     observed = _observed_values(ops, model)
     if observed is None:
         return set()

@@ -62,7 +62,7 @@ class Transitions:
         return self.state(result)
 
     def is_hopeless(self, kind: int, state: int) -> bool:
-        """Whether an operation of this kind can never fit any more."""
+        """Whether an operation of this kind is illegal in ``state`` and in every state that can follow it."""
         known = self._hopeless[kind].get(state)
         if known is None:
             known = self._hopeless[kind][state] = self.model.hopeless(self.states[state], self.kinds[kind])

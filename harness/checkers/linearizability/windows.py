@@ -1,7 +1,8 @@
 """Suffixes of a history that can be checked alone, because a completed write makes the earlier state irrelevant.
 
-Operations that ended before the write was called are dropped. Those that overlap it may have run on the forgotten state, so
-their queries and results are dropped too. A legal history stays legal, so an illegal suffix proves the history illegal.
+Operations that ended before the write was called are dropped. Operations that overlap it may have seen the earlier state, so
+their results are ignored, and queries among them are dropped. A legal history stays legal, so an illegal suffix proves the
+history illegal.
 """
 
 from collections.abc import Iterable, Iterator
@@ -29,7 +30,7 @@ def from_write(write: Op, ops: Iterable[Op], model: Model) -> list[Op]:
 
 
 def ending_at(time: int, ops: list[Op], model: Model) -> Iterator[list[Op]]:
-    """Ever longer suffixes of the operations, in call order, that end at this time."""
+    """Cut the history off at ``time``, and yield ever longer suffixes of it. ``ops`` must be in call order."""
     called = [op if op.ret <= time else pending(op) for op in ops if op.call <= time]
     writes = [op for op in called if op.f in model.overwrites and not op.pending]
     back = 1

@@ -5,7 +5,7 @@ The input is columns of register operations (kinds as in ``zones``) with their p
 2. in log order, no operation returns before an earlier one was called;
 3. replaying the log gives each read its result, and each compare-and-set its expected value;
 4. reads that bypass the log (leases, followers) fit in. Each gets the lowest position that real time, its value and earlier
-   reads allow, which is optimal because only lower bounds interact.
+   reads allow, which is optimal because one read's position only sets lower bounds for the others.
 
 A pass proves linearizability. A failure shows only that the log is not a witness; ``zones`` decides whether clients could
 notice.
@@ -92,7 +92,7 @@ def _initial(columns: Columns) -> Ints:
 
 
 def _values_before(columns: Columns, order: Ints, key: Ints) -> tuple[Ints, bool]:
-    """The current cluster before each logged operation, by key and position; and whether a pending cas forces ``_replay``."""
+    """The value (cluster) of the key before each logged operation, and whether a pending cas requires ``_replay`` instead."""
     kind = columns.kind[order]
     pending = bool(((kind == CAS) & (columns.ret[order] >= NEVER)).any())
     count = len(order)

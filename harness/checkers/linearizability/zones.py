@@ -9,7 +9,7 @@ The method is by Gibbons and Korach (SIAM J. Comput. 26(4), 1997), extended here
 * Let ``f`` be a cluster's earliest return and ``s`` its latest call. A must precede B iff f(A) < s(B). The cluster has the
   *forward* zone [f, s] if f < s, and otherwise the *backward* zone [s, f].
 * The history is linearizable iff no two forward zones of a key overlap, and no backward zone lies within a forward one.
-  Every cycle of "must precede" contains a cycle of two, and these are the only two cases.
+  Any "must precede" cycle implies one between two clusters, and these are the only two ways in which that can happen.
 * A pending write or compare-and-set took effect if its value was read or consumed. Otherwise it is left out, which only
   removes constraints.
 
@@ -47,7 +47,7 @@ class Columns(msgspec.Struct, eq=False):
     """The value a compare-and-set consumes; -1 for others."""
     call: Ints
     ret: Ints
-    """NEVER: pending."""
+    """The return time, or NEVER if the operation is pending."""
     key_of: Ints
     """Cluster -> key number."""
     initial: Flags
@@ -65,7 +65,7 @@ class Finding(msgspec.Struct):
 
 
 class Zones(msgspec.Struct, eq=False):
-    """Legal iff ``finding`` is None; then ``order()`` is a certificate."""
+    """The engine's result. The history is legal iff ``finding`` is None, and ``order()`` then returns a legal order."""
 
     finding: Finding | None
     columns: Columns
@@ -99,7 +99,7 @@ class Zones(msgspec.Struct, eq=False):
 
 
 def ambiguous(columns: Columns) -> Ints:
-    """The sorted numbers of keys that zones cannot check, because a value is produced twice or the initial value again."""
+    """The sorted numbers of the keys that this engine cannot check: a value is produced twice, or equals the initial value."""
     producing = columns.kind != READ
     produced = np.bincount(columns.cluster[producing], minlength=len(columns.key_of))
     bad = (produced > 1) | (columns.initial & (produced > 0))
@@ -232,11 +232,10 @@ def _chains(
 
 
 def _rank_chains(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Ints, Flags]:
-    """The clusters of all chains in order, and flags for where each chain starts. Sets ``chain`` and ``depth``; omits
-    cycles.
+    """The clusters of all chains in order, without cycles, and a flag for each chain's start. Sets ``chain`` and ``depth``.
 
-    List ranking by a sparse set of rulers (Reid-Miller, ACM SPAA 1994), in linear time: the starts and some random links
-    walk in parallel until each meets the next ruler, and then only the rulers are ranked, by pointer doubling.
+    This is linear-time list ranking with a sparse ruling set (Reid-Miller, ACM SPAA 1994). *Rulers* are the chain starts and
+    some random clusters. All walk in parallel to the next ruler, and then only the rulers are ranked, by pointer doubling.
     """
     successor = np.full(len(chain), -1, np.int64)
     successor[source] = target

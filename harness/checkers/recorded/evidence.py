@@ -4,9 +4,9 @@ A pass means something only if they did. The run is INCONCLUSIVE if a planned fa
 affected nothing, or if no operation succeeded during any fault. A link fault took effect if it touched a message; any other
 fault, if its target was running.
 
-Three cases do not change the verdict: other faults had already taken down all its targets or dropped all its messages; it
-belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire only if there is a
-bug (``triggers.SIMULATOR_ONLY``).
+A fault without effect is excused in three cases: other faults had already taken down all its targets or dropped all its
+messages; it belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire only if
+there is a bug (``triggers.SIMULATOR_ONLY``).
 """
 
 from bisect import bisect_left, bisect_right
@@ -30,7 +30,7 @@ NAME = "evidence"
 ABOUT = "Every planned fault took effect, and operations succeeded while faults were active."
 
 MIN_WINDOW_NS = 50_000_000
-"""A fault undone at once (a kill with an immediate restart) has at least this window."""
+"""The shortest period in which operations count as during a fault, even if it is undone at once (kill, then restart)."""
 DISABLING_KINDS = frozenset(kind.name for kind in KINDS.values() if kind.leaves != "running")
 
 
@@ -134,7 +134,7 @@ def _may_have_no_effect(fault: Fault, result: FaultResult) -> bool:
 
 
 def _by_role(run: Recording) -> dict[str, int]:
-    """``kind role`` -> how many faults took effect on nodes that had this role when the fault began."""
+    """Number of effective faults, keyed by "<fault kind> <role of the target when the fault began>"."""
     counts: Counter[str] = Counter()
     for fault in run.faults:
         leader = run.leader_at(fault.start_ns)

@@ -11,7 +11,7 @@ from harness.workloads.guarded import GUARDED
 
 
 class Guarded(Model):
-    """An operation's key is its group of keys, and a state is the JSON of their entries."""
+    """``op.key`` names the group of store keys that the command uses. A state is those keys and their values as JSON."""
 
     name = GUARDED
     keyed = True

@@ -150,7 +150,7 @@ def _window(ops: tuple[Op, ...]) -> tuple[int, int] | None:
 
 
 def context_of(case: Case, begin_ns: int, end_ns: int) -> dict[str, Any]:
-    """The active faults, elected leaders and chosen slots in that time."""
+    """The active faults, elected leaders and chosen slots between ``begin_ns`` and ``end_ns``."""
     active: dict[int, dict[str, Any]] = {}
     for event in case.faults:
         if event.time_ns > end_ns:

@@ -140,7 +140,7 @@ def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], li
                 continue
             target = edge >> KIND_BITS
             used += 1
-            distance = steps if kind == ON else steps + 1  # joints cost nothing
+            distance = steps if kind == ON else steps + 1  # auxiliary nodes (joints) add no length
             if target == start:
                 if distance < limit:
                     limit, end = distance, (node, kind)
@@ -155,7 +155,7 @@ def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], li
 
 
 def _trace_back(graph: Graph, parent: dict[int, tuple[int, int]], node: int, last: int) -> Cycle:
-    """Trace a cycle back from its end, omitting joints."""
+    """Trace a cycle back from its end, omitting the graph's auxiliary nodes (joints)."""
     path = [(node, last)]
     while parent[node][0] >= 0:
         node, kind = parent[node]

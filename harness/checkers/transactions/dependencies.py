@@ -109,7 +109,7 @@ class _Builder:
         self.oddities.append(Anomaly(name, tuple(dict.fromkeys(transactions)), key.name, because))
 
     def _check_values(self, key: Key) -> None:
-        """Find reads of values that no committed transaction left behind. This works for ambiguous keys too."""
+        """Find reads of values that are aborted, intermediate or never written. This works for ambiguous keys too."""
         if key.is_list:
             known = {*key.writer, *(key.first if isinstance(key.first, tuple) else ())}
             reads = [read for read in (*key.reads, *key.shown) if read[1] is not None and read[1] != key.first]

@@ -8,8 +8,8 @@
 * ``process``: one client ran A and then B.
 * ``time``: A returned before B was called.
 
-Transactions have the numbers 0 to n-1. Higher nodes are auxiliary *joints*: if each of many transactions precedes each of
-many others, all lead to a joint, which leads on by edges of the kind ``on``. This keeps the graph as small as the history.
+Transactions have the numbers 0 to n-1. Higher nodes are auxiliary *joints*: if m transactions each precede n others, the m have
+edges to one joint, which has edges of kind ``on`` to the n. This takes m + n edges instead of m * n.
 """
 
 from collections.abc import Iterable, Sequence
@@ -77,7 +77,7 @@ class Graph:
                 self.edge(source, kind, from_on[own + 1])
 
     def add_process_order(self, ops: Sequence[Op], numbers: Iterable[int]) -> None:
-        """From each transaction to the next one of the same client."""
+        """Add an edge from each transaction to the next one of the same client."""
         last: dict[object, int] = {}
         for number in numbers:
             process = ops[number].process
@@ -87,7 +87,7 @@ class Graph:
             last[process] = number
 
     def add_time(self, ops: Sequence[Op], numbers: Sequence[int]) -> None:
-        """From each transaction to all that were called after it had returned, by way of joints in the order of time."""
+        """Connect each transaction to all that were called after it returned, through a chain of joints in time order."""
         calls = sorted(numbers, key=lambda number: ops[number].call)
         returns = sorted((number for number in numbers if not ops[number].pending), key=lambda number: ops[number].ret)
         at = 0

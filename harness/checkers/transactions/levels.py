@@ -70,7 +70,7 @@ def check_levels(
 ) -> LevelResults:
     """Check transactions (``txn``, ``read`` or ``write`` with steps) at every level. ``first``: the initial values of keys.
 
-    The level ``wanted`` may search for ``steps`` steps; the others get a twentieth of that.
+    The search budget is ``steps`` for the level ``wanted``, and a twentieth of that for the other levels.
     """
     found = dependencies(ops, failed, first or {})
     broken: dict[Level, Cycle | Anomaly] = {}

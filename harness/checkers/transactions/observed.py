@@ -27,7 +27,7 @@ class Anomaly(msgspec.Struct):
 
     name: str
     transactions: tuple[int, ...]
-    """The transaction that saw it, and the one whose write it saw."""
+    """The transaction that observed the anomaly, and the one whose write it read."""
     key: Any
     because: str
 
@@ -113,11 +113,11 @@ class _View(msgspec.Struct, gc=False):
     """What one transaction has done to one key so far."""
 
     own: tuple[Any, ...] = ()
-    """The values that it wrote or appended."""
+    """The values that the transaction wrote or appended."""
     expected: Any = UNKNOWN
-    """What its next read must return under snapshot isolation."""
+    """What the transaction's next read must return under snapshot isolation."""
     external: Any = UNKNOWN
-    """The version of other transactions that it read last."""
+    """The last version that the transaction read, without its own writes."""
 
 
 def _write(number: int, key: Key, view: _View, value: Any, append: bool) -> None:
@@ -142,7 +142,7 @@ def _write(number: int, key: Key, view: _View, value: Any, append: bool) -> None
 
 
 def _read(number: int, key: Key, view: _View, version: Any) -> str:
-    """Record every read, since a later one can be dirty too. Returns how it contradicts the transaction's earlier steps."""
+    """Record every read, since a later one can be dirty too. Returns any conflict with the transaction's earlier steps."""
     if version == () and version not in key.writer:
         version = None
     own, expected, external = view.own, view.expected, version

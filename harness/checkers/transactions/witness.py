@@ -64,7 +64,7 @@ class _Search:
         self.ops, self.steps = found.observed.ops, steps
         self.size = len(found.graph.out)
         self.start = self.size if snapshots else 0
-        """Added to a transaction's number, gives its start node. The number itself is its commit node."""
+        """The offset of the start nodes: transaction n has the start node ``n + start`` and the commit node ``n``."""
         self.out = self._known_edges(found, kinds)
         self.order = self._by_time()
         self.position = [0] * len(self.out)
@@ -184,7 +184,7 @@ class _Search:
         return True
 
     def _undo(self, decision: _Decision) -> None:
-        """Removing edges leaves the topological order valid."""
+        """Remove the edges that the decision added. The topological order stays valid."""
         while decision.edges:
             edge = decision.edges.pop()
             self.out[edge[0]].pop()

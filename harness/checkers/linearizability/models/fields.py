@@ -11,7 +11,7 @@ def is_map(value: Any) -> bool:
 
 
 def field(value: Any, *names: str) -> Any:
-    """The first of these fields that the map has, with or without a colon; None if it has none, or is no map."""
+    """The first of these fields that the map has, with or without a colon. None if it has none or is not a map."""
     if value is None or value is UNKNOWN or not is_map(value):
         return None
     held = {plain(name): one for name, one in value}

@@ -6,7 +6,7 @@ Rules
 * *lost*: a value has an offset, polls went past it, and none returned it.
 * *skipped*: a poll omitted an offset that holds a value, either within its result or since its client's previous poll.
 * *backwards*: a client polled an offset again. After ``assign`` a client starts afresh. With ``subscribe`` the broker may
-  move clients at will, so these two rules do not apply between polls.
+  reassign clients, so *skipped* and *backwards* do not apply between polls.
 * *send-order*: a send that began after another had returned got a lower offset.
 """
 
@@ -94,7 +94,7 @@ def _find_lost(key: Any, log: _Log) -> None:
 
 
 def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
-    """Of two consecutive sends to one log, the second gets the higher offset."""
+    """Check that a send gets a higher offset than every send to the same log that returned before it began."""
     sends: dict[Any, list[tuple[Any, Op]]] = {}
     for op in ops:
         for key, offset, value in _sends(op):

@@ -90,7 +90,7 @@ def first_impossible(ops: list[Op], most: int) -> Op | None:
     held = 0
 
     def take(f: str) -> bool:
-        """Let one of the others in flight take effect."""
+        """Linearize the most urgent in-flight operation of function ``f``. Returns False if there is none."""
         while waiting[f]:
             _, at = heapq.heappop(waiting[f])
             if not done[at]:

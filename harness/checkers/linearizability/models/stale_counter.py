@@ -13,7 +13,7 @@ def amount(op: Op) -> Any:
 
 
 class StaleCounter(InvariantModel):
-    """Each client's last read after all changes must equal their sum plus any subset of the pending ones."""
+    """Each client's last read after all changes must equal the sum of the acknowledged changes plus some pending ones."""
 
     name = "stale-counter"
     about = "an eventually consistent counter: each client's final read must return the sum"

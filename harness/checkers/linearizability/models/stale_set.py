@@ -1,7 +1,7 @@
 """An eventually consistent set, as with gossip or broadcast: every element must be seen in the end.
 
-An element is *known* once its add, or a read that contains it, has returned. It is *late* in a later read that lacks it. It
-is *lost* if no read that could have come after such a read contains it.
+An element is *known* once its add, or a read that contains it, has returned. It is *late* if a later read lacks it. It is
+*lost* if, in addition, no read that is concurrent with or later than that read contains it.
 """
 
 from typing import Any

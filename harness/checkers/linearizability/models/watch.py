@@ -2,8 +2,8 @@
 
 A watcher returns the list of values, or of ``[revision value]``, that it saw. For values that were written once:
 * none is seen twice, and none is seen that nobody wrote;
-* all watchers see the same predecessor and the same successor;
-* a write that began after another had returned is seen after it, and none between two others is skipped.
+* all watchers agree on the value just before it, and on the value just after it;
+* a write that began after another had returned is seen after it, and no watcher skips a write between two that it saw.
 """
 
 import bisect
@@ -47,7 +47,7 @@ class _WatchedKey:
         self.by_call = sorted(once, key=lambda op: op.call)
         self.calls = [op.call for op in self.by_call]
         self.first_returned = list(accumulate(reversed(self.by_call), _first_returned))[::-1]
-        """Index in ``by_call`` -> the first returned among the writes from there on."""
+        """``first_returned[i]`` is the write that returned first among ``by_call[i:]``."""
 
     def add(self, watch: Op) -> None:
         """Check one watcher's result. Raises RuleViolation."""
