@@ -9,9 +9,9 @@ WEAKER = {
     SESSION: (READ_AFTER_WRITE, EVENTUAL),
     EVENTUAL: (),
 }
-"""Level -> the levels that may still hold when it is violated."""
+"""For each level, the other levels that a history may still satisfy if it violates that one."""
 LEVELS = {level: level for level in WEAKER} | {"regular": READ_AFTER_WRITE}
-"""Every accepted name -> its level."""
+"""Maps every accepted name, including aliases, to its level."""
 WEAK = WEAKER[LINEARIZABLE]
 MODELS = ("register", "cas-register", "set")
 ISOLATION = ("strict-serializable", "serializable", "snapshot-isolation", "read-committed", "read-uncommitted")
@@ -19,7 +19,7 @@ ISOLATION = ("strict-serializable", "serializable", "snapshot-isolation", "read-
 
 
 def level_of(model: str, asked: str | None, declared: object) -> str | None:
-    """The level to check: the one that the workload ``asked`` for, or else the one that the system ``declared``, if it fits."""
+    """The level that the workload ``asked`` for, or else the one that the system ``declared``, if it applies to ``model``."""
     known = LEVELS if model in MODELS else ISOLATION if model == "multi-register" else ()
     level = asked or (
         declared if isinstance(declared, str) and declared in known and declared != LINEARIZABLE else None

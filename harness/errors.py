@@ -13,7 +13,7 @@ class HarnessFault(Exception):
 
 
 NOT_THE_TESTED_CODE = (HarnessFault, MemoryError)
-"""Exceptions that tested code may raise through no fault of its own. They never lead to a verdict."""
+"""Exceptions that do not indicate a bug in the code under test, even if raised inside it. They never lead to a verdict."""
 
 
 def is_users_mistake(error: BaseException) -> bool:

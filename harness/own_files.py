@@ -1,4 +1,4 @@
-"""Loads a class from a user's file, given as ``FILE.py:Class``, or as ``FILE.py`` if only one class in it fits."""
+"""Loads a class from a user's file, given as ``FILE.py:Class``, or as ``FILE.py`` if it defines only one suitable class."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def is_own_file(name: str) -> bool:
 
 
 def load_class(name: str, base: type[Base], what: str) -> type[Base]:
-    """Load a subclass of ``base``. Raises UserError, whose message calls the class ``what``, such as "a model"."""
+    """Load a subclass of ``base``. Raises UserError. ``what`` describes the class in error messages, as in "a model"."""
     file, _, wanted = name.partition(".py:")
     path = Path(file if file.endswith(".py") else f"{file}.py")
     module = _load(path)
@@ -82,7 +82,7 @@ def errors_of(name: str) -> Iterator[None]:
 
 
 def _line_of(error: BaseException, path: Path) -> str:
-    """Returns ", line N" for the innermost frame in this file, or "" if the traceback does not pass through it."""
+    """Returns ", line N" for the innermost frame in ``path``, or "" if the traceback does not pass through it."""
     if isinstance(error, SyntaxError):
         return f", line {error.lineno}" if error.filename == str(path) else ""
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(path)]

@@ -1,8 +1,8 @@
 """The final reads of a run: the workload's last requests, sent to every node.
 
-Some losses show at one node only, so each node has its own client, which retries until it gets an answer. A node that declines,
-perhaps because it is not the leader, need not answer if others do. An answer that lacks an acknowledged write is
-asked for again, because the node may only lag.
+A lost write may be visible at only one node, so each node has its own client, which retries until it gets an answer. A node
+that declines (perhaps it is not the leader) need not answer if others do. If an answer lacks an acknowledged write, the read is
+repeated, because the node may just be lagging.
 """
 
 import threading
@@ -18,11 +18,11 @@ from harness.workloads.workload import Request
 
 RETRY_S = 0.1
 CATCH_UP_S = 3.0
-"""How long a write that no node returns is waited for. One that another node returns gets half the system's recovery time."""
+"""How long to wait for a write that no node returns. If another node returns it, wait half the system's recovery time."""
 ANSWERS = "answers"
-"""The state of a node that has restarted but has not answered all final reads yet."""
+"""The state of a node that has answered some of the final reads, but has not finished them yet."""
 WHOLE_CLUSTER = "the cluster"
-"""A placeholder for the node name, if clients choose their node themselves."""
+"""Used instead of a node name if the system's clients decide for themselves which node to contact."""
 
 
 class FinalReads:
@@ -45,7 +45,7 @@ class FinalReads:
             threading.Thread(target=self._read_all, args=(name, number), daemon=True).start()
 
     def states(self) -> dict[str, str]:
-        """Node -> answered, answers, refuses, asked (no answer yet), or the last error of its client."""
+        """Each node's state: "asked" (no reply), "answers" (partly done), "answered" (done), "refuses" or its last error."""
         return dict(self._states)
 
     def whole(self) -> bool:
@@ -61,7 +61,7 @@ class FinalReads:
         answers = []
         for request in self._requests:
             if request == previous and empty:
-                continue  # the container has been emptied
+                continue  # the same request just returned nothing: the queue is drained
             while True:
                 type_, error, answer = self.clients.ask(client, request, time.monotonic_ns())
                 if type_ == "ok":
@@ -73,7 +73,7 @@ class FinalReads:
             answers.append(answer)
         system, workload = self.clients.system, self.clients.workload
         weak = level_of(workload.model, workload.level, system.consistency) in WEAK
-        if not (system.quiet_s or system.final_reads_once or weak):  # else the run repeats all reads
+        if not (system.quiet_s or system.final_reads_once or weak):  # otherwise all final reads are repeated
             self._await_catch_up(client, answers)
         with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
             if answers and workload.is_complete(answers):

@@ -22,7 +22,7 @@ def declines(error: BaseException) -> bool:
 
 
 class FollowerErrors:
-    """Learns how followers decline: from the errors of nodes that have never served the function that was asked for."""
+    """Learns which errors mean "not the leader", from nodes that fail a function which they have never served."""
 
     def __init__(self) -> None:
         self._served: set[tuple[int, str]] = set()
@@ -40,5 +40,5 @@ class FollowerErrors:
 
 
 def _signature(error: BaseException) -> str:
-    """Return the error's type and text without numbers, which name keys, nodes or terms."""
+    """Return the error's type and text with all numbers removed, since those vary with the key, node or term."""
     return re.sub(r"\d+", "", f"{type(error).__name__}: {error}")[:80]

@@ -1,6 +1,6 @@
 """The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
-Commands to the load process are ``[word, number]``. The words are start, mark, stop, finish, ``read_back [probed]``,
+The load process receives ``[command, sequence number]``. The commands are start, mark, stop, finish, ``read_back [probed]``,
 ``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE READS``, ``end_surge ID``, ``act ID ACTION NODE``,
 ``restarted NODE``, ``verify JSON`` and ``end_verify``.
 
@@ -41,16 +41,16 @@ POLL_S = 0.1
 LEADER_S = 0.25
 """The interval at which the leader is polled."""
 NO_LEADER_S = 0.05
-"""The interval while there is no leader, and for ``UNSETTLED_S`` after a change."""
+"""The polling interval while there is no leader, and for ``UNSETTLED_S`` after a leader change."""
 PRECISION = 0.1
-"""While nobody leads, the interval grows to this share of the time since the last change."""
+"""While there is no leader, the polling interval grows to this fraction of the time since the last leader change."""
 UNSETTLED_S = 0.5
 LAZY_S = 2.0
-"""The interval if the run asks for the leader when it needs it. In virtual time, frequent polls are a third of the cost."""
+"""The interval if the harness polls the leader on demand. Frequent polls would be a third of a virtual-time run's cost."""
 IDLE_S = 5.0
-"""The interval between reports when nothing changes. A failed report shows that the harness is gone."""
+"""The interval between reports when nothing changes. If sending one fails, the harness has exited."""
 HANGS_S = 5.0
-"""A client that has not returned after this is reported as hanging."""
+"""A client call that has not returned after this many seconds is reported as hanging."""
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -110,7 +110,7 @@ class _ReadinessPoller:
         self._file = file_of(system)
         self.error = ""
         self.stopped = False
-        """Set when the cluster serves clients, so that a node that refuses is not polled for ever."""
+        """Set once the cluster serves clients. It ends the polling, which would go on forever for a node that refuses."""
         self._since_s = time.monotonic()
         """When the latest poll began."""
         self._thread = threading.Thread(target=self._poll, args=(system, node, cluster), daemon=True)
@@ -135,7 +135,7 @@ class _ReadinessPoller:
 
 
 def _location(thread: threading.Thread, file: str) -> str:
-    """Describe where in this file the thread is executing; "" if it is not in the file."""
+    """Describe the function and line of ``file`` that the thread is executing; "" if its stack has no frame in ``file``."""
     frame = sys._current_frames().get(thread.ident or 0)
     while frame is not None:
         if frame.f_code.co_filename == file:
@@ -213,7 +213,7 @@ class _SetupCall:
 
 
 def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
-    """Report which nodes are ready, what a client offers and who leads, until the harness is gone."""
+    """Report which nodes are ready, which functions a client supports and which node is leader, until the harness exits."""
     _, system, programs = open_system(plan_text)
     asked, stored = client_nodes(system, cluster), b""
     if has_hook(system, "setup"):

@@ -18,7 +18,7 @@ class Restarts:
         self._system, self._cluster = system, cluster
         self._counts: Counter[str] = Counter()
         self._unfinished: dict[str, str] = {}
-        """Node -> why the hook has not succeeded since its last restart."""
+        """For each node whose ``after_restart`` has not succeeded since its last restart, the reason."""
 
     def begin(self, number: str) -> None:
         node = self._cluster.nodes[int(number)]

@@ -1,9 +1,9 @@
-"""Learns from the load which node serves which kind of operation, and so what a recovered system must serve again.
+"""Learns which node serves which kind of operation, and from that what the system must serve to count as recovered.
 
-* If all nodes have served a kind at the same time, each must serve it again.
-* Otherwise serving it may depend on a node's role, which faults change. Some node must serve it, and the others must serve
-  or decline it. A system whose followers have never declined it may also ignore it there.
-* Every node that has answered must answer something again.
+* If all nodes have served a kind of operation concurrently, every node must serve that kind again.
+* Otherwise the kind may be tied to a role such as leader, which faults can move. Some node must serve it, and the others must
+  serve or decline it. If followers have never declined it, they may also leave it unanswered.
+* Every node that has ever answered must answer at least one operation again.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ class Service:
         """When the latest successful operation started."""
         self._declined_ns: dict[Pair, int] = {}
         self._streaks: dict[str, dict[int, tuple[int, int]]] = {}
-        """Kind -> node -> (end of the first, start of the last) of its successes since its last failure."""
+        """Each node's current streak of successes, keyed by kind and node: (end of the first success, start of the last)."""
         self._together: dict[str, int] = {}
-        """Kind -> the most nodes that have served it at the same time."""
+        """For each kind of operation, the largest number of nodes that have served it concurrently."""
 
     def observe(self, kind: str, node: int, ok: bool, declined: bool, start_ns: int, end_ns: int) -> None:
         streaks, pair = self._streaks.setdefault(kind, {}), (kind, node)
@@ -55,8 +55,8 @@ class Service:
     def missing(
         self, served_ns: dict[str, int | None], nodes: Collection[int], since_ns: int, healthy_until_ns: int
     ) -> Iterator[Pair]:
-        """Yield what has not succeeded since ``since_ns``. ``served_ns`` maps each kind to when some node first served it
-        again. Only later refusals count as answers, because earlier ones may mean that there is no leader."""
+        """Yield each required (kind, node) without a success since ``since_ns``. ``served_ns`` maps each kind to when any node
+        first served it again. Refusals before that time do not count as answers, because there may have been no leader."""
         waiting = {node for _, node in (*self._served_ns, *self._declined_ns) if node in nodes}
         for kind, again_ns in served_ns.items():
             if again_ns is None:
@@ -76,7 +76,7 @@ class Service:
         yield from ((kind, node) for node in sorted(waiting) for kind in served_ns)
 
     def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
-        """Whether a node of the healthy system declined reads, or changes, and served none."""
+        """Whether, before the first fault, some node only ever declined operations of this kind's class (reads or updates)."""
 
         def nodes(times_ns: dict[Pair, int]) -> set[int]:
             early = (pair for pair, time_ns in times_ns.items() if time_ns < healthy_until_ns)

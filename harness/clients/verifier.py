@@ -1,7 +1,7 @@
-"""The clients' side of a verification (``nemesis/verification.py``).
+"""The client side of a verification, which checks that the system has recovered from faults (``nemesis/verification.py``).
 
-First, probes send each node the kinds of operation that it has not served again yet (``service.py``). They are ordinary
-operations of the history. Then the load is held, so that the nodes can catch up, until their state digests agree.
+First, probes send each node the kinds of operation that it has not served since the verification began (``service.py``). They
+are ordinary operations of the history. Then the load is paused until the nodes have caught up and their state digests agree.
 """
 
 import threading
@@ -21,7 +21,7 @@ from nemesis.verification import Order, Report
 
 RETRY_S = 0.05
 BACKOFF = 0.2
-"""A probe that fails is repeated after this share of the time so far, at least ``RETRY_S`` and at most a second."""
+"""A failed probe is retried after this fraction of the verification's elapsed time, clamped to ``RETRY_S`` .. 1 s."""
 OBSOLETE_AFTER = 500
 """A kind of operation is no longer required once the workload has generated this many requests of other kinds."""
 
@@ -37,7 +37,7 @@ class Verifier:
         self._lock = threading.Lock()
         self._began_ns = self._invoked_before = 0
         self._served_ns: dict[str, int | None] = {}
-        """The required kinds -> when one was first seen to succeed again."""
+        """For each required kind of operation, when it was first seen to succeed in this verification; None until then."""
         self._probes: dict[int, Client] = {}
         self._attempts: Counter[Pair] = Counter()
 
@@ -96,7 +96,7 @@ class Verifier:
             return list(clients.service.missing(self._served_ns, nodes, self._began_ns, healthy_until_ns))
 
     def _is_probing(self, node: int) -> bool:
-        """A probe that was sent before the node had recovered may hang, so it is replaced, ever more slowly."""
+        """Whether the node has a live probe. One sent before the node recovered may hang, so it expires, with backoff."""
         probe = self._probes.get(node)
         if probe is not None and (sent_ns := probe.began_ns):
             probe.replaced |= time.monotonic_ns() - sent_ns > max(PATIENCE_NS, sent_ns - self._began_ns)
@@ -108,7 +108,7 @@ class Verifier:
                 break
             kind = min(kinds, key=lambda one: self._attempts[one, node])
             self._attempts[kind, node] += 1
-            chosen = self._attempts[kind, node] % 4  # an operation may need one of another kind before it
+            chosen = self._attempts[kind, node] % 4  # vary every 4th probe, in case another kind must come first
             if not self._ask(probe, kind if chosen else "") and kind in self._missing_at(node):
                 time.sleep(min(max(RETRY_S, BACKOFF * (time.monotonic_ns() - self._began_ns) / SECOND), 1.0))
         probe.replaced = True
@@ -142,7 +142,7 @@ class Verifier:
                 threading.Thread(target=self._send_reads, daemon=True).start()
 
     def _send_reads(self) -> None:
-        """Some followers learn that an entry is committed only from the next one, so send a read through each node."""
+        """Send a read through each node, because some followers learn that an entry is committed only from the next entry."""
         clients = self._clients
         reads = [kind for kind in self._served_ns if kind in READS and clients.workload.weights]
         for index in range(len(clients.numbers)) if reads and clients.workload.can_probe() else ():

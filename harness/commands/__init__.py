@@ -1,1 +1,1 @@
-"""The ``torture`` commands: one module for each, with its ``command``, and the options and output that they share."""
+"""The ``torture`` commands: each has a module that defines ``command``. The other modules hold shared options and output."""

@@ -16,7 +16,7 @@ from reports.wording import count, shown
 
 RULES_AT_MOST = 10
 SITUATIONS_AT_MOST = 5
-"""How many coverage points a line names. The report lists all of them."""
+"""The most coverage points ("situations") to list on one output line. The report lists all of them."""
 
 
 def campaign_summary(result: CampaignResult) -> dict[str, Any]:
@@ -70,7 +70,7 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
 
 
 def reach_lines(directory: Path) -> list[str]:
-    """Summarize the sites and source lines of the tested program that a run or a campaign has reached."""
+    """Return output lines that summarize how much of the tested program's code a run or a campaign has reached."""
     search, lines = reached(directory), summary_line(directory)
     return [*([f"search: {search.sentence}"] if search else []), *([f"line coverage: {lines}"] if lines else [])]
 
@@ -85,7 +85,7 @@ def _determinism(result: CampaignResult) -> list[str]:
 
 
 def _coverage(result: CampaignResult) -> list[str]:
-    """The built-in Paxos has many coverage points, which are only counted. Other systems have few, which are listed."""
+    """Describe the coverage points reached: a count for the built-in Paxos, which has many, and a list for other systems."""
     if not result.runs or not result.situations:
         return []
     never = [name for name, runs in result.situations.items() if not runs]

@@ -174,7 +174,7 @@ def _copy(source: IO[bytes], target: BinaryIO) -> None:
 
 
 def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = "") -> int:
-    """``name`` replaces the path in error messages."""
+    """Check a history file and return the exit code. ``name``, if given, replaces the path in error messages."""
     from harness.histories.fields import parse_pairs
     from harness.histories.files import check_file
     from harness.histories.interpretation import parse_init

@@ -1,4 +1,4 @@
-"""Escape control characters on their way to the terminal, so that text from a history or a node cannot control it."""
+"""Escape control characters in terminal output, so that text from a history or a node cannot inject escape codes."""
 
 import contextlib
 import io

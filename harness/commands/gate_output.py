@@ -25,7 +25,7 @@ def finish(result: GateResult, directory: Path, as_json: bool) -> int:
     except UserError as error:
         if result.exit_code == 0:
             raise
-        warnings = [str(error)]  # the gate's finding matters more than this error
+        warnings = [str(error)]  # do not let a write error hide the failing verdict
     if as_json:
         fields = {
             "verdict": result.verdict,
@@ -42,7 +42,7 @@ def finish(result: GateResult, directory: Path, as_json: bool) -> int:
 
 
 def write(result: GateResult, directory: Path) -> list[str]:
-    """Write gate.json and the reports. Returns a warning for each report that fails; raises UserError if gate.json does."""
+    """Write gate.json (or raise UserError) and the reports. Returns a warning for each report that could not be written."""
     from harness.regression.plot import compare_png
     from harness.regression.text import junit_xml, markdown
 

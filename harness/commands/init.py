@@ -115,7 +115,7 @@ def _write(texts: dict[Path, str]) -> None:
 
 
 def _build(source: Path) -> str:
-    """Compile the Go client if that is possible. Returns the command, with a remark."""
+    """Compile the Go client if possible. Returns the build command to print, followed by whether it has been run."""
     program = source.with_suffix("")
     words, built = ["go", "build", "-o", str(program), str(source)], False
     if shutil.which("go") and not program.exists():
@@ -124,7 +124,7 @@ def _build(source: Path) -> str:
 
 
 def _from_compose(compose: Compose, notes: list[str]) -> Iterator[str]:
-    """Yield the lines of the system file that precede its client."""
+    """Yield the first part of the generated system file: everything before the client code."""
     yield '"""A system for `torture run --system`, translated from a Compose file. Each service is a role."""\n'
     if notes:
         yield "\n#   ".join(["# Not translated:", *notes]) + "\n"

@@ -60,7 +60,7 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
     if not rows:
         click.echo(f"no {what}" + (f" in {store}: start one with `torture run`" if what == "runs" else ""))
         return 0
-    if what == "strategies":  # in JSON, "strategy" stays the released name
+    if what == "strategies":  # show the descriptive name; JSON keeps the older name in "strategy"
         rows = [
             {"strategy": row["name"], "also": None if row["name"] == row["strategy"] else row["strategy"]}
             | ({"weight": row["weight"]} if any(one["weight"] for one in rows) else {})
@@ -164,8 +164,6 @@ def _targets() -> list[dict[str, Any]]:
 
 
 class FaultParameter(NamedTuple):
-    """The description of a parameter that one or more fault kinds have."""
-
     name: str
     kinds: list[str]
     about: str
@@ -175,7 +173,7 @@ class FaultParameter(NamedTuple):
 
 
 def parameters() -> Iterator[FaultParameter]:
-    """All parameters of faults, in the order of their kinds."""
+    """Yield every fault parameter, in the order in which the fault kinds are registered."""
     from nemesis.faults import KINDS
 
     kinds_of: dict[tuple[str, ParameterSpec], list[str]] = {}

@@ -116,7 +116,7 @@ def note(text: str) -> None:
 
 @contextmanager
 def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> Iterator[None]:
-    """If ``asked``, exit on a user error with Maelstrom's code: 254 for bad arguments, 255 once the program is ``running``."""
+    """If ``asked`` (--like-maelstrom), use Maelstrom's exit codes for user errors: 254 for arguments, 255 for the program."""
     try:
         yield
     except (UserError, click.UsageError) as error:

@@ -17,13 +17,13 @@ FAULTS = ("partition", "kill", "pause", "drop", "duplicate", "reorder", "delay",
 ECHO_S, OTHERS_S = 1.0, 60.0
 """The default durations of the load: for the echo workload, and for all others."""
 LOCAL_WORKLOADS, LOCAL_SETTLE_S = ("echo", "unique-ids"), 2.0
-"""Workloads in which each node answers alone, and how long to wait for replies if there were no faults."""
+"""Workloads that need no communication between nodes, and how long their fault-free runs wait for the last replies."""
 PARTITIONS = ("isolate", "halves", "majority", "ring")
 """Maelstrom's partition shapes: one isolated node, two halves, a majority and a minority, and overlapping majorities."""
 SINGLE_REQUEST_RATE = 1e-6
 """The rate used for --rate 0, so low that only the first request is sent."""
 SETTINGS = {"key_count": "keys", "max_txn_length": "steps", "max_writes_per_key": "writes"}
-"""Maelstrom's options -> the settings of the built-in workloads."""
+"""Maps Maelstrom's option names to the equivalent settings of the built-in workloads."""
 
 
 def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan:

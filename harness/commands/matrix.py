@@ -211,7 +211,7 @@ def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter |
 
 
 def _measure(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> MatrixResult:
-    """Run the trials that the state file does not hold yet."""
+    """Run the trials whose results are not yet in the state file."""
     from harness.devtools.kill_matrix.power import RIVALS
     from harness.paxos.mutation import matrix
     from harness.paxos.mutation.aim import PORTFOLIO
@@ -287,7 +287,7 @@ def _in_file(name: str, mutants: Path, known: list[str]) -> str:
 
 
 def _confirm(result: MatrixResult, options: Options) -> int:
-    """Returns 0 if every kill was confirmed in lockstep, 1 if some were not, and 3 if there was no kill to confirm."""
+    """Rerun each detection on real processes in lockstep. Returns 0 if all reproduce, 1 if not, and 3 if there are none."""
     from harness.devtools.kill_matrix.confirmation import confirm_all, document, first_kills, table
     from harness.record.results import EXIT_INTERRUPTED
 

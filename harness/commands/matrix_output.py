@@ -36,7 +36,7 @@ TYPO_ERRORS = {
 
 
 class ProgressPrinter:
-    """Prints progress: each round, and each finished trial, or one line every ten seconds if there are many."""
+    """Prints a line for each round and each finished trial. With many trials, it prints one line every ten seconds instead."""
 
     def __init__(self, own: Path | None) -> None:
         self._own = own
@@ -207,7 +207,7 @@ def state_line(result: MatrixResult) -> str:
 
 
 def figure(value: float | None) -> str:
-    """Format a quantile, which is None if the trial at that rank did not find the bug."""
+    """Format a quantile. It is None, shown as "-", if too few trials found the bug to determine it."""
     return "-" if value is None else f"{value:.0f}"
 
 

@@ -35,7 +35,7 @@ def matrix_systems(
     again: bool = False,
     shrink: bool = True,
 ) -> int:
-    """Run the command with these options, and return its exit code. Without ``state``, it uses the project's own record."""
+    """Run the command and return its exit code. ``state`` is the results file, by default docs/real-bugs.jsonl."""
     rows, file, progress = _chosen(ids), state or STATE, progress_printer(quiet=as_json)
     if as_gate:
         outcome = gate([row for row in rows if row.quick or ids], progress)
@@ -43,7 +43,7 @@ def matrix_systems(
         state_file.create(file)
         if again:
             for row in rows:
-                installed_version(row)  # keep the results of a row that cannot be measured here
+                installed_version(row)  # raises if the system is not installed, before its results are discarded
             forget(file, rows)
         recorded = State(read_rows(), read_lines(file))
         outcome = measure(rows, recorded, file, trials or TRIALS, progress, jobs, seconds, shrink)

@@ -80,7 +80,7 @@ class Name(click.ParamType[str]):
 
 
 class StrategyName(Name):
-    """Accepts either name of a strategy, and converts it to the one that plans and records store."""
+    """Accepts a strategy's descriptive name or its older alias, and returns the older one, which plans and records store."""
 
     def __init__(self) -> None:
         super().__init__("strategy", strategy_names)
@@ -163,7 +163,7 @@ cluster_option = click.option("--cluster", metavar="ADDRESS", help="Run the camp
 
 
 def backend_option(default_text: str) -> Callable[[Function], Function]:
-    """``--world`` is the option's older name."""
+    """The ``--backend`` option. ``--world`` is an alias from earlier releases."""
     return click.option(
         "--backend",
         "--world",
@@ -212,7 +212,7 @@ def asked_for(*names: str) -> list[str]:
 
 
 def only_with(option: str, given: bool, *names: str) -> None:
-    """Raise a usage error if one of the parameters ``names`` was used, but ``option``, which they need, was not ``given``."""
+    """The parameters ``names`` require ``option``. Raise a usage error if any of them was used and ``given`` is false."""
     misplaced = [] if given else asked_for(*names)
     if misplaced:
         raise click.UsageError(f"{', '.join(misplaced)}: only with {option}")

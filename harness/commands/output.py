@@ -36,7 +36,7 @@ def stdout_reserved_for_json() -> Iterator[None]:
         yield
     finally:
         original, _json_fd = _json_fd, None
-        with contextlib.suppress(OSError):  # the JSON object is out, so a broken standard error does not matter
+        with contextlib.suppress(OSError):  # the JSON is already written, so a broken stderr does not matter
             sys.stdout.flush()
         os.dup2(original, out)
         os.close(original)
@@ -52,7 +52,7 @@ def emit(data: Any) -> None:
 
 
 def emit_result(exit_code: int, record: Any = None, /, **fields: Any) -> int:
-    """Print the keys that every command has, then the fields of ``record``, then ``fields``. Returns ``exit_code``."""
+    """Print one JSON object with the keys common to all commands, ``record``'s fields and ``fields``. Returns ``exit_code``."""
     common = {"verdict": verdict_of(exit_code), "exit_code": exit_code, "run_directory": None}
     emit(common | (msgspec.to_builtins(record) or {}) | fields)
     return exit_code

@@ -1,7 +1,7 @@
 """Probe this machine for everything that the harness needs or can use, by trying it.
 
-Every probe cleans up after itself. A missing requirement makes real runs impossible. A missing optional feature makes a fault
-unsupported, which the run reports, or removes part of the report.
+Every probe cleans up after itself. Without a required feature, no run on real processes is possible. Without an optional one,
+either some fault is unavailable (the run says so) or part of the report is left out.
 """
 
 import ctypes
@@ -197,7 +197,7 @@ def _etcd() -> str:
 
 
 def _box_feature(feature: str, present: str, absent: str) -> Callable[[], str]:
-    """A probe for one field of ``abilities()``, which holds the reason if that feature is missing."""
+    """Build a probe for a feature of boxes (node sandboxes). If it is missing, its field in ``abilities()`` says why."""
 
     def probe() -> str:
         found = abilities()

@@ -1,4 +1,4 @@
-"""Progress on standard error: one line that changes on a terminal, otherwise a line every few seconds."""
+"""Progress on standard error: a line that is updated in place on a terminal, otherwise a new line every few seconds."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Terminal(Listener):
-    """A context manager that prints progress, or only notes if ``quiet``. ``runs`` and ``seconds`` limit a campaign."""
+    """Prints progress, or only notes if ``quiet``. ``runs`` and ``seconds`` are the campaign's limits, shown as totals."""
 
     def __init__(self, *, quiet: bool = False, runs: int | None = None, seconds: float | None = None) -> None:
         self.warnings: list[str] = []
@@ -108,7 +108,7 @@ class Terminal(Listener):
         from rich.live import Live
         from rich.text import Text
 
-        if self._live is None:  # without a thread or redirected streams, which forked workers would inherit
+        if self._live is None:  # no refresh thread or stream redirection, because workers are forked from here
             console = Console(stderr=True)
             self._live = Live(
                 console=console, auto_refresh=False, transient=True, redirect_stdout=False, redirect_stderr=False

@@ -1,8 +1,8 @@
 """Measures the regression gate's false-alarm rate and statistical power, by comparing the same code with itself.
 
 * In virtual time, every stored plan is run with several salts (different random numbers). Each comparison samples plans with
-  replacement, and gives base and head different salts. For the power, head's figures are made 20 % worse; a real slowdown, a
-  longer election timeout, is measured as well.
+  replacement, and gives base and head different salts. To measure power, head's metrics are artificially made 20 % worse. A
+  real slowdown (a longer election timeout) is measured as well.
 * In real time, each comparison samples blocks of ``BLOCK`` consecutive runs with replacement, and treats each block as base,
   head, head, base. This preserves the correlation between neighbouring runs.
 * Decisions are made by ``harness.regression.decision``, but with fewer bootstrap resamples.
@@ -24,7 +24,7 @@ from nemesis.plan import Plan
 
 POOL_SALTS = 10
 FIRST_POOL_SALT = 10
-"""Calibration uses salts from here on, which the baseline does not use."""
+"""Calibration numbers its salts from this value upwards, so that they differ from those of the baseline."""
 REAL_SLOWDOWNS = (("election timeout × 2", 2.0), ("election timeout × 1.2", 1.2))
 BLOCK = 4
 RESAMPLES = 2000
@@ -56,7 +56,7 @@ class Calibration(msgspec.Struct, frozen=True):
     """What was run, and how often."""
     false_alarms: Rate
     cannot_tell: Rate
-    """The rate of inconclusive results without a change."""
+    """The rate of inconclusive results when base and head are the same code."""
     power: tuple[Rate, ...]
     """The detection rate for a slowdown of ``MUST_DETECT`` in each metric, and for planted slowdowns."""
     interrupted: bool = False

@@ -26,7 +26,7 @@ from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
 
 PAIRS = 32
-"""Runs of the same code on two cores differ by an eighth. This many pairs detect a loss of a fifth (docs/measured.md)."""
+"""Identical runs on two cores vary by about 12 %. This many pairs detect a 20 % slowdown (docs/measured.md)."""
 RUN_NS = SECOND
 RUN_TIMEOUT_S = 120.0
 VIRTUAL_TIMEOUT_S = 1800.0
@@ -61,7 +61,7 @@ def compare_revisions(
     jobs: int = 1,
     say: Say = lambda text: None,
 ) -> GateResult:
-    """Run both and compare. Raises UserError if either is not a runnable revision."""
+    """Run the revisions ``base`` and ``head`` and compare them. Raises UserError if either cannot be run."""
     with (
         checked_out(base, repository) as before,
         checked_out(head, repository) as after,
@@ -86,7 +86,6 @@ class _Comparer:
         self.result = GateResult(f"{base.name} ({base.commit})", f"{head.name} ({head.commit})", 0, (), ())
 
     def _add(self, field: str, *items: object) -> None:
-        """Append to one of the result's tuples."""
         self.result = replace(self.result, **{field: (*getattr(self.result, field), *items)})
 
     def in_virtual_time(self, plans: Path, salts: int, jobs: int) -> None:
@@ -157,7 +156,7 @@ def figures_of(metrics: dict[str, Any]) -> WallFigures:
 
 
 def recorded(path: Path) -> Baseline | list[Results] | None:
-    """Read the baseline at ``path``, or the runs up to two levels below it. Returns None if it may be a git revision."""
+    """Read the baseline at ``path``, or the runs up to two levels below it. Returns None if it is not a recording."""
     if path.name == "results.json":
         path = path.parent
     if path.is_file():

@@ -47,7 +47,7 @@ TIMEOUT_S = 30.0
 SMALL_BYTES, LARGE_BYTES = 16, 16_000
 KEYS = 100
 MANY_KEYS, MANY_BYTES = 2_000, 100
-"""The state for the snapshot loads, small enough to be encoded in one step."""
+"""Number of keys and bytes per value for the snapshot load. The node can encode a state of this size in a single step."""
 SNAPSHOT_SLOTS = 20
 SYNC_BYTES = (4096, 16 << 20)
 SYNCS = 9
@@ -67,7 +67,7 @@ class Load(msgspec.Struct, frozen=True):
 
 
 class _Node:
-    """A client of the node of a one-node cluster, which also reads that node's resource use."""
+    """Sends requests to a one-node cluster, and reads the node's CPU time and disk usage."""
 
     def __init__(self, pid: int, queue: SeqQueue, directory: Path) -> None:
         self.pid = pid

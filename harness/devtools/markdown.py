@@ -1,4 +1,4 @@
-"""Markdown tables for generated pages. The text is trusted: ``reports.summary`` escapes what a tested system has printed."""
+"""Markdown tables for generated pages. Cells must be trusted text; for output of a tested system, see ``reports.summary``."""
 
 import re
 from collections.abc import Iterable, Sequence

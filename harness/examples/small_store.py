@@ -96,7 +96,7 @@ class Server:
                 raise TimeoutError("no majority of the nodes answers")
             done, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
             answers += [task.result() for task in done if task.exception() is None]
-        for task in waiting:  # they continue, so that a slow node also receives the value
+        for task in waiting:  # leave the other requests running, so that a slow node also receives the value
             task.add_done_callback(lambda task: task.cancelled() or task.exception())
         self.background = {task for task in self.background if not task.done()}
         return answers

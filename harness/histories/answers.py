@@ -16,8 +16,8 @@ def apply_completion(
 ) -> str:
     """Store a completion's result in its operation. Returns an error message if the two do not match.
 
-    ``completed_value``: a completion's value overrides the invocation's, as in Jepsen. ``regular``: the event came from a
-    fast path, so a different value raises NeedsGeneralReader, because it may be a status.
+    ``completed_value``: a completion's value overrides the invocation's, as in Jepsen. ``regular``: a fast-path parser read the
+    event, so a value that differs from the invocation's raises NeedsGeneralReader (it may be a status code).
     """
     f, value = op.f, event.value
     if f == "read":
@@ -60,7 +60,7 @@ def apply_completion(
 
 
 def step_mismatch(asked: Any, answered: Any) -> str:
-    """How a transaction's completed steps differ from the requested ones in function, key or written value, if they do."""
+    """Describe how a transaction's returned steps differ from the requested ones (function, key or written value), or ""."""
     if not asked or not answered or not is_transaction(asked) or not is_transaction(answered):
         return ""
     if len(asked) != len(answered):

@@ -10,8 +10,8 @@ from harness.histories.task import ReadTask
 
 
 def with_invocations(blocks: Iterable[Block], task: ReadTask) -> Iterator[Block]:
-    """Pass the blocks through. If they hold only completions of transactions, give each the earliest possible invocation:
-    right after its client's previous completion."""
+    """Yield the blocks unchanged, unless they hold only transaction completions. In that case, insert an invocation for each at
+    the earliest possible point: right after the same client's previous completion."""
     blocks = iter(blocks)
     for block in blocks:
         first = next((event for event in block.events if event.process != NEMESIS and event.f), None)
@@ -36,7 +36,7 @@ def _insert_invocations(events: list[Event], task: ReadTask) -> list[Event]:
     if all(event.time is not None for event in completions):
         completions.sort(key=lambda event: event.time or 0)
     elif 1 < len(list(itertools.groupby(clients))) == len(set(clients)) < len(clients):
-        task.clients_unordered = True  # the lines are grouped by client, and need not be in the order of time
+        task.clients_unordered = True  # the lines are grouped by client, so they may not be in time order
     task.only_completions, task.clock = True, "place"
     task.note("the history has no invocations, so a transaction is concurrent with all since its client's previous one")
     first: list[Event] = []

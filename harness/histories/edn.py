@@ -25,7 +25,7 @@ _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", '"': '"', "\\": "\\", "b": "\b", "f
 
 
 class Incomplete(Exception):
-    """A form continues in the next chunk. It may carry the index of its first token."""
+    """Raised if a form continues in the next chunk of the file. ``at`` is the index of the form's first token, if known."""
 
     def __init__(self, at: int = 0) -> None:
         super().__init__(at)
@@ -94,7 +94,7 @@ def _parse_number(token: str) -> Any:
 
 
 def parse(tokens: list[str], at: int) -> tuple[Any, int]:
-    """(form, index of the next token). The form is frozen unless it is a map. Raises Incomplete or ParseError."""
+    """Return (form, index of the next token). Forms other than maps are hashable. Raises Incomplete or ParseError."""
     if at >= len(tokens):
         raise Incomplete
     token = tokens[at]
@@ -134,7 +134,7 @@ def _skip_prefixes(tokens: list[str], at: int) -> int:
 
 
 def read_value(text: str) -> Any:
-    """The single form in a text, or else the text itself."""
+    """Parse the text as one EDN form. If it is not exactly one form, return the text unchanged."""
     tokens = TOKEN.findall(text)
     try:
         value, end = parse(tokens, 0)
@@ -148,7 +148,7 @@ def freeze_map(value: Any) -> Any:
 
 
 def _parse_flat_map(tokens: list[str], at: int, wanted: Container[str]) -> tuple[dict[Any, Any], int]:
-    """Parse a map's ``wanted`` fields. This is fast if it nests only vectors of atoms."""
+    """Parse a map's ``wanted`` fields. This is fast if all its values are atoms or vectors of atoms."""
     try:
         end = tokens.index("}", at)
     except ValueError:
@@ -186,7 +186,7 @@ def forms(
 ) -> Iterator[tuple[dict[Any, Any], int]]:
     """Every top-level map, or map in a top-level vector or list, with its first line. Raises FormatError.
 
-    ``carry``: text that was already read, and its line. A form torn at the end of the file is skipped, with a note.
+    ``carry``: text already read from the file, starting at ``line``. A truncated last form is skipped, with a note.
     """
     pending: list[str] = []
     pending_line = 0
@@ -241,7 +241,7 @@ def forms(
 
 
 class _LineCounter:
-    """Line numbers of ascending positions in a text."""
+    """Converts offsets in a text to line numbers. Offsets must be passed in ascending order."""
 
     def __init__(self, text: str, first: int) -> None:
         self.text, self.line, self.position = text, first, 0
@@ -253,7 +253,7 @@ class _LineCounter:
 
 
 def _maps(tokens: list[str], wanted: Container[str]) -> Iterator[tuple[int, dict[Any, Any]]]:
-    """Every top-level map, with its first token. Raises Incomplete with the first token of an unfinished form."""
+    """Yield (index of its first token, map) for each top-level map. Raises Incomplete at an unfinished form."""
     at = 0
     while at < len(tokens):
         start, token = at, tokens[at]
@@ -284,7 +284,6 @@ def maps_on_line(text: str, wanted: Container[str]) -> list[dict[Any, Any]] | No
 
 
 def _is_unclosed_string(token: str) -> bool:
-    """Whether this is a string token without its closing quote."""
     if token[0] != '"':
         return False
     return len(token) < 2 or token[-1] != '"' or (len(token) - 1 - len(token[:-1].rstrip("\\"))) % 2 == 1

@@ -47,7 +47,7 @@ class Layout:
 
     @classmethod
     def of(cls, line: str, key_field: str | None) -> Layout | None:
-        """The layout of a line with one event; None if it is not simple enough."""
+        """Infer the layout from a line that holds one event. Returns None if text substitution cannot convert the line."""
         if line[:1] != "{" or line[-1:] != "}" or '"' in line:
             return None
         names = {f":{name}": name for name in ("type", "f", "process", "value", "time", "index")}
@@ -72,7 +72,7 @@ class Layout:
         return cls([*replacements, ("}\n", f"{quote}]\n")], fields)
 
     def events(self, text: str, names: FunctionNames) -> list[Event] | None:
-        """The events of complete lines; None if any line has another layout."""
+        """Parse ``text``, which consists of whole lines, into events. Returns None if any line has a different layout."""
         if '"' in text or "\\" in text:
             return None
         lines = text.count("\n")

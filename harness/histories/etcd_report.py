@@ -47,7 +47,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
 
 
 def _value_or_hash(value: Any) -> Any:
-    """A value, or the hash that replaces a long one."""
+    """Return the value, or its hash if the report stores only that, as it does for long values."""
     if isinstance(value, Mapping):
         return value.get("Value") or (f"#{value['Hash']}" if value.get("Hash") else value.get("Value", ""))
     return value
@@ -68,7 +68,7 @@ def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
 
 
 def _values_by_revision(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
-    """(key, revision) -> the key's value from that revision on, as far as the replies show."""
+    """Map each (key, revision) that appears in a reply to the value that the key was given at that revision."""
     found: dict[tuple[str, int], Any] = {}
     for row in rows:
         output = row.get("Output") or {}
@@ -86,7 +86,6 @@ def _values_by_revision(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], 
 
 
 def _reply_pairs(output: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
-    """The key-value pairs in a reply."""
     yield from (output.get("Range") or {}).get("KVs") or ()
     yield from _result_pairs((output.get("Txn") or {}).get("Results") or ())
 
@@ -97,7 +96,7 @@ def _result_pairs(results: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str,
 
 
 Request = tuple[str, str, Any, Any, dict[str, Any]]
-"""(function, key, argument, result, details). The details are a cas's ``applied`` and ``seen``, and ``may_happen``."""
+"""(function, key, argument, result, details). Details: ``may_happen`` (outcome unknown), a cas's ``applied`` and ``seen``."""
 
 
 class _Translator:
@@ -106,7 +105,7 @@ class _Translator:
     def __init__(self, rows: list[Mapping[str, Any]]) -> None:
         self.values = _values_by_revision(rows)
         self.leased: dict[Any, dict[str, None]] = {}
-        """Lease -> every key that was ever attached to it."""
+        """For each lease id, every key that was ever attached to the lease."""
         for row in rows:
             for step in (row["Input"].get("Txn") or {}).get("OperationsOnSuccess") or ():
                 put = step.get("Put") or step
@@ -114,7 +113,6 @@ class _Translator:
                     self.leased.setdefault(put["LeaseID"], {})[put.get("Key", "")] = None
 
     def requests(self, request: Mapping[str, Any], output: Mapping[str, Any], *, indeterminate: bool) -> list[Request]:
-        """A request as operations on single keys."""
         if request.get("Range"):
             part = request["Range"]
             if part.get("End") or part.get("Revision"):
@@ -148,7 +146,7 @@ class _Translator:
 
 
 def _per_key(steps: list[Any], results: list[Any], *, may_happen: bool = False) -> list[Request]:
-    """A transaction's effect on each key. The last step that changes a key counts."""
+    """A transaction's effect on each key. If several steps change a key, only the last one is kept."""
     found: dict[str, Request] = {}
     for position, step in enumerate(steps):
         f, key, value = _operation(step)

@@ -1,4 +1,4 @@
-"""An event of a history (an invocation or a completion), the same for every format, and the names of functions and types."""
+"""The format-independent history event (an invocation or a completion), and the canonical names of functions and types."""
 
 import re
 from collections.abc import Mapping
@@ -56,7 +56,7 @@ class Event(msgspec.Struct, gc=False):
     seen: Any = UNKNOWN
     """The value that a failed compare-and-set found, or the length that an append returned."""
     error: bool = False
-    """Whether a failure came with an error. In every format the operation then did not run."""
+    """Whether a ``fail`` event has an error message. If so, the operation did not run, whatever the format."""
     index: int | None = None
 
 
@@ -82,7 +82,7 @@ ALIASES = {
 NEMESIS_NAMES = frozenset({":nemesis", "nemesis"})
 TYPES = ("invoke", "ok", "fail", "info")
 NEMESIS = "nemesis"
-"""The process of fault events."""
+"""The ``process`` value of events that record faults."""
 
 
 _INVISIBLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x08\x0b-\x1f\x7f\u200b-\u200f\u2060\ufeff]")
@@ -97,13 +97,13 @@ def tidy(word: Any) -> str:
 
 
 IGNORED = "ignore"
-"""The function name that drops its operations."""
+"""Operations whose function is mapped to this name (``--names f=ignore``) are dropped."""
 
 
 class FunctionNames(dict[Any, str]):
     """Maps a function as written (``:compare-and-set``, ``GET``, ``compareAndSet``) to its canonical name.
 
-    The user's ``own`` names come first, and ``ignore`` drops the operations. Unknown names are kept as they are.
+    The user's mappings (``own``) take precedence; mapping to ``ignore`` drops an operation. Unknown names are kept as they are.
     """
 
     def __init__(self, own: Mapping[str, str] | None = None) -> None:

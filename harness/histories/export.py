@@ -17,7 +17,7 @@ from harness.record.rows import Operation, RecordedRun
 from nemesis.plan import load_plan
 
 Metadata = dict[str, Any]
-"""Fields for the first event that say how the run was checked: ``model``, ``level`` and ``final_reads_ns``."""
+"""Extra fields, written into the first event, that say how the run was checked: ``model``, ``level`` and ``final_reads_ns``."""
 
 
 def edn_value(value: Any) -> str:
@@ -97,7 +97,7 @@ def write_native(path: Path, history: Iterable[Operation], *, metadata: Metadata
 def export_run(directory: Path, target: Path) -> None:
     """Write a run's history in the format that the target's suffix names. Raises UserError."""
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
-    # Local reads may be stale by design. A result that a corrupted log entry explains counts as indeterminate.
+    # Omit local reads, which may be stale by design. Export results caused by an injected corruption as indeterminate (info).
     excused = {(call.process, call.seq) for call in case.calls if call.index in case.excused}
     history = [
         msgspec.structs.replace(op, type="info") if op.type == "ok" and (op.process, op.seq) in excused else op

@@ -1,7 +1,7 @@
 """Read what ``torture check RUN --export`` wrote, in any release, and interpret it exactly as the run's checker did.
 
-Other files are read by rules that must guess what a field means. An export is recognised by its client numbers and by having
-exactly the exported fields. Since it names its model in the first event, nothing is guessed; older exports do not name it.
+For other files, the reader must guess what each field means. An export is recognised by its 13-digit client numbers and its
+exact set of fields. Its first event names the model, except in exports from older releases, where the model is inferred.
 """
 
 import re
@@ -37,7 +37,7 @@ class Export(NamedTuple):
 
 
 def read_export(part: Part) -> Export | None:
-    """Parse an export. Returns None if the file is not one, or has been edited so that it is no longer regular."""
+    """Parse an export. Returns None if the file is not one, or was edited and no longer has the exact export format."""
     if not _START.match(part.head):
         return None
     decode = msgspec.json.Decoder(_Exported).decode if part.head.startswith(b'{"') else _from_edn

@@ -15,10 +15,10 @@ _ENDING_EVENT = {
     "strobe": "reset",
     "bump": "reset",
 }
-"""A fault's starting event -> its ending event, unless that is ``stop``."""
+"""Maps the event that starts a fault to the event that ends it. Faults that are not listed end with ``stop``."""
 _STOPS = re.compile(r"^(stop|heal|recover|resume|reset|fast|repair|end)(-|$)")
 _HARMLESS = re.compile(r"^(check|read|noop|final|log|sleep|wait|shrink|grow|join|compact|defrag)")
-"""Nemesis events that disturb nothing, or have no end."""
+"""Nemesis events that are ignored, because they inject no fault or have no matching end event."""
 
 
 class Faults:

@@ -2,8 +2,8 @@
 
 A record is either an *event* (an invocation or a completion, distinguished by its ``type``) or a whole *operation* with its
 call and return. Names are compared without case, separators and units. A nested field is named by its path,
-``result.error`` (see ``flatten``). ``--fields`` names the rest, and ``unknown_fields`` decides whether a field without a
-role may be ignored.
+``result.error`` (see ``flatten``). The user assigns any remaining roles with ``--fields``, and ``unknown_fields`` decides
+whether a field without a role may be ignored.
 """
 
 import re
@@ -62,13 +62,13 @@ ROLES: dict[str, str] = {
     "new": "new newval swap desired to",
     "id": "id opid operationid requestid callid",
 }
-"""Role -> its field names, the least ambiguous first. Next to an ``end``, a ``return`` is the result."""
+"""Each role's field names, least ambiguous first. If a record has both ``end`` and ``return``, ``return`` is the result."""
 ROLE_BY_NAME = {name: role for role, names in ROLES.items() for name in [role, *names.split()]} | {
     "start": "call",
     "found": "found",
     "op": "f",
 }
-"""Field name -> role. ``--fields`` accepts each of these names for its role."""
+"""Maps a field name to its role. In ``--fields ROLE=FIELD``, any of these names can be written as ROLE."""
 REPLIES = frozenset(
     {"output", "out", "response", "result", "reply", "resp", "res", "answer", "return", "ret", "outcome"}
 )
@@ -101,19 +101,19 @@ _AMBIGUOUS_TIME_NAMES = frozenset(
 
 
 class Fields(msgspec.Struct):
-    """Role -> name of the field, for the records of one file."""
+    """Says which field has which role in the records of one file. ``names`` maps each role to its main field."""
 
     names: dict[str, str]
     units: dict[str, int]
-    """Time field -> nanoseconds per unit, if its name includes the unit."""
+    """Nanoseconds per unit, for each time role whose field name includes a unit (such as ``start_ms``)."""
     more: dict[str, list[str]] = {}
-    """Role -> further fields with that role. Fields that the user ignores have the role ``ignore``."""
+    """For each role, any additional fields that have it. Fields that the user ignores have the role ``ignore``."""
 
     def all(self, role: str) -> list[str]:
         return [self.names[role], *self.more.get(role, ())] if role in self.names else []
 
     def get(self, row: Mapping[str, Any], role: str) -> Any:
-        """The first value that a field with this role holds."""
+        """The first value other than None among the row's fields that have this role."""
         value = row.get(self.names.get(role, ""))
         if value is None and role in self.more:
             return next((row[name] for name in self.more[role] if row.get(name) is not None), None)
@@ -158,7 +158,7 @@ def leaf(name: Any) -> str:
 
 
 def is_context(name: str) -> bool:
-    """Whether the name alone shows that a field is neither a value nor an outcome."""
+    """Whether the name alone shows that the field is metadata (a time, an id, a host), not a value or an outcome."""
     word = leaf(name)
     measured = ROLE_BY_NAME.get(word) in (*TIMES, "process", "index", "id") and word not in _AMBIGUOUS_TIME_NAMES
     return measured or without_unit(name)[1] is not None or _CONTEXT.fullmatch(word) is not None
@@ -194,7 +194,7 @@ def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | N
         and "result" not in names
         and normalize_name(names["ret"]) in _AMBIGUOUS_TIME_NAMES
     ):
-        names["result"] = names.pop("ret")  # the duration gives the end
+        names["result"] = names.pop("ret")  # the end time follows from the start and the duration
         units.pop("ret", None)
     return fields
 
@@ -244,7 +244,7 @@ _NATIVE_EXTRAS = frozenset({"node", "intended_ns"})
 
 
 def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callable[[str], None]) -> None:
-    """Report the fields that hold something and are ignored."""
+    """Add a note that lists the non-empty fields that have no role and are therefore ignored."""
     unused = [str(name) for name in fields.unknown(rows) if name not in _NATIVE_EXTRAS]
     if unused:
         note(
@@ -264,7 +264,7 @@ EVENT_TYPES: dict[str, str] = {
     }.items()
     for name in names.split()
 }
-"""An event type as written -> Jepsen's type. An error leaves open whether the operation happened."""
+"""Maps an event type in the file to Jepsen's type. Errors map to ``info``, since the operation may have taken effect."""
 
 
 _FLAGS = frozenset({"ok", "success", "succeeded", "successful", "completedok"})
@@ -295,7 +295,7 @@ def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
 
 
 def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:
-    """``a=b,c=d`` -> a map. Several fields with one role are joined by ``+``. Raises ValueError."""
+    """Parse ``a=b,c=d`` into a dict. In ``--fields``, the fields of a repeated role are joined by ``+``. Raises ValueError."""
     found: dict[str, str] = {}
     for text in texts:
         for pair in filter(None, map(str.strip, text.split(","))):

@@ -92,7 +92,7 @@ def _check_export(export: Export, stream: Stream, options: _Options) -> CheckRes
     """Check an exported history as its run was checked, unless the user chooses a model or a level."""
     name = stream.stored.name
     if options.model == "auto" and export.model is not None:
-        if export.model not in MODELS:  # a history must not decide which code is run
+        if export.model not in MODELS:  # never load a model file that an untrusted history names
             how = f"the model {export.model}; name it with --model" if export.model else "no model: nothing was read"
             raise ValueError(f"{name}: its run was checked against {how}")
         options = options._replace(model=export.model, level=options.level or export.level)
@@ -104,7 +104,7 @@ def _check_export(export: Export, stream: Stream, options: _Options) -> CheckRes
 
 
 def _expect_same_verdict(stricter: Stream, options: _Options) -> None:
-    """Refuse to guess what an unsuccessful compare-and-set means if the stricter interpretation fails."""
+    """Raise ValueError if the history fails once an unsuccessful compare-and-set is taken to have found another value."""
     if _check_history(stricter.history(), stricter, options).verdict is Verdict.FAIL:
         raise ValueError(
             f"{stricter.stored.name}: the verdict depends on what an unsuccessful compare-and-set means. Choose one:\n"
@@ -128,7 +128,7 @@ class _Options(NamedTuple):
 
 
 def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _Options) -> CheckResult | None:
-    """FAIL if the key's operations are illegal without any assumption that the rest of the history could contradict."""
+    """Check only the key that the fast path rejected. Returns FAIL, or None if the verdict may depend on the other keys."""
     notes = list(illegal.part.notes)
     result = _check_history(illegal.part, stream, options, whole=False)
     if result.verdict is not Verdict.FAIL or result.stats.get("notes", []) != notes:
@@ -144,7 +144,7 @@ def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _Options)
 def _check_history(
     history: History, stream: Stream, options: _Options, known: Model | None = None, *, whole: bool = True
 ) -> CheckResult:
-    """``known``: the model, if the file determines it. ``whole``: the history holds all operations of the file."""
+    """Check a history. ``known``: the model, if the file names it. ``whole``: False if this is only part of the file."""
     model, init, level = options.model, options.init, options.level
     model = known.name if known else model
     if not any(not op.pending for op in history.ops):

@@ -1,6 +1,6 @@
 """Flatten nested records, so that every field has a name: ``{"result": {"error": "timeout"}}`` gets ``result.error``.
 
-Nothing is dropped. A map stays whole only if it is data: a document that is written, or a reply such as the balances of a bank.
+Nothing is dropped. A map is left unflattened only if it is a value, such as a written document or a bank's balances.
 Tagged unions (``{"Put": {…}}``, ``{"Ok": 1}``), argument lists and the steps of transactions are unpacked too.
 """
 
@@ -40,7 +40,7 @@ _ARGUMENT_COUNT = {"read": 0, "delete": 0, "dequeue": 0, "write": 1, "append": 1
 def flatten_records(
     rows: Sequence[Record], names: FunctionNames, note: Callable[[str], None], given: Iterable[str] = ()
 ) -> list[Record]:
-    """Flatten the records. The fields in ``given`` were named by the user, and are kept whole."""
+    """Flatten the records. The fields in ``given`` were named by the user, and are not flattened."""
     if all(map(_is_tagged_event, rows)):
         rows = [{"type": name, **inner} for row in rows for name, inner in row.items()]
     flat = _Flattener(rows, names, given).rows()
@@ -92,7 +92,7 @@ class _Flattener:
         self.registers = False
 
     def rows(self) -> list[Record]:
-        """Flatten requests first, because the written values show which replies are data."""
+        """Flatten the records, requests first: a map in a reply that has the same keys as a written map is a value."""
         flat = [self.flatten(row, "", replies=False) for row in self.nested]
         for row in flat:
             words = {
@@ -139,7 +139,7 @@ class _Flattener:
         return self.flatten(inner, f"{path}.", replies=False)
 
     def is_envelope(self, path: str, inner: Record) -> bool:
-        """Whether a map in a reply describes the reply, as opposed to being the value that was returned."""
+        """Whether a map in a reply is a wrapper, with fields such as status and value, rather than the value itself."""
         if path in self.paths:
             return True
         if frozenset(inner) in self.documents or inner.keys() == {"tombstone"}:  # what a delete leaves in a register
@@ -196,7 +196,7 @@ def _unpack_steps(rows: list[Record], name: str) -> list[Record]:
 
 
 def _step(step: Any) -> list[Any] | None:
-    """``[f key value]``; None if it is not a step."""
+    """Convert a map to ``[f key value]``. Returns None if it is not a transaction step."""
     if not isinstance(step, Mapping):
         return None
     if len(step) == 1 and _is_function(function := next(iter(step))) and isinstance(step[function], Mapping):
@@ -226,7 +226,6 @@ def _is_transfer(row: Record) -> bool:
 
 
 def _combine_transfer(row: Record) -> Record:
-    """Combine ``from``, ``to`` and ``amount`` into a transfer's value."""
     parts = [_field_named(row, names) for names in (*_ACCOUNT_FIELDS, ("amount",))]
     flat = {name: value for name, value in row.items() if name not in parts}
     if _is_transfer(row):
@@ -235,7 +234,7 @@ def _combine_transfer(row: Record) -> Record:
 
 
 def _unpack_arguments(rows: list[Record], name: str, names: FunctionNames) -> list[Record]:
-    """Unpack an argument list: the key, unless another field has it, then the function's arguments."""
+    """Replace the argument list in field ``name`` by ``key`` and ``value``. One surplus first argument is taken as the key."""
     fields = {leaf(field): field for field in rows[0]}
     function = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
     if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):

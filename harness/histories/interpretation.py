@@ -41,7 +41,7 @@ def legal_interpretations(
         if check(relaxed, model, steps=steps).legal:
             return ["an empty read means that the value is unknown (--nothing unknown)"]
     if isinstance(model, MultiRegister) and any(_appends(op) for op in part.ops):
-        return []  # lists begin empty
+        return []  # lists always start empty, so no other initial value can explain the history
     if init_given or not model.allows_unknown_init:
         return []
     unknown = type(model)(UNKNOWN)
@@ -91,7 +91,7 @@ def _observed_values(history: History) -> list[Any]:
 
 
 def unify_numbers_and_strings(history: History) -> History | None:
-    """The history with numbers and their strings unified, if one is written and the other read; otherwise None."""
+    """If integers are written but strings are read (1 and "1"), or the reverse, convert all to integers. Otherwise None."""
     written_types = {type(item) for op in history.ops if op.f != "read" for item in _items(op.value)}
     read_types = {type(item) for op in history.ops if op.f == "read" for item in _items(op.result)}
     if (written_types, read_types) not in (({int}, {str}), ({str}, {int})):
@@ -104,7 +104,7 @@ def unify_numbers_and_strings(history: History) -> History | None:
 
 
 def _items(value: Any) -> tuple[Any, ...]:
-    """The items of a result that may be a list."""
+    """The items of a collection, or a single value as one item, leaving out None and UNKNOWN."""
     items = tuple(value) if isinstance(value, (tuple, frozenset)) else (value,)
     return tuple(item for item in items if item is not None and item is not UNKNOWN)
 

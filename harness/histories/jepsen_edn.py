@@ -27,9 +27,9 @@ from harness.histories.pairing import Block, client_events_of, in_blocks
 from harness.histories.task import ReadTask, read_all
 
 PIECE = 1 << 18
-"""Small, so that an irregular line costs little."""
+"""The chunk size in bytes. It is small, because one irregular line sends its whole chunk to a slower parser."""
 FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
-"""The fields that are needed, besides the key."""
+"""The fields that are read from each event, besides the one that holds the key."""
 _WORD = r'[^\s,{}\[\]"#;\\()]++'
 _ITEMS = r'[^{}\[\]"#;\\()\n]++'
 _VECTOR = rf"\[(?:{_ITEMS})?\]"
@@ -68,7 +68,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
 
 
 def _parse_fully(file: BinaryIO, chunk: bytes, line: int, task: ReadTask) -> Iterator[Block]:
-    """The events of maps in arbitrary EDN."""
+    """Read the rest of the file, starting with ``chunk``, with the full EDN parser."""
     forms = edn.forms(file, task.path, task.notes, _ALL_FIELDS, carry=chunk, line=line)
     maps = _operations(forms)
     first = next(maps, None)
@@ -127,7 +127,7 @@ _OTHER_FIELD = re.compile(
 
 
 def _is_event(form: dict[str, Any]) -> bool:
-    """Whether a map has an event's fields, valid or not."""
+    """Whether a map has the field names of a Jepsen event. The values are not validated."""
     if ":type" not in form:
         return ":process" in form or (":f" in form and not form.keys() & {":start", ":call", ":end", ":return"})
     return str(form[":type"]).removeprefix(":").lower() in TYPES or ":f" in form
@@ -230,7 +230,7 @@ def parse_vector(token: str) -> Any:
 
 
 class _Values(dict[str, Any]):
-    """Token -> frozen value. Short ones are cached."""
+    """Converts a token to a hashable value on lookup, and caches the results for short tokens."""
 
     def __missing__(self, token: str) -> Any:
         if token[0] in "123456789" and token.isdecimal():
@@ -261,7 +261,7 @@ class _LineReader:
 
     @classmethod
     def of(cls, text: bytes, fields: tuple[str, ...], task: ReadTask) -> _LineReader | None:
-        """A reader for the layout of the text's first map; None if that is not plain."""
+        """Build a reader for the field order of the text's first map. Returns None if that map needs the full parser."""
         first = next((line for line in text.splitlines() if line.strip() and line.lstrip()[:1] != b";"), b"")
         opened = re.match(_OPENING, line := first.decode(errors="replace"))
         if opened is None:
@@ -307,7 +307,7 @@ class _LineReader:
     ) -> tuple[list[Event], int]:
         """Parse the remaining lines one by one, and merge their events with those that are already parsed.
 
-        Also returns the number of the line at which it stopped because it is not a complete event, or 0.
+        Stops at the first line that is not a complete event. Returns the events and that line's number (0 if there is none).
         """
         events: list[Event] = []
         remaining = iter(parsed)
@@ -324,7 +324,7 @@ class _LineReader:
         return events, 0
 
     def events(self, columns: list[tuple[str, ...]]) -> list[Event]:
-        """The events of plain maps, from their fields as columns."""
+        """Build events from the regular expression's matches, which are given as one column of tokens per field."""
         if not columns:
             return []
         count = len(columns[0])

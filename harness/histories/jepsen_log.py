@@ -1,8 +1,8 @@
 """Jepsen's logs and ``history.txt``: ``INFO  jepsen.util - 3<TAB>:invoke<TAB>:cas<TAB>[1 2]``, also wrapped in JSON.
 
-Other lines are skipped. In this format ``:fail :cas`` means that the operation ran and found another value, and a value such
-as ``:timed-out`` replaces the requested one. Failed reads and writes did not happen. Neither did any operation that failed
-with an error after its value, which is how newer versions write it.
+Other lines are skipped. In this format ``:fail :cas`` means that the operation ran and found another value, and a completion
+may have a keyword such as ``:timed-out`` in place of its value. Failed reads and writes did not happen. Nor did any failed
+operation with an error message after its value, as newer Jepsen versions write it.
 """
 
 import csv
@@ -23,7 +23,7 @@ from harness.histories.task import ReadTask
 LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]++(.*\S))?\s*$")
 _ROW = re.compile(r'"?(\d+|:?nemesis)(?:\.0+|E\+0+)?"?([;,\t|])"?:(?:invoke|ok|fail|info)\b')
 _CELL = re.compile(r'\t"(?=[^\t]*"")[^\t]+"\s*(?:\t|$)|^"')
-"""A quoted spreadsheet cell, with inner quotes doubled. Jepsen's own strings have only the outer ones."""
+"""A quoted spreadsheet cell, with inner quotes doubled. Strings that Jepsen wrote have no doubled quotes."""
 _COLOURS = re.compile(r"\x1b\[[\d;]*m")
 _LOOKS_LIKE_OPERATION = re.compile(r"(?:jepsen\.util.*|^[^\t]*[\t;,]\"?):(?:invoke|ok|fail|info)\b")
 _HINT = ":hint"

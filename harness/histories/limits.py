@@ -14,7 +14,7 @@ MAX_LINE_BYTES = 128 * MB
 MAX_VALUE_BYTES = 16 * MB
 MAX_UNPACKED_BYTES = 1024 * MB
 MAX_RATIO = 200
-"""Real histories compress about 20 to 1."""
+"""The largest accepted compression ratio. Real histories compress about 20 to 1."""
 RATIO_APPLIES_ABOVE_BYTES = 64 * MB
 VALUE_TOO_LARGE = f"a value is larger than the limit of {MAX_VALUE_BYTES // MB} MB; record a hash of it instead"
 TOO_DEEP = f"values are nested more deeply than the limit of {MOST_DEPTH} levels"
@@ -33,7 +33,7 @@ def expect_unpacked_size(name: Path | str, unpacked: int, stored: int) -> None:
 def expect_within_limits(text: BinaryIO, name: str, stored: int, *, bracketed: bool) -> None:
     """Raise FormatError at the first limit that the text exceeds.
 
-    In ``bracketed`` text (JSON or EDN) every record opens with a brace, so a long stretch without one is a single value.
+    In ``bracketed`` text (JSON or EDN) every record opens with a brace, so the distance between braces measures a value's size.
     """
     nesting = Nesting()
     line, size, line_bytes, value_bytes = 1, 0, 0, 0
@@ -54,14 +54,14 @@ def expect_within_limits(text: BinaryIO, name: str, stored: int, *, bracketed: b
 
 
 def _since(mark: bytes, piece: bytes, before: int) -> int:
-    """Bytes since the last mark, at the end of this piece."""
+    """The number of bytes since the last ``mark``, at the end of ``piece``. ``before`` is that number at its start."""
     at = piece.rfind(mark)
     return before + len(piece) if at < 0 else len(piece) - at - 1
 
 
 @contextmanager
 def report_exhaustion(path: Path | str) -> Iterator[None]:
-    """Report the limits that the first pass cannot check: nesting in a cell or a log line, and this machine's memory."""
+    """Raise ValueError for what the first pass cannot detect: deep nesting in a cell or log line, or lack of memory."""
     try:
         yield
     except RecursionError:

@@ -81,7 +81,7 @@ def _numbers(found: Iterable[Any], count: int) -> Ints:
 
 
 def _numbered(values: list[Any]) -> tuple[Ints, dict[Any, int]]:
-    """Each value as a number, and value -> number."""
+    """Assign an integer id to each distinct value. Returns the values as an array of ids, and the map from value to id."""
     numbers = {value: number for number, value in enumerate(dict.fromkeys(values))}
     return _numbers(map(numbers.__getitem__, values), len(values)), numbers
 
@@ -130,7 +130,7 @@ class _Table:
         self.values += values
 
     def columns(self, init: Any) -> tuple[Columns, dict[str, Any]]:
-        """The columns for the zone check, and statistics."""
+        """Return the input columns for the zones algorithm (Gibbons and Korach's register check), and operation counts."""
         kinds, processes = np.concatenate(self.kinds), np.concatenate(self.processes)
         times = _concatenate(self.times)
         _concatenate(self.indices)
@@ -235,7 +235,7 @@ def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
 
 
 def _clusters(keys: Ints, values: Ints, key_count: int, value_count: int, initial_value: int) -> tuple[Ints, Ints, Any]:
-    """A cluster number for each operation's (key, value); and for each cluster its key, and whether it is the initial value."""
+    """Group operations by (key, value). Returns each operation's group, each group's key, and an initial-value mask."""
     starts = np.arange(key_count) * value_count + initial_value
     found, numbers = np.unique(np.concatenate((starts, keys * value_count + values)), return_inverse=True)
     initial = np.zeros(len(found), np.bool_)

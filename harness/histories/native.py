@@ -39,17 +39,17 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     """A function of the model: read, write, cas, delete, append, …"""
     key: Any = None
     value: Any = None
-    """In an invocation: the value to write, or [expected, new] for a cas. In a completion: the value read, or else the same."""
+    """Invocation: the value to write, or [expected, new] for a cas. Completion: the value read, or the invocation's value."""
     index: int | None = None
     time_ns: int | None = None
-    """Just before the first send, or when the answer was read. Without it, the order of lines counts."""
+    """When the request was first sent (invocation) or the reply was read (completion). If absent, line order is used."""
     intended_ns: int | None = None
     """When the operation was scheduled."""
     error: str | None = None
     node: int | str | None = None
     """The node that answered."""
     applied: bool | None = None
-    """Whether a completed cas swapped. One that did not is ``ok`` with ``applied: false`` and ``seen``."""
+    """Whether a completed cas swapped. A cas that found another value is ``ok``, with ``applied: false`` and ``seen``."""
     seen: Any = msgspec.UNSET
     """The value that a failed cas found, or the length of the list after an append."""
     model: str | None = None
@@ -70,14 +70,14 @@ def events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | 
 
 
 PIECE = 1 << 18
-"""Small enough for its events to stay in the processor's cache."""
+"""The chunk size in bytes, small enough for a chunk's events to stay in the CPU cache."""
 SAMPLE_LINES = 100
 """How many lines are inspected to infer the field names."""
 EXAMPLE = '{"type": "invoke", "process": 0, "f": "read", "key": "x", "value": null, "time_ns": 12}'
 
 
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
-    """The events in a JSON file. A torn last line gets a note; any other bad line raises FormatError."""
+    """The events in a JSON file. A truncated last line is skipped with a note; any other bad line raises FormatError."""
     head = b"".join(itertools.islice(file, SAMPLE_LINES)).removeprefix(BOM_UTF8)
     fields = None if task.general_reader else _event_fields(head, task)
     if fields is None:
@@ -102,7 +102,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
 
 
 def _expect_regular(events: list[Event], *, errors: bool) -> None:
-    """Raise NeedsGeneralReader if an ``ok`` carries an error, a status as its value, or a map that may hold one."""
+    """Raise NeedsGeneralReader if an ``ok`` event may hide a failure: it has an error, or its value may be or hold a status."""
     if errors and any(event.error and event.type == "ok" for event in events):
         raise NeedsGeneralReader
     arguments = None
@@ -116,7 +116,7 @@ def _expect_regular(events: list[Event], *, errors: bool) -> None:
 
 
 def _decoded(piece: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
-    """The events of complete lines; empty if any line does not decode."""
+    """Decode a chunk of whole lines into events. Returns an empty list if any line fails to decode."""
     try:
         return decoder.decode_lines(piece)
     except (msgspec.DecodeError, UnicodeDecodeError):
@@ -198,7 +198,6 @@ class _Normalizer:
         self.scale = scale_of([time.decode(errors="replace") for time in times], fields.units.get("time"))
 
     def are_plain(self, events: list[Event]) -> bool:
-        """Whether these events need no normalisation."""
         names = self.task.names
         return self.scale == 1 and all(f and names[f] == f for f in {event.f for event in events})
 
@@ -242,7 +241,6 @@ class _Normalizer:
 def _decode_line_by_line(
     piece: bytes, line: int, decoder: msgspec.json.Decoder[Any], normalizer: _Normalizer
 ) -> Iterator[Event]:
-    """Decode line by line, because some are empty or bad."""
     task = normalizer.task
     for number, text in enumerate(piece.splitlines(keepends=True), line):
         if not text.strip():
@@ -347,7 +345,6 @@ def _nested_records(found: Any) -> list[Any]:
 
 
 def _suggests_role(names: Iterable[str], *roles: str) -> bool:
-    """Whether any of these field names suggests one of the roles."""
     return any(ROLE_BY_NAME.get(without_unit(name)[0]) in roles for name in names)
 
 

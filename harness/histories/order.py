@@ -1,6 +1,7 @@
 """Decide the order of events if their times, indexes and line order disagree.
 
-If two of the three agree, they win. If only two exist, the line order loses. A note reports which order was used.
+If two of the three agree, their order is used. If only two exist, times or indexes override line order. A note reports which
+order was used.
 """
 
 import itertools
@@ -20,7 +21,7 @@ class OrderTracker:
         self.has_times = self.has_indices = True
         self.times_ascend = self.indices_ascend = True
         self.distinct = True
-        """Whether the indices can all differ."""
+        """False once the range of the indices is too small for all of them to be distinct."""
         self.first_inversion = ""
         """A message that says where the order first ran backwards."""
         self._time = self._index = -(1 << 200)
@@ -76,7 +77,7 @@ class OrderTracker:
 
 
 def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
-    """The clock that orders the events, and the events in each client's order."""
+    """Return what orders the events ("time", or "place" for their position in the list), and the events sorted by it."""
     by_index = (
         sorted(events, key=lambda event: -1 if event.index is None else event.index) if tally.has_indices else events
     )

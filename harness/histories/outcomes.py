@@ -12,7 +12,7 @@ Outcome = Literal["ok", "missing", "differed", "no", "fail", "info"]
 """``missing``: it ran and found no such key. ``differed``: a compare-and-set ran and found another value. ``no``: it did not
 succeed, and the record does not say whether it may have taken effect. ``fail`` and ``info`` are Jepsen's."""
 BY_SPECIFICITY: tuple[Outcome, ...] = ("ok", "no", "info", "fail", "missing", "differed")
-"""If several fields of a record state an outcome, the one that comes last here is the most specific and counts."""
+"""If several fields of a record state an outcome, the most specific one is used, which is the one listed last here."""
 
 YES = frozenset({"true", "yes", "ok", "success", "succeeded", "successful", "1", "done", "completed", "applied"})
 NO = frozenset({"false", "no", "0"})

@@ -18,7 +18,7 @@ LOCKS = frozenset({"acquire", "release"})
 class Block(NamedTuple):
     events: list[Event]
     line: int = 0
-    """The first event's line, if there is one event per line; 0 if each has its own."""
+    """The line number of the first event, if events are on consecutive lines; 0 if each event stores its own line number."""
 
     def numbered_events(self) -> list[Event]:
         if self.line:
@@ -55,10 +55,10 @@ class Reading(NamedTuple):
 
 
 class Pairing:
-    """Builds a history from events in each client's order.
+    """Builds a history from events. Each client's events must be fed in the order in which they happened.
 
-    An operation stays pending if it never completes, or if its client invokes another first. One that ended in info may
-    still complete. Raises FormatError for a completion without an invocation, and for missing or decreasing times.
+    An operation stays pending if it never completes, or if its client first invokes another. An ``info`` may still be followed
+    by a real completion. Raises FormatError for a completion without an invocation, and for missing or decreasing times.
     """
 
     def __init__(self, reading: Reading) -> None:
@@ -207,7 +207,7 @@ class Pairing:
         raise self.error(event, f"expected [key value] as the value, found {show_value(value)}")
 
     def _lock(self, key: Any, value: Any) -> tuple[Any, Any]:
-        """A lock's name is its key: the value itself, or a map's ``lock`` or ``name``."""
+        """Return (key, value) with the lock's name as the key. The name is a string value, or a map's ``lock`` or ``name``."""
         if key is not None or value is None or not self.reading.locks_by_name:
             return key, value
         if isinstance(value, str):
@@ -260,7 +260,7 @@ def _matches(invocation: Event, event: Event) -> bool:
 
 
 def _process_of(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
-    """The operation that a completion without a client belongs to: the only one in flight, or the only match."""
+    """Find the process of a completion that names none: that of the only operation in flight, or of the only matching one."""
     fitting = in_flight
     if len(in_flight) > 1:
         fitting = [one for one in in_flight if _matches(one[1], event)]
@@ -273,7 +273,7 @@ def _process_of(event: Event, in_flight: list[tuple[int, Event]], path: Path | s
 
 
 def assign_processes(events: Iterable[Event], path: Path | str, notes: list[str]) -> Iterator[Event]:
-    """Drop events without a process, unless none has one: then they all belong to one client.
+    """Drop events without a process. If no event has one, keep them all and treat them as coming from one client.
 
     Overlapping transactions are distinguished by their steps. Raises FormatError if a completion is ambiguous.
     """

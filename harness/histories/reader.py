@@ -201,7 +201,7 @@ class Stream:
         return pairing.finished()
 
     def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
-        """Read again, sorting the events first. ``wrong`` is the earlier error, which is raised if order was not its cause."""
+        """Reread the file and sort its events. ``wrong``, the first read's error, is raised again if sorting does not help."""
         tracker = OrderTracker()
         events = [event for block in tracker.watch(self.blocks()) for event in block.numbered_events()]
         if wrong is not None and not tracker.contradicts:
@@ -235,7 +235,7 @@ def peek(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
 
 
 def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bool = False) -> Iterator[Block]:
-    """Drop events without a process, unless none has one. ``strict``: drop only phase markers. Raises FormatError."""
+    """Drop events that name no process, unless no event names one. With ``strict``, raise FormatError unless they are info."""
     named = False
     held: list[Event] = []
     for block in blocks:

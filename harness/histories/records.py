@@ -57,7 +57,7 @@ _FUNCTION_CODES = {0: "read", 1: "write", 2: "append"}
 
 
 def _decode_function_codes(rows: list[Row], fields: Fields, task: ReadTask) -> None:
-    """Apply ``_FUNCTION_CODES`` if function 0 takes no value and returns one."""
+    """Translate numeric functions with ``_FUNCTION_CODES``, provided that function 0 looks like a read (it has no value)."""
     name = fields.names.get("f")
     if name is None or not fields.whole_operations or not {"key", "value", "result"} <= fields.names.keys():
         return
@@ -99,7 +99,7 @@ def require_fields(rows: list[Mapping[str, Any]], task: ReadTask, line: int) -> 
 
 
 def _expect_types(fields: Fields, rows: list[Mapping[str, Any]], task: ReadTask, line: int) -> None:
-    """If a bad value disqualifies the type field, report that value rather than a missing field."""
+    """If the type field was not recognised because of one bad value, report that value rather than a missing field."""
     if "type" in fields.names or fields.whole_operations:
         return
     for name in dict.fromkeys(
@@ -118,7 +118,7 @@ def _expect_types(fields: Fields, rows: list[Mapping[str, Any]], task: ReadTask,
 
 
 def _expect_start_or_end(fields: Fields, task: ReadTask, line: int) -> None:
-    """One time and a duration do not say whether the operation began or ended then."""
+    """Raise FormatError if records have a duration and one timestamp, which could be either the start or the end."""
     if {"time", "duration"} <= fields.names.keys() and not fields.names.keys() & {"type", "call", "ret"}:
         name = fields.names["time"]
         what = f"did the operation begin or end at {name!r}? Specify --fields start={name}, or --fields end={name}"
@@ -153,7 +153,7 @@ class _Reader:
         return not self.fields.whole_operations and EVENT_TYPES.get(normalize_name(self.get(row, "type"))) != "invoke"
 
     def answer(self, row: Mapping[str, Any], f: str, reply: Reply) -> Any:
-        """The result, or else the value, of a completion."""
+        """What the operation returned: the completion's result field, or else its value field."""
         if reply.answer is UNKNOWN:
             return None
         if reply.answer is not None or (f == "read" and self.reads_have_results and self.fields.whole_operations):
@@ -263,7 +263,7 @@ class _Reader:
     def duration_units(
         self, times: list[Any], durations: list[Any], unit: int | None, scale: int, line: int
     ) -> tuple[int, int]:
-        """Nanoseconds per unit of a timestamp and of a duration, which are added together."""
+        """Return the nanoseconds per unit for timestamps and for durations, so that a duration can be added to a timestamp."""
         known = self.fields.units.get("duration")
         if known is None:
             return scale, scale if scale > 1 else scale_of([time for time in durations if time is not None])

@@ -13,12 +13,12 @@ from harness.histories.task import ReadTask
 class Format(NamedTuple):
     about: str
     tells: Callable[[str], bool]
-    """Detects the format: whether a text with this beginning has it. Formats are tried in order."""
+    """Given the beginning of a file, returns whether the file has this format. Formats are tried in order."""
     blocks: Callable[[BinaryIO, ReadTask], Iterator[Block]]
     fails: Fails = "did-not-happen"
     """The default meaning of a failed compare-and-set."""
     jepsen: bool = False
-    """A nil read means unknown, as in Knossos, and a completion's value overrides the invocation's."""
+    """If true, a nil read means unknown, as in Knossos, and a completion's value overrides the invocation's."""
 
 
 _JSON = re.compile(

@@ -24,7 +24,7 @@ class Reply(NamedTuple):
 
 
 def _are_statuses(numbers: list[int], written: set[Any]) -> bool:
-    """Whether the numbers that writes return divide them into a few groups, unlike revisions or previous values."""
+    """Whether the numbers that writes return look like status codes (few distinct ones), not revisions or previous values."""
     distinct = set(numbers)
     if not 1 < len(distinct) <= MAX_STATUS_VALUES or distinct <= written:
         return False
@@ -41,7 +41,7 @@ class ReplyParser:
     def parse(self, row: Record, f: str, argument: Any, line: int, stated: Outcome = "ok", name: str = "") -> Reply:
         """Interpret one record. Raises FormatError if its outcome is ambiguous.
 
-        ``stated``: the outcome according to the event's type. ``name``: the field with the result, if it has another role.
+        ``stated``: the outcome according to the event's type. ``name``: the field to read the result from, if not the default.
         """
         name = name or next((name for name in self.fields.all("result") if row.get(name) is not None), "")
         result = frozen(row.get(name))
@@ -83,7 +83,7 @@ class ReplyParser:
         return "differed" if f == "cas" and result.lower() in ("false", "no") else outcome
 
     def _expect_data(self, row: Record, name: str, f: str, argument: Any, result: Any, line: int) -> None:
-        """A write may return its value, the previous value, or a number such as a revision. Anything else may mean failure."""
+        """Raise FormatError unless a write returned a written value or a revision-like number, since it may have failed."""
         fields = self.fields
         if name in (*fields.all("applied"), *fields.all("seen"), *fields.all("ok")):
             return
@@ -98,7 +98,7 @@ class ReplyParser:
             raise self._unknown_word(name, result, line)
 
     def _outcomes(self, row: Record, f: str, line: int) -> Iterator[Outcome]:
-        """What each status field says."""
+        """Yield the outcome that each error or status field of the record indicates."""
         user_names, fields = self.task.names.own, self.fields
         errors = [error for name in fields.all("error") if (error := present(row.get(name)))]
         for error in errors:
@@ -153,4 +153,4 @@ _MEANING_OF_FALSE: dict[tuple[str, str], Outcome] = {
     ("found", "cas"): "differed",
     ("found", "read"): "missing",
 }
-"""(role of a flag, function) -> the outcome if the flag is false. In other combinations the flag is ignored."""
+"""The outcome that a false flag implies, keyed by (the flag's role, function). In other combinations it is ignored."""

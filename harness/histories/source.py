@@ -39,7 +39,6 @@ MARKS = (
 )
 GZIP = b"\x1f\x8b"
 PACKERS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
-"""Magic number -> decompressor."""
 REFUSED = {
     JEPSEN_BINARY: "this is Jepsen's binary file; pass the history.edn in the same directory",
     b"\x28\xb5\x2f\xfd": "it is packed with zstd; unpack it first: zstd -dc FILE | torture check -",
@@ -49,7 +48,7 @@ REFUSED = {
     b"PAR1": "this is a Parquet file; export the table as CSV or JSON lines",
     b"%PDF": "this is a PDF, not a history",
 }
-"""Magic number of a non-text file -> what it is, and what to do."""
+"""The error message for each unsupported binary format, keyed by its magic number."""
 HISTORIES = (
     "history.edn",
     "history.json",
@@ -272,7 +271,7 @@ class HistorySource:
         try:
             archive = self._files.enter_context(tarfile.open(path))  # noqa: SIM115
             names, size = [], 0
-            for item in archive:  # each header comes before its data, which listing the archive would unpack
+            for item in archive:  # check sizes header by header: listing all members would decompress everything
                 size += item.size + tarfile.BLOCKSIZE
                 expect_unpacked_size(path, size, path.stat().st_size)
                 names += [item.name] if item.isfile() else []
@@ -306,7 +305,7 @@ _CLIENT = re.compile(r"(?:^|/)client-\d+/operations\.json$")
 
 
 def choose_files(names: list[str], path: Path, what: str) -> list[str]:
-    """The history files of a folder or archive. Jepsen's names come first, and the shallowest wins."""
+    """The history files of a folder or archive. Prefers Jepsen's file names, and among those the least nested."""
     names = [
         name for name in names if not any(part.startswith((".", "__MACOSX")) for part in PurePosixPath(name).parts)
     ]

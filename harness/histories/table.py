@@ -25,7 +25,7 @@ SEPARATORS = (",", ";", "\t", "|")
 MAX_HEADER_LINE = 30
 _KNOWN = frozenset(name for names in ROLES.values() for name in names.split()) | frozenset(ROLES)
 _MARKDOWN_RULE = re.compile(r"\s*(:?-{2,}:?)?\s*$")
-"""A cell of the rule below a Markdown table header."""
+"""A cell of the separator row (``---``) below a Markdown table header."""
 _INTEGER = re.compile(r"[+-]?(0|[1-9]\d{0,17})$")
 _DECIMAL = re.compile(r"[+-]?\d+(\.(\d+))?([eE][+-]\d+)?$")
 
@@ -121,7 +121,7 @@ def _are_units(cells: list[str]) -> bool:
 
 
 def cell_value(cell: str) -> Any:
-    """A cell as a number, a list, None or text. Raises ValueError for a number that was rounded."""
+    """A cell as a number, a list, None or text. Raises ValueError for a number that a spreadsheet has rounded."""
     text = tidy(cell)
     if text.lower() in NOTHING:
         return None

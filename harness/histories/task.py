@@ -17,21 +17,21 @@ class ReadTask(msgspec.Struct):
     notes: list[str]
     names: FunctionNames = msgspec.field(default_factory=FunctionNames)
     fields: dict[str, str] = {}
-    """Role -> field, from ``--fields``."""
+    """The user's ``--fields`` option: maps a role, such as ``key``, to the name of the field that has it."""
     key_field: str | None = None
     fails: Fails | None = None
     clock: Clock = "place"
-    """Set by the reader: what orders the events."""
+    """Set by the reader: whether events are ordered by their position in the file ("place") or by timestamp ("time")."""
     in_ns: bool = True
     """Set by the reader: whether times are nanoseconds rather than an unknown unit."""
     general_reader: bool = False
-    """Read record by record, without the fast path for regular events."""
+    """Use the slower record-by-record reader, not the fast path for files that have one standard event per line."""
     unclear_cas: bool = False
     """Set by the reader: a compare-and-set did not succeed, and the file does not say whether it may have taken effect."""
     only_completions: bool = False
     """Set by the reader: the file does not say when transactions began."""
     clients_unordered: bool = False
-    """Set by the reader: the lines are grouped by client, so they say nothing about order and each client's order is unused."""
+    """Set by the reader: the lines are grouped by client, so line order is ignored, even among one client's transactions."""
 
     def note(self, text: str) -> None:
         if text not in self.notes:
@@ -41,7 +41,7 @@ class ReadTask(msgspec.Struct):
         return FormatError(self.path, line, what)
 
     def skip_if_last_line(self, text: bytes, line: int, what: str) -> None:
-        """Raise FormatError for an unreadable line, unless it was torn by the end of the file."""
+        """Raise FormatError for an unreadable line, unless it is a truncated last line, which is skipped with a note."""
         if text.endswith(b"\n"):
             raise self.error(line, what) from None
         self.notes.append(f"line {line}: the last operation is incomplete and was skipped")

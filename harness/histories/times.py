@@ -27,7 +27,7 @@ _AMBIGUOUS_DATE = re.compile(r"\d\d?[./-]\d\d?[./-]\d{2,4}\b")
 def scale_of(values: Iterable[Any], unit: int | None = None) -> int:
     """Nanoseconds per unit in a column of plain numbers; 1 for integers of an unknown unit.
 
-    Without a unit, fractions are seconds, and numbers near today's date in milliseconds or microseconds have that unit.
+    Without ``unit``, a column with fractions is in seconds, unless it is large enough to be a Unix time in ms or µs.
     """
     if unit is not None:
         return unit
@@ -54,7 +54,7 @@ def ambiguous_comma(values: Iterable[Any]) -> str | None:
 
 
 def date_scale(values: Iterable[Any]) -> int | None:
-    """The unit of integers that are Unix times between 2010 and 2040; otherwise None."""
+    """The nanoseconds per unit that make all the values Unix times between 2010 and 2040; None if no unit does."""
     amounts = [amount for value in values if (amount := _amount(value)) is not None]
     for scale in (1, 10**3, 10**6, 10**9):
         if amounts and min(amounts) * scale >= 126 * 10**16 and max(amounts) * scale <= 221 * 10**16:

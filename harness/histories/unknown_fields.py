@@ -1,8 +1,8 @@
 """The rule for fields whose meaning is unknown: refuse the file if one of them could change the verdict.
 
-An unknown field is harmless only if it can be neither the value nor the outcome of an operation that is about to count as
-successful. It could be the *value* if it is filled where the operation lacks one. It could be the *outcome* (or the key) if it
-divides the successful operations into groups, or mentions a failure. Identifiers, measurements and constants do neither.
+An unknown field is harmless only if it cannot be the value or the outcome of an operation that would count as successful. It
+could be the *value* if it is set in operations that have no value. It could be the *outcome* (or the key) if successful
+operations share a few distinct values of it, or if it mentions a failure. Identifiers, measurements and constants are harmless.
 """
 
 import re
@@ -57,7 +57,7 @@ class Success(NamedTuple):
 def reject_ambiguous_fields(
     successes: Sequence[Success], unknown: Sequence[str], fields: Fields, task: ReadTask
 ) -> None:
-    """Raise FormatError, with the ``--fields`` mapping that settles it, if an unknown field could change the verdict."""
+    """Raise FormatError if an unknown field could change the verdict. The message suggests ``--fields`` options for it."""
     written = {op.argument for op in successes if op.f in WRITES} - {None} if unknown else set()
     suspects = [(name, *suspect) for name in unknown for suspect in _could_be_value(name, successes, written)]
     suspects += [(name, *suspect) for name in unknown for suspect in _could_be_outcome(name, successes, fields)]
@@ -73,7 +73,7 @@ def reject_ambiguous_fields(
 
 
 def ask_for_role(name: str, example: Any, roles: Sequence[str], *, required: bool = False) -> str:
-    """The message that asks which role a field has, the most likely first. ``required``: the field cannot be ignored."""
+    """Build the message that asks the user to pick one of ``roles`` (likeliest first). ``required``: do not offer "ignore"."""
     roles = roles if required else [*roles, "ignore"]
     options = [(f"--fields {shlex.quote(f'{role}={name}')}", _MEANINGS[role]) for role in roles]
     width = max(len(option) for option, _ in options)

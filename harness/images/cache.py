@@ -2,8 +2,8 @@
 
 DIGEST/root/         the files; nodes see them through an overlay and never change them
 DIGEST/config.json   how to run the image; its modification time is the last use
-known/KEY            the digest of a file, directory or name that was read before
-incoming/            the image that is being unpacked, under the lock
+known/KEY            the image digest last found for a file, directory or image name (KEY is a hash of it)
+incoming/            the image that is being unpacked, while the cache's lock file is held
 """
 
 import fcntl
@@ -31,7 +31,7 @@ IN_USE_S = 6 * 3600
 """An image that was used this recently is never evicted, because a run may still have it mounted."""
 DIGEST = re.compile(r"sha256:([0-9a-f]{64})")
 FILE_NAME = re.compile(r"[./~].*|[^:]*\.(tar|tgz|gz|xz|bz2|zst|oci)(:.*)?|.*/")
-"""A missing file with such a name is an error, and is never looked for in a registry."""
+"""Image names that look like paths. If no such file exists, that is an error; no registry is tried."""
 REGISTRY_NAME = re.compile(r"\w[\w.:/@+-]*")
 
 
@@ -76,7 +76,7 @@ def local_image(name: str, folder: Path) -> tuple[Path, str] | None:
     whole, (path, _, tag) = folder / os.path.expanduser(name), os.path.expanduser(name).partition(":")  # noqa: PTH111
     if whole.is_file() or whole.is_dir():
         return whole, ""
-    is_image = (folder / path).is_dir() or FILE_NAME.fullmatch(path)  # in `etcd:3`, ./etcd may be the program
+    is_image = (folder / path).is_dir() or FILE_NAME.fullmatch(path)  # for `etcd:3`, a file ./etcd may be a binary
     return (folder / path, tag) if is_image and has_manifest(folder / path) else None
 
 
@@ -126,7 +126,7 @@ def _unpack(path: Path, tag: str, incoming: Path) -> Unpacked:
 
 
 def _evict(incoming: Path) -> None:
-    """Remove the least recently used images beyond the size of the cache."""
+    """Evict the least recently used images that exceed ``CACHE_BYTES_MAX``, by moving them to ``incoming`` for deletion."""
     total = 0
     for config in sorted(_cache().glob("*/config.json"), key=lambda path: -path.stat().st_mtime):
         with suppress(OSError, ValueError):
@@ -164,7 +164,7 @@ def _incoming() -> Iterator[Path]:
 
 
 def _cache() -> Path:
-    """A user without a writable home directory, as in many CI containers, gets a directory below /tmp."""
+    """Return the cache directory. Falls back to /tmp if the home directory is not writable, as in many CI containers."""
     usual = cache_directory("images")
     for path in (usual, Path(tempfile.gettempdir(), f"paxos-torture-images-{os.getuid()}")):
         with suppress(OSError):

@@ -37,17 +37,17 @@ class Source(NamedTuple):
     """The image ID, which is the digest of its configuration. For a directory, a digest of its files."""
     config: Config
     unpack: Callable[[Path], None]
-    """Fills an empty directory."""
+    """Unpacks the image's files into the given empty directory."""
 
 
 def has_manifest(path: Path) -> bool:
-    """Whether the path is an archive or a layout, and not a root directory."""
+    """Whether the path is an image archive or an OCI layout, rather than an unpacked root file system."""
     return path.is_file() or (path / "oci-layout").is_file()
 
 
 @contextmanager
 def open_image(path: Path, tag: str) -> Iterator[Source]:
-    """``tag``: selects one of several images; may be empty."""
+    """Open the image at ``path``. If it holds several images, ``tag`` selects one; otherwise ``tag`` may be empty."""
     if not has_manifest(path):
         yield _directory(path)
     elif path.is_dir():
@@ -178,7 +178,7 @@ def _size(directory: Path) -> int:
 
 
 def _directory(root: Path) -> Source:
-    """A root directory, or a runtime bundle as ``umoci unpack`` writes it."""
+    """Read an image from an unpacked root file system, or from a runtime bundle written by ``umoci unpack``."""
     config = Config()
     if (root / "config.json").is_file() and (root / "rootfs").is_dir():
         process = msgspec.json.decode((root / "config.json").read_bytes())["process"]

@@ -21,7 +21,7 @@ LIMIT_GB = 8
 ENTRY_BYTES = 16 << 10
 """Each entry counts as at least this size, which limits an image to 65,536 entries per GB."""
 EXPANSION_MAX, EXPANSION_FREE_BYTES = 200, 256 << 20
-"""An archive may expand by this factor, or to this size."""
+"""An archive may unpack to ``EXPANSION_MAX`` times its size or to ``EXPANSION_FREE_BYTES``, whichever is larger."""
 METADATA_BYTES_MAX = 4 << 20
 DEPTH_MAX, LINKS_MAX = 200, 40
 WHITEOUT, OPAQUE = ".wh.", ".wh..wh..opq"
@@ -33,7 +33,7 @@ class ImageError(UserError):
 
 
 class Budget:
-    """How much an image may still unpack. Sizes are charged before anything is read or written."""
+    """The number of bytes that may still be unpacked from an image. Sizes are charged before anything is read or written."""
 
     def __init__(self, archive_bytes: int | None = None) -> None:
         self._left, self._limit = LIMIT_GB << 30, f"{LIMIT_GB} GB"
@@ -85,7 +85,7 @@ def resolve_in(root: Path, path: str) -> Path:
 
 
 def apply_layer(layer: IO[bytes], root: Path, budget: Budget) -> str:
-    """``layer``: a seekable tar file, which may be compressed. Returns the digest of the uncompressed bytes."""
+    """Unpack a seekable, possibly compressed tar file onto ``root``. Returns the digest of the uncompressed bytes."""
     stream, writer = _Hashing(_decompressed(layer)), _Writer(root)
     with tarfile.open(fileobj=stream, mode="r|", tarinfo=Header, bufsize=1 << 16) as archive:  # type: ignore[call-overload]
         for member in archive:
@@ -111,7 +111,7 @@ class _Hashing:
         self._stream = stream
         self.hash = hashlib.sha256()
         self._padding = bytes(2 * tarfile.BLOCKSIZE)
-        """`umoci insert` does not pad the last entry. The digest still shows whether a layer was cut short."""
+        """Zeros supplied at EOF, because `umoci insert` does not pad the last entry. The digest still detects truncation."""
 
     def read(self, size: int) -> bytes:
         data = self._stream.read(size)

@@ -13,14 +13,14 @@ class Root(msgspec.Struct, frozen=True):
 
     files: str
     volumes: dict[str, str]
-    """Directory in the image -> directory relative to the node's folder."""
+    """Maps each volume's path in the image to the directory that backs it, relative to the node's folder."""
     mounts: dict[str, str]
-    """Path in the image -> path on the host."""
+    """Maps each mount point in the image to the host path that is mounted there."""
     working_directory: str
     hostname: str
 
     def fill(self, folder: Path) -> None:
-        """Give the volumes on an empty disk the content that the image has at their paths, as Docker does."""
+        """Initialize the volumes in the node's empty ``folder`` with the image's files at those paths, as Docker does."""
         for volume, relative in self.volumes.items():
             (folder / relative).mkdir(parents=True, exist_ok=True)
             if (content := resolve_in(Path(self.files), volume)).is_dir():

@@ -79,7 +79,7 @@ def wait_or_kill(process: subprocess.Popen[bytes], within_s: float) -> None:
 
 
 def die_with_parent(parent: int) -> None:
-    """Have this child killed, even if paused, when the thread that started it ends. Raises OSError except on Linux."""
+    """Make the kernel kill this process, even if paused, when the thread that forked it ends. Linux only, else OSError."""
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
     if prctl is None or prctl(_PR_SET_PDEATHSIG, signal.SIGKILL):
         raise OSError(

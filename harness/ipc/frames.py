@@ -1,6 +1,6 @@
-"""Addressed frames of msgpack, as they travel through a ``SeqQueue``.
+"""The wire format of a ``SeqQueue``: frames of msgpack messages, with a header that names the sender and recipients.
 
-Frame: ``source u32 | incarnation u32 | messages u16 | targets u16 | target u32, once for each``, little endian, then one
+Frame: ``source u32 | incarnation u32 | message count u16 | target count u16 | one u32 per target``, little endian, then one
 msgpack array of messages. The network reads the header and nothing else.
 """
 
@@ -26,7 +26,6 @@ TARGETS_AT = COUNTS.size
 
 @cache
 def _addresses(count: int) -> struct.Struct:
-    """The format of this many target addresses."""
     return struct.Struct(f"<{count}I")
 
 

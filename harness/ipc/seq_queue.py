@@ -4,7 +4,7 @@ Rules
 * SOCK_SEQPACKET: a packet is sent in one call and arrives whole or not at all; the other end sees EOF when its peer dies.
 * A kernel refuses packets above the socket's buffer, which may be small. A frame that is too long for one packet is sent in
   pieces, and the receiver drops an incomplete frame whose sender died or gave up before the last piece.
-* A dead peer that had unread input shows as ECONNRESET once, *before* what it had sent; reading continues after that error.
+* If the peer died with unread input, recv fails once with ECONNRESET *before* returning the peer's last packets, so we retry.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from typing import Any
 SOCKET_BUFFER_BYTES = 4 << 20
 """The requested size. The kernel limits it to ``net.core.wmem_max``, which commonly gives 425,984."""
 KERNEL_BYTES = 32
-"""The kernel's overhead in the buffer, by which a packet must be shorter."""
+"""The kernel's overhead per packet. A packet must be at least this much smaller than the socket buffer."""
 MAX_FRAME_BYTES = 131_072
 """The limit for frames with more than one message."""
 MAX_PACKET_BYTES = MAX_FRAME_BYTES + 4096
 """Longer items are split even if the socket would take them, because every receiver keeps a buffer of twice this size."""
 LONGEST_BYTES = 128 << 20
-"""The longest frame. A full list of the longest values fits."""
+"""The maximum frame size. It is enough for a message that carries a maximum-length list of maximum-size values."""
 PIECE = struct.Struct("<IHH")
 """The header of a piece: item number, piece index, number of pieces."""
 
@@ -40,7 +40,7 @@ class SeqQueue:
         self._socket = sock
         space = sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) - KERNEL_BYTES - PIECE.size
         self.packet_bytes = min(MAX_PACKET_BYTES, space // 2)
-        """The longest packet that is a whole item; every longer one is a piece. Both ends have buffers of one size."""
+        """Packets up to this size are whole items; longer ones are pieces of a split item. Both ends compute the same value."""
         self.send_packet = sock.send
         """Sends an item of at most ``packet_bytes``, without waiting; raises the errors of the socket."""
         self._buffer = memoryview(bytearray(PIECE.size + 2 * self.packet_bytes))
@@ -70,8 +70,7 @@ class SeqQueue:
         self.__init__(socket.socket(fileno=duplicate.detach()))  # type: ignore[misc]
 
     def put(self, item: bytes, block: bool = True, timeout: float | None = None) -> None:
-        """Raises queue.Full if there is no space in time, EOFError if the peer is gone, and ValueError if the item is too
-        long.
+        """Send an item. Raises queue.Full on timeout, EOFError if the peer is gone, and ValueError if the item is too long.
 
         An item that exceeds the socket's buffer can be sent only while the peer reads. If ``put`` times out, the peer drops
         the part that it has received.
@@ -96,8 +95,7 @@ class SeqQueue:
                         raise
 
     def packets(self, item: bytes) -> list[bytes]:
-        """Return the item itself if it fits, or else pieces that are longer than any whole item. Raises ValueError if too
-        long."""
+        """Split an item into packets. Pieces exceed ``packet_bytes``, which marks them as pieces. ValueError if too long."""
         length, whole = len(item), self.packet_bytes
         if length <= whole:
             return [item]
@@ -138,7 +136,7 @@ class SeqQueue:
                 return item
 
     def _join(self, size: int) -> bytes | None:
-        """Add the piece in the buffer, and return the item if it is complete. Missing pieces never arrive later."""
+        """Store the piece just received, and return the item if it is now complete. An item with a missing piece is dropped."""
         number, index, count = PIECE.unpack_from(self._buffer)
         if index == 0:
             self._joining_number, self._pieces = number, []
@@ -166,7 +164,7 @@ class SeqQueue:
         self._socket.close()
 
     def _wait(self, event: int, until: float | None) -> bool:
-        """``until`` is a ``time.monotonic()`` deadline, or None."""
+        """Return whether the poll ``event`` occurs before ``until``, a ``time.monotonic()`` deadline (None: wait forever)."""
         poll = select.poll()
         poll.register(self._socket, event)
         return bool(poll.poll(None if until is None else max(0.0, (until - time.monotonic()) * 1000)))

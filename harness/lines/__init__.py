@@ -4,7 +4,7 @@ table.py      a binary's lines and functions, and the names by which plans refer
 binaries.py   builds a table from an ELF file, and caches it
 go.py         Go's own line table, which stripped binaries keep
 dwarf.py      the line table of C, C++ and Rust
-symbols.py    function names and entries
+symbols.py    function names and entry addresses
 own_code.py   which binaries and files belong to the system under test
 coverage.py   which lines have run
 """

@@ -26,13 +26,13 @@ from harness.lines.symbols import Routine, function_symbols, routines
 from harness.lines.table import EMPTY, Function, Line, LineTable, Outline
 
 UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf3][\x40-\x4f]?[\xa4-\xaf]")
-"""Instructions that cannot be single-stepped: traps, pushf, system calls, those that the tracer emulates, and repeated ones."""
+"""Instructions that cannot be single-stepped: traps, pushf, system calls, REP-prefixed ones and those the tracer emulates."""
 CACHED_FROM_LINES, CACHED_MAX = 1000, 100
 DEBUG_FILES = "usr/lib/debug"
 
 
 class _Elf(ELFFile):
-    """Tolerates a section with a wrong link, as patchelf leaves them."""
+    """An ELFFile that tolerates sections with an invalid link field, which patchelf can produce."""
 
     def __init__(self, image: bytes) -> None:
         super().__init__(io.BytesIO(image))
@@ -45,7 +45,7 @@ class _Elf(ELFFile):
 
 
 def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False) -> LineTable:
-    """The line table of ``file``, which a process with that root directory knows as ``path``. Raises OSError.
+    """The line table of ``file``, which the process sees at ``path`` inside its root directory ``root``. Raises OSError.
 
     The table is empty if the file cannot be parsed, or if ``needs_debug`` and it has no debug information.
     """
@@ -70,7 +70,7 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
 
 
 def loader_table(file: Path) -> LineTable:
-    """The table of the dynamic loader, with one breakpoint: the empty function that it calls for debuggers. Raises OSError."""
+    """A table for the dynamic loader, with one breakpoint at its debugger hook, ``_dl_debug_state``. Raises OSError."""
     image = file.read_bytes()
     with suppress(Exception):
         elf = _Elf(image)
@@ -101,7 +101,7 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
 
 
 def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCode) -> list[Routine]:
-    """The own functions with their source lines. Without debug information, each gets one line 0 at its entry."""
+    """The functions that ``own`` selects, with their lines. Without debug information, each has only line 0, its entry."""
     found = routines(elf, debug or elf, name)
     if debug is not None:
         with suppress(Exception):
@@ -145,10 +145,10 @@ def _assemble(key: str, name: str, found: list[Routine], elf: ELFFile, image: by
 
 
 def _enclosing_functions(found: list[Routine]) -> dict[tuple[str, int], str]:
-    """The function in which each line was written: of those that contain it, the one that begins closest above it.
+    """Map each line to the function that defines it: of the functions with code for that line, the one starting nearest above.
 
-    A line of a function that is always inlined has none. Such a line is recognised by having a copy in a function into
-    which its presumed enclosing function was not inlined.
+    Lines of always-inlined functions are left out. Such a line is recognised because its code also appears in a function into
+    which the candidate function was not inlined.
     """
     containers: dict[tuple[str, int], set[str]] = defaultdict(set)
     for routine in found:

@@ -18,10 +18,10 @@ class ProgramCoverage(msgspec.Struct, frozen=True):
     """``reached`` and ``without_faults`` are bit sets, with one bit for each line of the outline."""
 
     packed_outline: bytes
-    """The compressed outline. With it, a report needs neither the binary nor the machine that ran it."""
+    """The binary's compressed list of files, functions and lines, so that a report can be built without the binary."""
     reached: bytes = b""
     without_faults: bytes = b""
-    """The lines that have run before the first fault of a run."""
+    """The lines that were executed before any fault was injected."""
 
     def outline(self) -> Outline:
         return msgspec.msgpack.decode(zlib.decompress(self.packed_outline), type=Outline)
@@ -29,12 +29,12 @@ class ProgramCoverage(msgspec.Struct, frozen=True):
 
 class Coverage(msgspec.Struct, frozen=True):
     programs: dict[str, ProgramCoverage] = {}
-    """The key of a binary's line table -> its coverage."""
+    """The coverage of each binary, keyed by the hash that identifies its line table (``LineTable.key``)."""
     partial: bool = False
-    """Whether the run skipped the lines that its campaign had already reached."""
+    """Whether the run did not track lines that earlier runs of its campaign had already reached."""
 
     def merge(self, other: Coverage) -> Coverage:
-        """Add a run to its campaign, or join two campaigns."""
+        """Return the union of both coverages, to add a run to its campaign or to combine two campaigns."""
         programs = dict(self.programs)
         for key, new in other.programs.items():
             old = programs.get(key, new)

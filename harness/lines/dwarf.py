@@ -1,7 +1,7 @@
 """Read the source lines of C, C++ and Rust from DWARF.
 
-pyelftools parses the sections, units and headers. The rows are decoded here, because it needs 15 µs for each, and a large
-server has millions.
+pyelftools parses the sections, units and headers. Line-table rows are decoded here, because pyelftools takes 15 µs per row and
+a large server has millions.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], b
         if not is_own(_joined(directory, name)) or (program := dwarf.line_program_for_CU(unit)) is None:
             continue
         files = {number: path for number, path in _files(program, directory) if is_own(path)}
-        # The linker leaves the rows of code that it has discarded, near address 0.
+        # Skip the rows of code that the linker discarded, which it leaves in the table with addresses near 0.
         rows = [row for start, some in sequences(program) if routine_at(start) for row in some]
         if files and not producer.startswith("GNU") and unit.size <= bytes_left:
             bytes_left -= unit.size
@@ -58,7 +58,7 @@ def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], b
 
 
 def _inlined_calls(unit: CompileUnit) -> Iterator[Row]:
-    """Unlike GCC, LLVM writes no row for a line that consists of inlined calls."""
+    """Yield a row for each inlined call site. Unlike GCC, LLVM writes no row for a line that has only inlined calls."""
     lists, unit_base = unit.dwarfinfo.range_lists(), _value(unit.get_top_DIE(), "low_pc") or 0
     for entry in unit.iter_DIEs():
         if entry.tag == "DW_TAG_inlined_subroutine":
@@ -77,7 +77,7 @@ def _value(entry: DIE, attribute: str) -> Any:
 
 
 def _text(value: object) -> str:
-    """A string that dwz has moved to a supplementary file is a number here."""
+    """Decode a string attribute. Returns "" if it is only an offset, as for strings that dwz moved to a supplementary file."""
     return os.fsdecode(value).encode(errors="replace").decode() if isinstance(value, bytes) else ""
 
 

@@ -22,7 +22,7 @@ _RELATIVE = 8
 
 
 def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | None:
-    """The program's own functions with their lines, or None if it is not such a Go program."""
+    """The functions that ``own`` selects, with their lines; None if the binary was not built by Go 1.16 or newer."""
     if not (elf.has_section(".go.buildinfo") or elf.has_section(".gopclntab")):
         return None
     segments = [(one["p_offset"], one["p_vaddr"], one["p_filesz"]) for one in elf.iter_segments("PT_LOAD")]
@@ -39,7 +39,7 @@ def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | Non
 
 
 def _relocated(elf: ELFFile, image: bytes, segments: list[tuple[int, int, int]]) -> bytes:
-    """The pointers of a position-independent program may be only in its relocations."""
+    """Return the image with relocations applied, because a position-independent program may store its pointers only there."""
     if elf["e_type"] != "ET_DYN":
         return image
     data = bytearray(image)
@@ -52,7 +52,7 @@ def _relocated(elf: ELFFile, image: bytes, segments: list[tuple[int, int, int]])
 
 
 def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: OwnCode) -> list[Routine]:
-    """``text`` is the base of the functions' addresses. It is 0 before Go 1.18, where they are absolute and have 64 bits."""
+    """``text`` is the base address for function offsets. It is 0 before Go 1.18, which stored absolute 64-bit addresses."""
     names, units, files, values, functions = tables
     word, view = "I" if text else "Q", memoryview(data)
 
@@ -92,14 +92,14 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
 
 
 def _package(function: str) -> str:
-    """go.etcd.io/bbolt for go.etcd.io/bbolt.(*DB).Close. Generated functions such as type:.eq.T are in none."""
+    """A function's package: go.etcd.io/bbolt for go.etcd.io/bbolt.(*DB).Close; "" for generated ones such as type:.eq.T."""
     directory, slash, rest = function.rpartition("/")
     generated = re.match(r"(type|go)[.:]+(eq|hash|itab|struct|\()", function)
     return "" if generated else unquote(directory + slash + rest.partition(".")[0])
 
 
 def _steps(table: memoryview, address: int) -> Iterator[tuple[int, int]]:
-    """The addresses at which a value changes, each with the new value."""
+    """Decode one of Go's pc-value tables: yield (address, new value) wherever the value (a line or file number) changes."""
     data, value, first = iter(table), -1, address
     while (change := leb128(data)) or address == first:
         value += ~(change >> 1) if change & 1 else change >> 1

@@ -25,11 +25,11 @@ class Routine:
     is_entry: bool = True
     """False for a part that the compiler has split off its function."""
     lines: dict[tuple[str, int], int] = field(default_factory=dict)
-    """(file, line number) -> the line's first address in this routine, in the order of the addresses."""
+    """The first address of each source line in this routine, keyed by (file, line number) and ordered by address."""
 
 
 def function_symbols(elf: ELFFile, table: str) -> Iterator[tuple[str, int, int]]:
-    """Name, address and size. pyelftools' own iterator is too slow for large programs."""
+    """Yield (name, address, size) of each function. pyelftools' own iterator is too slow for large programs."""
     section = elf.get_section_by_name(table)
     if section is not None and section["sh_type"] != "SHT_NOBITS":
         names = elf.get_section(section["sh_link"]).data()
@@ -63,7 +63,7 @@ def _ranges_from_unwind_table(elf: ELFFile) -> Iterator[tuple[int, int]]:
 
 
 def demangled(symbol: str) -> str:
-    """The qualified name, as one word, without parameters and hashes."""
+    """Demangle a C++ or Rust symbol to its qualified name, without spaces, parameters or hashes."""
     if symbol.startswith("_R"):
         return "::".join(_identifiers(symbol)) or symbol
     if re.fullmatch(r"_ZN.*17h[0-9a-f]{16}E", symbol):
@@ -80,7 +80,7 @@ def demangled(symbol: str) -> str:
 
 
 def _identifiers(symbol: str) -> list[str]:
-    """The names in a Rust symbol, each of which follows its length."""
+    """The length-prefixed identifiers in a mangled Rust symbol."""
     token = re.compile(r"[sB][0-9a-zA-Z]*_|([1-9]\d*)_?" if symbol.startswith("_R") else r"([1-9]\d*)")
     names, position = [], 2
     while found := token.search(symbol, position):

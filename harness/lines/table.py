@@ -1,4 +1,4 @@
-"""A binary's own lines and functions, where their code is, and the names by which plans refer to them."""
+"""The lines and functions of a binary's *own* (non-library) code, their offsets, and the names that plans use for them."""
 
 import re
 from collections import Counter, defaultdict
@@ -38,20 +38,20 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
     """Code is located by its offset in the file, which does not depend on where the binary is loaded."""
 
     key: str
-    """A hash of the binary and of the choice of its own code."""
+    """A hash of the binary and of the settings that select its own code."""
     outline: Outline
     lines_at: dict[int, list[int]]
-    """Offset -> the lines that begin there. Inlining gives a line several offsets, and optimizing an offset several lines."""
+    """The lines that begin at each offset. An inlined line has several offsets; in optimized code, lines can share one."""
     entries: dict[int, int]
-    """Offset -> the function that begins there."""
+    """The index of the function that begins at each offset."""
     original: dict[int, int]
-    """Offset -> the byte that a breakpoint replaces."""
+    """The original byte at each offset, which a breakpoint overwrites."""
     loader: tuple[int, ...] = ()
-    """In the dynamic loader: the function that it calls whenever it has mapped or unmapped a library."""
+    """Only for the dynamic loader: the offset of the function that it calls whenever it maps or unmaps a library."""
 
     @cached_property
     def sites(self) -> list[str]:
-        """The event kind of each line."""
+        """For each line, the event name by which a fault trigger refers to it: ``line:FILE:N`` or ``function:NAME``."""
         files, functions = _shortest_suffixes(self.outline.files), self.outline.functions
         return [
             f"{LINE}{files[file]}:{number}" if number else FUNCTION + functions[function].name
@@ -92,7 +92,7 @@ EMPTY = LineTable("", Outline("", [], [], []), {}, {}, {})
 
 
 def site_mistake(kind: str, tables: Sequence[LineTable]) -> str:
-    """Why a plan cannot wait for this line or function, or ""."""
+    """An error message if the line or function ``kind`` cannot be used as a fault trigger; otherwise ""."""
     advice = "; if it is in a library or an interpreter, add that to the system's `include_code`"
     programs = " and ".join(dict.fromkeys(table.outline.program for table in tables if table.lines_at))
     if not programs:
@@ -135,7 +135,7 @@ def _one_word(path: str) -> str:
 
 
 def _shortest_suffixes(paths: Iterable[str]) -> list[str]:
-    """For each path, the fewest last components that no other path ends with."""
+    """For each path, the shortest suffix of whole components that is unique among the paths."""
     split = [_one_word(path).split("/") for path in paths]
     suffixes = [["/".join(parts[-count:]) for count in range(1, len(parts) + 1)] for parts in split]
     users = Counter(suffix for own in suffixes for suffix in own)

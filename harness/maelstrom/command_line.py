@@ -1,4 +1,4 @@
-"""Explain command-line mistakes and programs that cannot start. For a running node, see ``messages``."""
+"""Explain command-line mistakes and programs that cannot start. ``messages`` explains the mistakes of a running node."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ from pathlib import Path
 from harness.errors import UserError
 
 LONG_DASHES = "–—−"
-"""What web pages and word processors turn two hyphens into."""
+"""The dashes that web pages and word processors substitute for ``--``."""
 OTHER_COMMANDS = {
     "serve": "open store/index.html in a browser",
     "analyze": "torture check RUN_DIRECTORY checks a run again",
@@ -112,7 +112,7 @@ def command_at(name: str) -> tuple[str, ...]:
 
 
 def _is_for_shell(path: Path) -> bool:
-    """Whether a shell can run it. Some Java archives also begin with shell lines."""
+    """Whether a shell can run the file: a valid shell script, or a Java archive with a launcher script prepended."""
     if INTERPRETERS.get(path.suffix, "bash") != "bash":
         return False
     return zipfile.is_zipfile(path) or not subprocess.run([SHELL, "-n", path], capture_output=True).returncode

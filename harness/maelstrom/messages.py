@@ -29,7 +29,7 @@ class Envelope(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Head(msgspec.Struct):
-    """The fields of a body that the host looks at. Between nodes they may have any type."""
+    """The fields of a message body that the harness reads. In messages between nodes, they may hold any JSON type."""
 
     type: Any = ""
     msg_id: Any = None

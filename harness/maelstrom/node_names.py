@@ -11,7 +11,7 @@ DEFAULT_COUNT = 5
 
 
 def node_names(count: int | None, listed: Sequence[str], file: Path | None, note: Callable[[str], None]) -> list[str]:
-    """Each of ``listed`` may hold several names separated by commas. Raises UserError."""
+    """Return the node names. Each item of ``listed`` may hold several, separated by commas. Raises UserError."""
     if file is not None:
         listed = [*listed, file.read_text(encoding="utf-8-sig", errors="replace")]
     names = [name for text in listed for name in re.split(r"[,\s]+", text) if name]

@@ -6,7 +6,7 @@ from typing import Any
 
 MISSING, PRECONDITION, UNSUPPORTED = 20, 22, 10
 OLD_STATES = 32
-"""How far behind a sequential read may be."""
+"""The number of most recent states from which ``seq-kv`` may serve a read."""
 REPLICAS = 5
 ABSENT, UNCHANGED = object(), object()
 
@@ -22,7 +22,7 @@ def key_of(body: dict[str, Any]) -> Any:
 
 
 def _identity(value: Any) -> str:
-    """Equal exactly for equal JSON values: ``1``, ``"1"`` and ``true`` differ, and the order of fields does not matter."""
+    """A canonical form for comparing JSON values: ``1``, ``"1"`` and ``true`` differ, and field order does not matter."""
     return json.dumps(value, sort_keys=True)
 
 
@@ -65,7 +65,7 @@ class Sequential:
         self.newest = 0
         """The number of changes so far, which identifies the newest state."""
         self.values: dict[Any, list[tuple[int, Any]]] = {}
-        """Key -> (state, value from then on), as far back as a read may go."""
+        """Each key's versions as (state number, value), oldest first. Versions that no read can return any more are dropped."""
         self.seen: dict[str, int] = {}
 
     def ask(self, caller: str, body: dict[str, Any]) -> dict[str, Any]:

@@ -15,7 +15,7 @@ from paxos_impl.rules import page as protocol
 
 _CHECKOUT = Path(__file__).parents[3]
 DOCS = (_CHECKOUT if (_CHECKOUT / "pyproject.toml").is_file() else Path.cwd()) / "docs"
-"""A wheel contains no docs, so an installed copy updates those of the working directory."""
+"""The docs directory of the checkout. An installed wheel has none, so it uses ./docs instead."""
 
 PAGES: dict[str, Callable[[str], str]] = {
     "reference/commands.md": lambda _: reference(),
@@ -33,4 +33,4 @@ PAGES: dict[str, Callable[[str], str]] = {
     "histories.md": fill,
     "workloads.md": fill,
 }
-"""File name -> a function from the page's current text to its new text."""
+"""Maps each file name to a function that takes the page's current text and returns its new text."""

@@ -82,5 +82,5 @@ def _cells(one: Mutant) -> tuple[str, ...]:
 
 
 def origin(source: str) -> str:
-    """The system in which a bug was found, without the report number."""
+    """The real system in which the planted bug originally occurred, without the issue or pull request number."""
     return re.sub(r"\s(?:#|PR )\d+", "", re.sub(r"CASSANDRA-\d+", "cassandra", source))

@@ -1,7 +1,7 @@
 """``python -m harness.devtools.documents.sample_report``: writes docs/sample/, a sample report of a small simulated run.
 
 A bug is planted (votes are not written to the log), a few faults are planned, and the power fails. The report does not
-depend on the machine, because the run is simulated and its environment is omitted.
+depend on the machine, because the run is simulated and details of the host are omitted.
 """
 
 import contextlib
@@ -20,7 +20,7 @@ TARGET = Path(__file__).parents[3] / "docs" / "sample"
 MUTANT = "A02"
 KEPT = ("report.html", "report.css", "spacetime.png", "timeline.png", "latency.png", "availability.png", "plan.json",
         "results.json", "summary.md", "junit.xml")  # fmt: skip
-"""The files that are committed; the record itself is not."""
+"""The files to commit. The run's raw history and traces are left out."""
 
 
 def sample_plan() -> Plan:

@@ -1,1 +1,1 @@
-"""The recorded kill matrix, its pages, and the checks based on it. ``harness.paxos.mutation`` runs the trials."""
+"""Stores, renders and rechecks the kill matrix (planted-bug detection results). ``harness.paxos.mutation`` runs the trials."""

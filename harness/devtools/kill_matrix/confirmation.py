@@ -4,11 +4,11 @@
 * In real time it gets several tries with different seeds, alternating between the shrunk and the original plan. A try succeeds
   if it breaks any rule and the unmodified code passes the same plan. Because a busy machine can stall progress, a liveness
   violation counts only if the simulator found one too.
-* Some rules can be checked only in the simulator. For those, a later plan of the trial is tried in real time instead. Bugs that
-  show only in the simulator (``seen_in``) are not tried.
+* If only the simulator can check the broken rule, a later seed that breaks a rule checkable in real time is tried instead. Bugs
+  that cannot show in real time (according to their ``seen_in``) are not tried.
 * Results are appended to a state file, and are reused until the bug's source changes.
 
-In field names, ``free`` means real time; they are keys of the JSON output.
+In field names, ``free`` means real time. The names are kept because they are keys of the JSON output.
 """
 
 from collections.abc import Callable, Sequence
@@ -38,14 +38,14 @@ class Confirmation(msgspec.Struct, frozen=True):
     mutant: str
     source_hash: str
     rule: str
-    """The rule broken in the simulator; empty if the matrix has no kill."""
+    """The rule broken in the simulator; empty if no trial detected the bug."""
     plan: Plan | None
     """The shrunk plan."""
     faults_before: int
     faults: int
     lockstep: bool
     free_tries: int
-    """Tries in real time. The last one succeeded if ``free_rule`` is set."""
+    """The number of real-time runs made. If ``free_rule`` is set, the last of them broke that rule."""
     free_rule: str = ""
     not_free: str = ""
     """Why the bug cannot show in real time."""
@@ -64,7 +64,7 @@ def killing_plan(trial: Trial) -> Plan:
 def confirm(
     trial: Trial, *, tries: int = REAL_TIME_TRIES, in_lockstep: Runner = lockstep, freely: Runner = free
 ) -> Confirmation:
-    """Shrink the killing plan, and run it on real processes."""
+    """Shrink the plan that detected the bug, and run it on real processes."""
     original = killing_plan(trial)
     shrunk = shrink(original, budget=SHRINK_BUDGET)
     if shrunk.rule is None:
@@ -120,7 +120,7 @@ def _try_in_real_time(shrunk: Plan, original: Plan, rule: str, tries: int, run: 
 
 
 def first_kills(trials: Sequence[Trial]) -> list[Trial]:
-    """The first killing trial of each bug that is not equivalent."""
+    """For each bug, the first trial that detected it. Equivalent (harmless) mutants are skipped."""
     first: dict[str, Trial] = {}
     for trial in trials:
         if trial.mutant and trial.killed and not is_equivalent(find(trial.mutant)):

@@ -1,7 +1,7 @@
 """`torture matrix --gate`: every recorded bug must be found again, within a multiple of the runs that it took before.
 
-The number of runs to a kill varies widely, so the multiple is large. The unmodified code and the equivalent mutants
-must survive.
+The number of runs needed to detect ("kill") a bug varies widely, so the multiple is large. The unmodified code and the
+equivalent (harmless) mutants must pass.
 """
 
 import math
@@ -19,11 +19,11 @@ from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import all_mutants, find
 
 GATE_FACTOR = 13
-"""The budget, as a multiple of the expected runs. Their distribution is roughly geometric, so the chance of a miss is e^-13."""
+"""The budget, as a multiple of the expected number of runs. That number is roughly geometric, so a miss has chance e^-13."""
 GATE_PRIOR = 20
-"""The expectation includes an imaginary trial of this many runs, in case the few recorded trials were all lucky."""
+"""A prior for the expected number of runs: one extra trial of this length is averaged in, in case the real ones were lucky."""
 GATE_BASE = 1000
-"""The number of the gate's trials, chosen so that their seeds differ from those of the recorded matrix."""
+"""The trial index from which the gate derives its seeds, chosen so that they differ from those of the recorded matrix."""
 
 
 class GateResult(msgspec.Struct, frozen=True):
@@ -43,7 +43,6 @@ class GateResult(msgspec.Struct, frozen=True):
 
 
 def _expected(row: MatrixRow) -> float:
-    """The expected number of runs to find the bug."""
     return (row.schedules_mean * row.killed + GATE_PRIOR) / (row.killed + 1)
 
 
@@ -59,7 +58,7 @@ def gate(
     state: Path | None = None,
     progress: Progress | None = None,
 ) -> GateResult:
-    """Kill every mutant again with new seeds, each within ``factor`` times its expected schedules.
+    """Kill every mutant again with new seeds, each within ``factor`` times its expected number of runs (schedules).
 
     Mutants whose recorded mean exceeds ``deepest`` are left to the nightly run; None runs them all.
     """

@@ -20,7 +20,7 @@ ALWAYS, SOMETIMES, NEVER, NOT_YET = "always", "sometimes", "never", "not yet"
 
 @dataclass(frozen=True)
 class BugRow:
-    """The results for one planted bug. A quantile is None if the trial at that rank did not find the bug."""
+    """The results for one planted bug. A quantile is None if too few trials found the bug to determine it."""
 
     id: str
     about: str
@@ -79,11 +79,11 @@ class KillMatrix:
     harmless: tuple[HarmlessRow, ...]
     strategies: tuple[StrategyRow, ...]
     waiting: tuple[tuple[str, str, str], ...] = ()
-    """Not shown. The field remains because the constructor was released with it."""
+    """Unused. Kept so that the constructor stays compatible with earlier releases."""
 
 
 def kill_matrix(rows: Sequence[MatrixRow]) -> KillMatrix:
-    """Split the rows into bugs and harmless changes. For each, the portfolio's row is shown if there is one."""
+    """Split the rows into bugs and harmless changes. The row of the default strategy, ``portfolio``, is preferred."""
     by_mutant: dict[str, MatrixRow] = {}
     by_strategy: dict[str, list[MatrixRow]] = defaultdict(list)
     for row in (row for row in rows if row.mutant):

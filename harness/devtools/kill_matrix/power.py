@@ -1,8 +1,9 @@
 """Compares how many simulated events the default strategy (``portfolio``) and a Jepsen-style nemesis need to find each bug.
 
-The mean for a bug is the number of all events divided by the number of kills, which is the maximum-likelihood estimate for a
-memoryless search. If the nemesis never found the bug, one kill is assumed, so the ratio is a lower bound. The result is the
-geometric mean of the ratios, with a bootstrap interval. If any ratio is a lower bound, so are the mean and its interval.
+A bug's mean is the total number of events divided by the number of detections (kills): the maximum-likelihood estimate for a
+memoryless search. If the nemesis never found the bug, one kill is assumed, so the ratio nemesis / portfolio is a lower bound.
+The result is the geometric mean of the ratios, with a bootstrap interval. If any ratio is a lower bound, so are the mean and
+its interval.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ class PowerResult(msgspec.Struct, frozen=True):
     bounds: int
     """How many ratios are only lower bounds."""
     left_out: tuple[str, ...]
-    """Mutants that the portfolio did not kill, or that one side did not run."""
+    """Planted bugs that the portfolio did not detect, or that one of the two strategies was not run on."""
     budget: int = 0
     """The largest budget of the portfolio's trials, in runs."""
     rival_budget: int = 0
@@ -79,7 +80,7 @@ class PowerResult(msgspec.Struct, frozen=True):
 
     @property
     def exit_code(self) -> int:
-        """0: the interval lies above 1. 3: nothing to compare, or it is only a lower bound. 1: otherwise."""
+        """0 if the interval lies above 1. Otherwise 3 if there are no ratios or some are only lower bounds, and else 1."""
         if self.ratios and self.low > 1:
             return 0
         return 3 if self.bounds or not self.ratios else 1
@@ -181,7 +182,7 @@ def document(results: Sequence[PowerResult]) -> str:
 
 
 def _number(ratio: float) -> str:
-    """Below 1, show two significant digits."""
+    """Format a ratio with one decimal, or with two significant digits if it is below 1."""
     if not 0 < ratio < 1:
         return f"{ratio:,.1f}"
     return f"{ratio:.{1 - math.floor(math.log10(ratio))}f}"

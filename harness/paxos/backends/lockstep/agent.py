@@ -17,7 +17,7 @@ from paxos_impl.parts import Parts
 
 
 class ReportedFiles:
-    """The file port on a real directory. It reports every change to the loop."""
+    """Implements the node's file interface on a real directory, and reports every change to the simulator."""
 
     def __init__(self, directory: Path, report: Callable[[FileChange], None]) -> None:
         self.directory = directory
@@ -155,7 +155,7 @@ class LockstepAgent:
             self._wait_for_release()
 
     def _wait_for_release(self) -> None:
-        """At a watched event, wait for the loop to continue or kill this agent."""
+        """Pause at an event that a fault trigger watches, until the simulator resumes or kills this process."""
         self._answer(done=False, error=None)
         while (request := decode_request(self.link.get())).what == "rot":
             self._execute(request)

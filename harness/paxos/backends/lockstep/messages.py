@@ -1,6 +1,6 @@
-"""The protocol between the simulator and an agent's process. A request is answered with the list of its effects.
+"""The protocol between the simulator and an agent (node) process, which answers each request with its effects.
 
-An agent that reaches a watched event reports it and waits. The simulator then lets it continue, or kills it there.
+At an event that a fault trigger watches, the agent reports it and waits. The simulator then resumes or kills the agent.
 """
 
 from collections.abc import Sequence
@@ -12,8 +12,8 @@ from paxos_impl.messages import AnyMessage, Ballot, Value
 
 
 class Request(msgspec.Struct, array_like=True):
-    """``what``: start, handle, wake, begin_sync, end_sync, fail_sync or stop. At a watched event: go_on, rot (damage the
-    memory) or look (check that damage)."""
+    """``what``: start, handle, wake, begin_sync, end_sync, fail_sync or stop. At a watched event: go_on (resume), rot (corrupt
+    the in-memory state) or look (report whether that corruption is still present)."""
 
     what: str
     now_ns: int
@@ -22,7 +22,7 @@ class Request(msgspec.Struct, array_like=True):
     """The disk is full: appends fail."""
     batch: Sequence[tuple[tuple[int, int], AnyMessage]] = ()
     rot: Any = None
-    """(part, seed) for rot; the evidence of the damage for look."""
+    """For ``rot``: (the part of the state to corrupt, a seed). For ``look``: the description of the earlier corruption."""
 
 
 class Traced(msgspec.Struct, array_like=True, tag="t"):
@@ -34,7 +34,7 @@ class Traced(msgspec.Struct, array_like=True, tag="t"):
 
 
 class FileChange(msgspec.Struct, array_like=True, tag="f"):
-    """A call of the file port that changed something. ``other``: the new name of a rename."""
+    """A file operation that the agent performed, other than a read. ``other``: for a rename, the new name."""
 
     what: str
     name: str
@@ -47,7 +47,7 @@ Effect = Traced | FileChange
 
 
 class Answer(msgspec.Struct, array_like=True):
-    """The effects since the last answer. Unless ``done``, the agent waits at the last of them."""
+    """The effects since the last answer. If ``done`` is false, the agent is paused at the last effect, a watched event."""
 
     effects: list[Effect]
     done: bool

@@ -43,7 +43,6 @@ class LockstepDisk(SimulatedDisk):
         self.directory = directory
 
     def apply(self, change: FileChange) -> None:
-        """Apply a change that the process made to its files."""
         match change.what:
             case "create":
                 self.create(change.name)
@@ -155,7 +154,7 @@ class RemoteNode:
         return self._applied
 
     def _request(self, request: Request) -> None:
-        """Execute a request effect by effect. A trigger may kill the agent in the middle."""
+        """Send a request and apply its effects as they are reported. A fault trigger may kill the agent partway through."""
         process = self.process
         answer = process.ask(request)
         while True:
@@ -240,7 +239,7 @@ class LockstepProcess(SimulatedProcess):
         self._memory_request("look", found)
 
     def _memory_request(self, what: str, rot: Any) -> list[Effect]:
-        """May be called in the middle of a step, and touches no files."""
+        """Ask the process to corrupt its memory, or to check an earlier corruption. Safe mid-request; touches no files."""
         answer = self.ask(Request(what, 0, rot=rot))
         node: Any = self.node
         node.apply_effects(answer)
@@ -259,7 +258,7 @@ class LockstepProcess(SimulatedProcess):
             raise HarnessFault(f"the process of {self.name} exited although it was not killed") from error
 
     def _ended_by_itself(self) -> Exception:
-        """The process exited, perhaps because of a planted bug. Its unreported file changes are undone."""
+        """Handle an unexpected exit (perhaps due to a planted bug): undo unreported file changes, and return the exception."""
         os.kill(self.pid, signal.SIGKILL)  # in case it has only closed the connection
         found = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
         assert found is not None
