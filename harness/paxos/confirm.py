@@ -1,4 +1,4 @@
-"""Checks that plans give the same digests on real processes in lockstep as in the simulator."""
+"""Checks that a plan gives the same digest (event hash) in the simulator as on real processes that run in lockstep."""
 
 from collections.abc import Callable, Iterable
 

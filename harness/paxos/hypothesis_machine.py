@@ -7,7 +7,7 @@ oracles are checked after each rule. At the end the run is healed and checked li
 
     TestMyCluster = machine_of(Plan(cluster=Cluster("classic"))).TestCase
 
-For triggers within a step, disk faults and clock faults, use ``nemesis.hypothesis_plans``.
+For disk faults, clock faults, and faults triggered in the middle of a node's step, use ``nemesis.hypothesis_plans``.
 """
 
 import msgspec
@@ -52,7 +52,7 @@ class SteppedSimulation(Simulation):
         return self.observer.crashes + self.observer.oracles.violations
 
     def _start_clients(self) -> None:
-        """``begin`` has started them."""
+        """Do nothing: ``begin`` has already started the clients."""
 
 
 class ClusterMachine(RuleBasedStateMachine):
@@ -67,7 +67,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self.agents = len(self.simulation.processes)
         self.faults = 0
         self.cut: set[int] = set()
-        """Link faults in force."""
+        """The indexes of the active link faults."""
 
     def _agent(self, number: int) -> SimulatedProcess:
         return self.simulation.processes[number % self.agents]
@@ -83,7 +83,7 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @rule(agent=st.integers(0, 6), back=st.booleans())
     def kill(self, agent: int, back: bool) -> None:
-        """``back``: it restarts at once."""
+        """Kill an agent. With ``back``, restart it at once."""
         self.simulation.nemesis.kill([self._agent(agent).id])
         if back:
             self.restart({agent})
@@ -139,7 +139,7 @@ class ClusterMachine(RuleBasedStateMachine):
         assert not found, f"{found[0].rule}: {found[0].sentence}"
 
     def teardown(self) -> None:
-        """Finish the run like a plan's, unless it has already failed."""
+        """Heal and check the run as at the end of a plan, unless it has already failed."""
         if self.simulation.violations() or not self.simulation.processes[0].incarnation:
             return
         self.heal_links()
@@ -157,6 +157,6 @@ class ClusterMachine(RuleBasedStateMachine):
 
 
 def machine_of(plan: Plan, parts: Parts | None = None) -> type[ClusterMachine]:
-    """A machine for the plan's cluster, load and timing, without its faults. ``parts``: a planted bug."""
+    """A machine for the plan's cluster, load and timing, without its faults. Pass ``parts`` to run it with a planted bug."""
     plain = msgspec.structs.replace(plan, faults=())
     return type("ClusterMachineOfPlan", (ClusterMachine,), {"plan": plain, "parts": parts})

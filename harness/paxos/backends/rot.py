@@ -1,7 +1,7 @@
 """The fault ``rot``: damages one entry of an agent's in-memory state, from outside its code.
 
-Only that entry changes, not any digest, log or earlier copy. The epoch is spared, because a leader with a wrong epoch would
-report operations as failed that others execute.
+Only that entry changes, not any digest, log or earlier copy. The key that holds the current epoch is never damaged: a leader
+with a wrong epoch would report operations as failed although other nodes execute them.
 """
 
 from random import Random
@@ -21,7 +21,7 @@ NOTHING: Evidence = {"nothing": "this agent has no such entry"}
 
 
 def damage(node: Node, part: str, seed: str, trace: Trace) -> Evidence:
-    """Change one value (``entry``) or one stored result (``session``). Traces and returns the evidence."""
+    """Corrupt a stored value (``part`` "entry") or a session's cached result ("session"). Trace and return what was changed."""
     learner = learner_of(node.agent)
     found = NOTHING if learner is None else _damage(learner, part, seed)
     if "after" in found:
@@ -80,7 +80,7 @@ def is_there(node: Node, found: Evidence) -> bool:
     if "key" in found:
         now, left = learner.machine.store.data.get(found["key"]), found["value"]
         if isinstance(now, list) and isinstance(left, list):
-            now = now[: len(left)]  # an append repairs nothing
+            now = now[: len(left)]  # later appends leave the damaged items in place
         return bool(now == left)
     session = learner.machine.sessions.get(found["client"])
     return session is not None and session.seq == found["seq"] and bool(session.result == found["answer"])

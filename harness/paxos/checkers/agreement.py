@@ -1,7 +1,7 @@
 """Agreement: all learners learned and applied one value for each slot, also after restarts.
 
 The check works on an incomplete record too, since two rows that differ are always a violation. It does not decide which
-value is right, nor that anything was learned.
+value is right, and does not require that anything was learned.
 
 Rules
 * agreement/two-values: all learners, also after restarts, learn and apply one value for each slot (Paxos Made Simple 2.1).

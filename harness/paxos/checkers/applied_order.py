@@ -49,7 +49,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _misapplied(case: Case, rows: list[AgentEvent]) -> Iterator[tuple[AgentEvent, str, str]]:
-    """(row, rule, description) of one incarnation's violations. Slots replayed in recovery may precede its ``started`` row."""
+    """Yield (row, rule, description) per violation of one incarnation. Slots replayed in recovery may precede ``started``."""
     position: int | None = None
     for row in rows:
         if row.kind == "started":

@@ -1,12 +1,12 @@
-"""The record is complete, so that the other checkers can rely on it.
+"""Checks that the record of a run is complete, so that the other checkers can rely on it.
 
-A torn last block of an agent is fine: its writer was killed before anybody acted on it. Clients are not killed before a run
-ends, so their files must be whole. Missing or damaged files, operations that do not pair up, a slot that no log has, or a
-trace truncated at its size limit make the run INCONCLUSIVE, since they say nothing about the system under test. In a
-simulated run nothing can be lost on the way to the record: there it is a violation.
+An agent's (node's) file may end in a torn block: the agent was killed before anybody acted on that block. Clients are not
+killed before a run ends, so their files must be whole. Missing or damaged files, invocations and completions that do not match,
+a slot missing from every log, or a trace truncated at its size limit make the run INCONCLUSIVE, since they say nothing about
+the system under test. A simulated run cannot lose records, so there these problems are violations.
 
 All writers read one clock, so their files are merged by time. Causes must then precede their effects: no vote is earlier
-than the proposal it is for, and no command is chosen before its client asked.
+than the proposal it is for, and no command is chosen before its client sent it.
 
 Rules
 * client/seq-reused: a client gives each operation its own number.

@@ -1,10 +1,10 @@
 """Crashes: a node exits only when it is asked to, or when a fault of the plan broke its disk.
 
-* It is a violation if a node detects broken safety, or its code raises an exception.
+* It is a violation if a node exits because it detected a safety error, or its code raises an exception.
 * Damage that an agent finds in its log is a violation too, unless the plan damaged that log. Kills and power cuts must not
   cause it.
 * A disk that failed without a planned fault, and an external kill (such as by the out-of-memory killer), say nothing about
-  the tested system: INCONCLUSIVE. (A simulated disk fails only as planned: there it is a violation.)
+  the tested system: INCONCLUSIVE. (In the simulator, disks fail only as planned, so an unplanned disk error is a violation.)
 
 Rules
 * crash/protocol-violation: no node detects a safety violation, such as two chosen values in one slot.
@@ -70,7 +70,7 @@ def failed_disks(case: Case) -> list[str]:
 
 
 def without_memory(case: Case) -> set[str]:
-    """Agents that abstain at the end because a fault really destroyed their memory. Their own claim is not enough."""
+    """Agents that end the run not voting because they lost durable state, provided that a fault really damaged their disk."""
     last: dict[str, tuple[int, bool]] = {}
     for (name, incarnation), rows in case.trace.items():
         if incarnation > last.get(name, (-1, False))[0]:
@@ -81,7 +81,7 @@ def without_memory(case: Case) -> set[str]:
 
 
 def lost_majority(case: Case) -> list[str]:
-    """The abstaining voters, if the rest are no quorum. What was chosen may then be lost, and nothing new can be chosen."""
+    """Return a message if so many voters lost their disks that no quorum is left. Chosen values may then be lost."""
     names, abstaining = case.roster.names, without_memory(case)
     known = max((slot for name, slot in final_positions(case).items() if name not in abstaining), default=0)
     lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, abstaining)])]
@@ -102,7 +102,7 @@ def killed_by_others(case: Case, since_ns: int = 0) -> list[str]:
 
 
 def excused(result: CheckResult, outside: list[str]) -> CheckResult:
-    """Discount violations if a cause that no cluster could survive (``outside``) was present."""
+    """Turn FAIL into INCONCLUSIVE if ``outside`` lists an external cause that no cluster could survive."""
     if result.verdict is not Verdict.FAIL or not outside:
         return result
     return msgspec.structs.replace(

@@ -1,13 +1,13 @@
 """Durability: every acknowledged write is in the agreed log, and is still there after power cuts.
 
-At the end of a run the power of all agents is cut and they restart. What each one recovered (``started.commit``), installed
-and applied since then shows which writes survived. An acknowledged write must be covered by the final state of a majority
-of the learners. If a disk was really full, or a majority of the disks was lost, the result is inconclusive. A write that is
-lost looks the same as one that is not learned again in time: in both cases clients cannot have it.
+At the end of a run the power of all agents is cut and they restart. What each one recovered (``started.commit``), installed and
+applied since then shows which writes survived. An acknowledged write must be covered by the final state of a majority of the
+learners. If a disk was really full, or a majority of the disks was lost, the result is inconclusive. The check does not
+distinguish a lost write from one that is not relearned in time: clients cannot read either.
 
 Rules
 * durability/acknowledged-not-chosen: a write that was acknowledged is in a slot of the log.
-* durability/acknowledged-lost: it is also in the final state of a majority of the learners.
+* durability/acknowledged-lost: an acknowledged write is in the final state of a majority of the learners.
 """
 
 from typing import Any

@@ -1,12 +1,11 @@
 """The checks at the end of a simulated run. They work on the in-memory record and cost almost nothing.
 
-The oracles see single steps; these checkers see the whole run. They compare replies with the agreed log (witness, local
-reads) and check exactly-once execution, sessions, validity, durability and liveness. They are the checkers of recorded
-runs, given a ``Case`` that was never on disk. It has only the first learner of each slot, since the oracles already compare
-learners.
+The oracles see single steps; these checkers see the whole run. They compare replies with the agreed log (witness, local reads)
+and check exactly-once execution, sessions, validity, durability and liveness. They are the same checkers as for recorded runs,
+applied to a ``Case`` built in memory. It lists only each slot's first learner, since the oracles compare learners.
 
-Two checks are skipped: ``evidence`` (that faults took effect), because a plan need not have faults, and linearizability,
-unless reads bypass the log.
+Two checks are skipped: ``evidence`` (that faults took effect), because a plan need not have faults, and linearizability, which
+runs only if reads bypass the log.
 """
 
 from collections.abc import Mapping
@@ -35,24 +34,24 @@ class Ledger:
         self.applied: dict[int, list[tuple[Learner, AgentEvent]]] = {}
         """Slot -> the first agent that applied it, as in ``Case.applied_rows``."""
         self.position: dict[int, tuple[int, int]] = {}
-        """Agent -> (incarnation, slot its state covers)."""
+        """For each agent, its incarnation and the last slot that its state includes."""
         self.before_cut: dict[int, int] = {}
-        """``position`` when the final power cut began."""
+        """Each learner's last slot when the final power cut began."""
         self.floor: dict[int, int] = {}
         """Agent -> the slot up to which its log is compacted."""
         self.floor_before_cut: dict[int, int] = {}
         self.leaders: list[tuple[int, int]] = []
         """(time, agent) of each election won."""
         self.damaged: list[tuple[int, int]] = []
-        """(time, agent) whenever an agent finds its state damaged or in doubt."""
+        """(time, agent) whenever an agent finds that its state is damaged, or suspects so from checksums."""
         self.abstaining: set[int] = set()
-        """Agents that abstain because they lost their memory."""
+        """Agents that do not vote because they lost their durable state."""
         self.first = {"chosen": self.on_chosen, "applied": self.on_applied}
         handlers = handlers_of(self, state_doubted=self.on_state_damaged)
         self.handlers = {kind: handler for kind, handler in handlers.items() if kind not in self.first}
 
     def mark_cut(self) -> None:
-        """The final power cut is about to begin."""
+        """Save each learner's position and compaction point just before the final power cut."""
         self.before_cut = {agent: slot for agent, (_, slot) in self.learner_positions()}
         self.floor_before_cut = dict(self.floor)
 
@@ -118,7 +117,7 @@ class _InMemoryRun(RecordedRun):
 def case_of(
     plan: Plan, ledger: Ledger, history: list[Operation], faults: list[FaultEvent], places: Mapping[int, int]
 ) -> Case:
-    """``clients``: process number of the history -> logical client."""
+    """Build the checkers' input. ``places`` maps each process number in the history to its logical client."""
     case = Case(_InMemoryRun(history, faults), plan)
     case.deterministic = True
     case.clients = places

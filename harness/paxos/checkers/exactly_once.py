@@ -1,8 +1,8 @@
 """Exactly once: however often a command is chosen, it is executed once.
 
-A retry may be chosen in a second slot. The sessions must skip it there, and the ``applied`` row says so. Two things can
-go wrong: a command is executed twice, or a command is skipped although it was never executed (its client's number was
-used before, so a new operation is lost).
+A retry may be chosen in a second slot. The session table must make learners skip it there, and the ``applied`` row lists
+skipped commands. Two things can go wrong: a command is executed twice, or a command is skipped although it was never executed
+(its client reused a sequence number, so a new operation is lost).
 
 Rules
 * exactly-once/executed-twice: a command is executed in one slot only (Ongaro's thesis 6.3).
@@ -43,7 +43,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _executed_twice(case: Case, operation: OperationName, where: list[Place]) -> Violation | None:
-    """The first learner that executed a command for the second time."""
+    """Return a violation that names the first learner to execute the command a second time, or None."""
     executed_before: Place | None = None
     for slot, index in where:
         executions = [(learner, row) for learner, row in case.applied_rows.get(slot, ()) if index not in skipped(row)]

@@ -1,9 +1,9 @@
-"""Protocol rules in a recorded trace: the online checks (``all_oracles.py``), applied to the record in the order of time.
+"""Checks the Paxos invariants on a recorded trace, by replaying it in time order through the oracles (``all_oracles.py``).
 
-They name the step that broke safety, often long before a client could notice. Where a trace ends at its limit or is
-missing, everything up to there is checked. Finding no violation is then INCONCLUSIVE.
+The oracles name the step that broke safety, often long before a client could notice. If a trace is missing or was truncated at
+its size limit, the events before that point are checked. Finding no violation is then INCONCLUSIVE.
 
-Some rules can be checked only while a simulated run goes on. Their violations are noted in the record.
+Some rules can be checked only during a simulation. The simulator writes their violations to the record, and they are read here.
 """
 
 from collections.abc import Iterator
@@ -63,18 +63,18 @@ def check(case: Case) -> CheckResult:
 
 
 def _noted_by_simulator(case: Case) -> Iterator[Violation]:
-    """Violations that the simulator saw and its record does not show."""
+    """Violations that the simulator found during the run, and that cannot be derived from the trace."""
     for row in case.faults:
         if (row.fault, row.kind) == (-1, SEEN):
             yield msgspec.convert(row.evidence, Violation)
 
 
 def _checked_until(case: Case) -> int | None:
-    """Time of the first trace that ended at its limit. After that, steps may be missing."""
+    """The earliest time at which a trace reached its size limit. After that, steps may be missing."""
     cuts = [rows[-1].time_ns for rows in case.trace.values() if rows and rows[-1].kind == "bounded"]
     return min(cuts, default=None)
 
 
 def _trace_has_gaps(case: Case) -> bool:
-    """Whether a trace is missing or damaged (not only limited), so that promises and votes seem to disappear."""
+    """Whether a trace is missing or damaged (not just at its size limit), so that promises and votes seem to disappear."""
     return any("truncated at its size limit" not in problem for problem in case.problems["trace"])

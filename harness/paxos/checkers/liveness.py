@@ -1,26 +1,26 @@
 """Liveness: after the final heal, within ``plan.settle_ns``, every client gets answers and all learners catch up.
 
-* *Progress*: each client that asked for anything after the heal got at least one answer in time. An expired session is no
-  lack of progress; whether it may have expired is checked by ``sessions``. The history does not always distinguish the
-  clients of one process. Then the run's own count of clients that made progress decides (the ``settled`` event).
-* *Convergence*: after its last restart every learner covers all slots chosen before the heal, and all acknowledged ones.
-* *Settled leadership* (only in the simulator, where no process is late by chance): some election timeouts after the heal
-  the leader does not change any more, and no operation times out. No undecided slot (*gap*) is left below a decided one,
-  and logs are compacted as the snapshots allow.
+* *Progress*: each client that sent a request after the heal got at least one answer in time. An operation on an expired session
+  is excused; ``sessions`` checks whether the expiry was legal. If the history cannot distinguish the clients of one process,
+  the count of clients that made progress is taken from the run's ``settled`` event.
+* *Convergence*: after its last restart every learner has applied all slots chosen before the heal, and all acknowledged ones.
+* *Settled leadership* (only in the simulator, which has no scheduling noise): from ``SETTLED_TIMEOUTS`` election timeouts after
+  the heal, the leader no longer changes, and no operation times out. No undecided slot (*gap*) is left below a decided one, and
+  logs are compacted as the snapshots allow.
 
 The result is INCONCLUSIVE if the test machine failed (a disk that is really full, an external kill), or if faults destroyed
 the disks of a majority of the voters.
 
-If the power of all agents is cut at the end, the time for convergence counts from their restart. Learners whose log a fault
-of the plan damaged may refuse to start, and are excused.
+If the power of all agents is cut at the end, the time for convergence counts from their restart. Learners whose log was damaged
+by a planned fault may refuse to start, and are excused.
 
 Rules
 * liveness/no-progress: after the heal every client gets an answer in time.
 * liveness/writes-stuck: after the heal writes succeed again, not only reads.
-* liveness/not-converged, liveness/down: every agent comes back, and every learner reaches what the others have, before the
+* liveness/not-converged, liveness/down: every agent comes back, and every learner catches up with the others, before the
   final power cut and after it.
-* liveness/unsettled: in the simulator, the leader does not change long after the heal.
-* liveness/given-up: in the simulator, no operation times out long after the heal, even if others succeed.
+* liveness/unsettled: in the simulator, the leader stops changing soon after the heal.
+* liveness/given-up: in the simulator, operations stop timing out soon after the heal. A single late timeout is a violation.
 * liveness/gap: in the simulator, every slot below a decided one is decided.
 * liveness/log-not-cut: in the simulator, logs are compacted as far as the snapshots allow.
 * liveness/not-rejoined: in the simulator, a replica that lost its disk is readmitted after the faults are healed.
@@ -50,9 +50,9 @@ STUCK_WRITES = 3
 SLOTS_ON_THE_WAY = 100
 """Slots that may be applied while a snapshot is written to disk."""
 LARGE_STATE_BYTES = 1 << 18
-"""A snapshot of a larger state waits until the log has outgrown it."""
+"""A node whose state is larger than this postpones its next snapshot until its log is larger than the state."""
 _DELAYS_COMPACTION = frozenset({"corrupt", "disk_full", "sync_error"})
-"""Faults after which a snapshot may have to wait for the next one."""
+"""Faults after which compaction may be delayed until the next snapshot."""
 ABOUT = (
     "Within the plan's settle time after the faults are healed, every client makes progress and all learners converge."
 )
@@ -91,7 +91,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _gap(case: Case) -> Iterable[Violation]:
-    """A slot below a decided one that no log has. In a complete record it was never decided."""
+    """Report a slot that is in no log although a later slot is decided. If the record is complete, it was never decided."""
     if case.holes:
         slot, highest = case.holes[0], max(case.log)
         sentence = f"slot {slot} was never decided, though slot {highest} was: no later slot can be applied"
@@ -168,7 +168,7 @@ def _no_progress(
         if any(_is_answered(call) and call.ret_ns is not None and call.ret_ns <= healed + bound for call in calls):
             continue
         if case.ended_ns < healed + bound and any(call.type == "info" and call.ret_ns is None for call in calls[-1:]):
-            continue  # the run ended before its time was up
+            continue  # the run ended before this client's deadline
         if all(_too_late(case, call, healed + bound) or (call.process, call.seq) in excusable for call in calls):
             continue
         yield Violation(
@@ -214,7 +214,7 @@ def _too_late(case: Case, call: Call, deadline: int) -> bool:
 
 
 def _abandoned_early(case: Case, timeouts: list[Operation], healed: int, bound: int) -> set[tuple[int, int]]:
-    """(process, seq) of operations abandoned while the leadership was settling. Their client may never ask again."""
+    """(process, seq) of operations abandoned while the leadership was settling. Their client may send no further request."""
     settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, bound // 2)
     if not case.deterministic:
         return set()
@@ -223,12 +223,12 @@ def _abandoned_early(case: Case, timeouts: list[Operation], healed: int, bound: 
 
 
 def _expired(case: Case) -> set[tuple[int, int]]:
-    """(process, seq) of operations whose session had expired. An abandoned session may have evicted it."""
+    """(process, seq) of operations whose session had expired. Sessions that other clients abandoned may have displaced it."""
     return {(row.process, row.seq) for row in case.operations if row.type == "info" and row.error == EXPIRED}
 
 
 def _who(calls: list[Call], is_one_client: bool) -> str:
-    """The client by its names in the history, or all the clients of a process if they cannot be told apart."""
+    """Name the client as the history does, or list all clients of a process if the history cannot tell them apart."""
     names = list(dict.fromkeys(client_name(call.process) for call in calls))
     if len(names) == 1:
         return f"client {names[0]}"
@@ -239,7 +239,7 @@ def _who(calls: list[Call], is_one_client: bool) -> str:
 
 
 def _reported_no_progress(case: Case, healed: int, bound: int) -> Iterable[Violation]:
-    """The run waited for every client, and some made no progress."""
+    """Report a ``settled`` event which says that some clients made no progress although the run waited for them."""
     for event in case.faults:
         if event.fault == -1 and event.kind == "settled" and event.evidence.get("every_client_progressed") is False:
             sentence = f"not every client got an answer within {bound / 1e9:g} s of the heal"
@@ -248,7 +248,7 @@ def _reported_no_progress(case: Case, healed: int, bound: int) -> Iterable[Viola
 
 
 def _left_broken(case: Case, healed: int) -> set[str]:
-    """Agents that a fault still isolated after the heal. Of a single cut link, either end may lag."""
+    """Agents that a fault still isolated after the heal. If a single link stayed cut, both its ends are included."""
     peers = {index: str(fault.params.get("peer", "")) for index, fault in enumerate(case.plan.faults)}
     left: set[str] = set()
     for row in case.faults:
@@ -277,8 +277,8 @@ def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[s
 
 
 def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
-    """Logs that keep growing although snapshots allow compaction. It allows for snapshots that are not durable yet, and for
-    what separate acceptors keep for lagging learners."""
+    """Logs that keep growing although snapshots allow compaction. The check leaves slack for snapshots that are not durable
+    yet, and for slots that acceptors in separate processes keep for lagging learners."""
     limits, roster = case.plan.limits, case.roster
     if not limits.snapshot_every or not case.positions_before_cut:
         return
@@ -305,7 +305,7 @@ def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
 def _next_snapshot(case: Case, floor: int) -> int:
     """The latest slot at which a process that keeps all values above ``floor`` takes its next snapshot.
 
-    A large state waits until the log has outgrown it (here: twice, to allow for sessions), and then for the process's turn.
+    With a large state, it waits until the log exceeds the state (doubled here, for sessions). Learners also take turns.
     """
     covered = grown = 0
     covered_slot = floor + case.plan.limits.keep_slots

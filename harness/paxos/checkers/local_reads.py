@@ -1,11 +1,11 @@
 """Local reads: they may be stale, but return a state that existed, and never an older one than the client saw before.
 
 One learner answers a local read from its own state, and says up to which slot it had applied. So the answer can be checked
-exactly: it is the value that the agreed log gives after that slot, and for each client these slots never get lower. The age
+exactly: it is the value that the agreed log gives after that slot, and for each client these slots never decrease. The age
 of an answer is not checked, since the system promises nothing about it.
 
 Rules
-* local-reads/value-differs: the value is the one that the log gives after the slot that the answer names.
+* local-reads/value-differs: the value is the one that the log gives at the slot number in the reply.
 * local-reads/version-sank: no client reads an older state than it has seen before.
 
 Source: The Part-Time Parliament, section 3.3.4 (learning the law).
@@ -49,7 +49,7 @@ def _version_regressions(reads: Iterable[Call]) -> Iterable[Violation]:
 
 
 def _differing(case: Case, reads: list[Call]) -> Iterable[Violation]:
-    """Wrong answers, in the order of the slots that they name."""
+    """Wrong answers, ordered by the slot number in the reply."""
     for call in sorted(reads, key=lambda call: call.seen):
         expected = case.replay.local[call.index]
         if call.result != expected and call.index not in case.excused:

@@ -1,11 +1,10 @@
-"""Wrong answers that corrupted memory explains: the fault ``rot`` changed an entry, and a client asked before that was
-noticed.
+"""Finds wrong answers caused by the fault ``rot``, which corrupts an entry in a node's memory that a client may then read.
 
-Such an answer is wrong, but the protocol is not. It is excused only if all of this holds:
+Such an answer is not a protocol bug. It is excused only if all of this holds:
 
 * it came from the damaged agent, after the damage;
-* the agreed log, replayed with exactly this entry changed after exactly that slot, gives this very answer;
-* the log without the damage does not.
+* the agreed log, replayed with the same damage applied after the same slot, gives exactly this answer;
+* replaying the log without the damage gives a different answer.
 
 Any other wrong answer remains a violation. That the damage is noticed in time is checked by ``oracles/checksums.py``.
 """
@@ -42,7 +41,7 @@ def misled(case: Case) -> frozenset[int]:
 
 
 def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any]) -> Iterator[int]:
-    """The log is replayed with and without the damage, side by side."""
+    """Replay the log with and without the damage, and yield the calls whose answers match only the damaged replay."""
     right, wrong = KeyValueModel(), KeyValueModel()
     damaged, explained, sound = False, set[int](), set[int]()
     damaged_values: dict[str, list[Any]] = {}
@@ -90,7 +89,7 @@ def _fits(call: Call, outcome: Outcome) -> bool:
 
 
 def _is_cached_answer(call: Call, entry: dict[str, Any]) -> bool:
-    """A retry was answered with the damaged result in its session."""
+    """Whether the call is a retry that was answered with the damaged result cached in its session."""
     if (call.process, call.seq) != (entry["client"], entry["seq"]):
         return False
     answer = entry["answer"]

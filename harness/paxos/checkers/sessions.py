@@ -1,12 +1,12 @@
 """Sessions: a command is refused as expired only if its session has been evicted, and is not executed afterwards.
 
-There are at most ``limits.max_sessions`` sessions. The least recently used one, in log order, is evicted. So counting the
-sessions that were used since a client's last command shows whether its own must still be there, or must be gone, without
-asking any agent. Where a skipped command may or may not count as a use, the check assumes whichever excuses the system. A
-command belongs to the session that its client used last, or to the only one that it opened.
+There are at most ``limits.max_sessions`` sessions. The least recently used one, in log order, is evicted. So the number of
+other sessions used since a client's last command shows whether that client's session must still exist or must have been
+evicted, from the log alone. Where it is unclear whether a skipped command counts as a use, the check decides in the system's
+favour. A command is attributed to the session that its client used last, or to the only one that the client opened.
 
 Rules
-* sessions/opened-twice: a request for a session opens only one.
+* sessions/opened-twice: a request to open a session creates only one, even if it is retried.
 * sessions/expired-early: a command is not refused while its session should still exist.
 * sessions/outlived: a command is not executed after its session should have been evicted.
 
@@ -34,14 +34,14 @@ class _Uses:
         """Client -> position of its last command that was executed."""
 
     def must_exist(self, client: int) -> bool:
-        """Whether its session is certainly there: too few other sessions were used since its last command was executed."""
+        """Whether the client's session must exist: fewer than ``most`` others were used since its last executed command."""
         since = self.executed.get(client)
         if since is None:
             return False
         return sum(number > since for other, number in self.used.items() if other != client) < self.most
 
     def is_gone(self, client: int) -> bool:
-        """Whether its session is certainly gone: as many others as may exist were used since its last command."""
+        """Whether the client's session must have been evicted: at least ``most`` others were used since its last command."""
         since = self.used.get(client)
         if since is None or len(self.executed) <= self.most:
             return False

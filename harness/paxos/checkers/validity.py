@@ -1,11 +1,11 @@
 """Validity: only commands that clients requested are chosen, unaltered, and not before they were requested.
 
-No-ops are allowed, and batches up to the size that the plan names. This needs the whole history, since a command that
-nobody asked for looks like one whose row was lost.
+No-ops are allowed, and so are batches up to the plan's size limit. The check needs the whole history, since a command that
+nobody asked for looks like one whose invocation is missing from the history.
 
 Rules
-* validity/not-requested, validity/altered, validity/too-early: a client asked for a chosen command, with the same
-  content, and before it was chosen (Paxos Made Simple 2.1).
+* validity/not-requested, validity/altered, validity/too-early: every chosen command was requested by a client, with the same
+  content, before it was chosen (Paxos Made Simple 2.1).
 * validity/batch-too-long: a slot holds at most ``limits.batch_commands`` commands.
 """
 
@@ -60,7 +60,7 @@ def asks_for(call: Call, command: Command) -> bool:
 
 
 def _as_asked(guard: Any) -> Any:
-    """Clients leave the epoch of a guard open, and bind it later."""
+    """Return the guard as the history has it: epoch tests have no operand, because the client fills in the epoch later."""
     return [[test, key, None if test == "epoch" else operand] for test, key, operand in guard]
 
 

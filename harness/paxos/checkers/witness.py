@@ -1,9 +1,9 @@
-"""Witness: the agreed log proves that the history is linearizable, if clients got the answers that it gives.
+"""Witness: the agreed log proves that the history is linearizable, if replaying it gives the answers that clients got.
 
 Replaying the log on the model must give every client its answer, and the log's order must respect real time: an operation
 that ended before another began comes before it. This takes linear time. A pass proves linearizability. A failure means that
 the log is not a legal order; ``linearizable``, which sees only the history, says whether clients could notice. If leaders
-may answer reads from their state, the log says nothing of reads, and only that check covers them.
+may answer reads from their state, reads need not be in the log, and only ``linearizable`` checks them.
 
 Rules
 * witness/answer-without-slot: every operation that got a reply is in the agreed log.
@@ -35,7 +35,7 @@ def check(case: Case) -> CheckResult:
 
 
 def _missing(case: Case) -> list[Violation]:
-    """Answers to operations that no slot executed, and failures that took effect. ``durability`` checks acknowledged writes."""
+    """Find ``ok`` operations that no slot executed (except writes: see ``durability``), and failed ones that were executed."""
     found: list[Violation] = []
     execution_of = case.execution_of
     for call in case.calls:
@@ -76,7 +76,7 @@ def _replay(case: Case) -> list[Violation]:
 
 
 def _needs_no_slot(case: Case, call: Call) -> bool:
-    """A read that the leader may have answered from its state, even if a copy was also chosen."""
+    """Whether the call is a read that the leader may have answered from its state, even if a retry of it is in the log."""
     return call.f == "read" and case.plan.cluster.reads != "log"
 
 

@@ -1,4 +1,4 @@
-"""Requests that every leader must refuse. They are sent alongside the load, and appear in no history."""
+"""Malformed requests that every leader must refuse. They are sent alongside the load, and appear in no history."""
 
 from typing import Any
 

@@ -1,13 +1,13 @@
-"""Open-loop load without I/O: operations start by the clock, not when the last one ended.
+"""An open-loop load generator that does no I/O itself. Operations start on a schedule, not when the previous one ends.
 
 Rules
-* Each operation has the time at which the schedule wanted it (``intended_ns``: latency counts from there) and the time just
-  before its first send (``time_ns``: checking counts from there).
-* A logical client has one operation in flight. If none is idle the operation waits; the backlog is bounded, what does not
-  fit is shed and counted, never silently dropped.
+* Each operation records its scheduled start (``intended_ns``, used for latency) and the time just before its first send
+  (``time_ns``, used by the checkers).
+* A logical client has one operation in flight. If no client is idle, a new operation waits in a bounded backlog. Operations
+  that do not fit are dropped, and counted in ``shed``.
 * The invocation is recorded before its first message leaves.
-* A client whose operation ended in ``info`` continues under a new client id: the old one may still take effect.
-* ``rate`` 0 is a closed loop: every client asks again at once (for benchmarks).
+* A client whose operation ended in ``info`` continues under a new client id, because that operation may still take effect.
+* ``rate`` 0 is a closed loop: every client starts its next operation at once (for benchmarks).
 """
 
 import heapq

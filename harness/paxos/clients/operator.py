@@ -1,4 +1,4 @@
-"""The operators of a run, one for each membership fault. They are ordinary clients, whose messages cross the same network."""
+"""Operators are ordinary clients that request membership changes over the same network. Each membership fault has one."""
 
 from collections.abc import Sequence
 
@@ -9,7 +9,7 @@ from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Change
 from paxos_impl.operator import ChangeRequest, Operator
 
 FIRST_OPERATOR = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | 1 << (CLIENT_SERIAL_BITS - 1)
-"""The client id of fault 0's operator. Operators share the address of the first client process."""
+"""The operator of fault n has this client id plus n. Operators share the address of the first client process."""
 
 
 class Operators:

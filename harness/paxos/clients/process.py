@@ -1,10 +1,11 @@
 """A client process, which runs some of the plan's logical clients behind one address.
 
-Commands are ``[word, number]``: ``start``; ``mark`` (count progress from here); ``read_back`` (the first process reads
-every key); ``stop`` (start no new operations); ``finish`` (abandon operations in flight, and exit). The first process also
-runs the operators: ``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``.
+The harness sends commands as ``[name, serial number]``. The names are: ``start``; ``mark`` (count progress from here);
+``read_back`` (the first process reads every key); ``stop`` (start no new operations); ``finish`` (abandon operations in flight,
+and exit). The first process also runs the operators (clients that request membership changes), whose commands are
+``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``.
 
-It reports ``["progress", {...}]`` ten times a second, and ``["operator", fault, outcome]`` after a command to an operator.
+A process sends ``["progress", {...}]`` ten times a second, and ``["operator", fault, outcome]`` after a command to an operator.
 """
 
 import gc
@@ -114,8 +115,8 @@ class ClientProcess:
             self.operators.outbox.clear()
 
     def progress(self) -> dict[str, Any]:
-        """Return the counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` since the mark, and as ``command``
-        the number of the last command."""
+        """Return the operation counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` (clients with a success
+        since the ``mark`` command), and ``order`` (the serial number of the last command)."""
         return {
             "order": self.last_command,
             **self.counts,
@@ -152,7 +153,6 @@ class ClientProcess:
 
 
 def run_client(plan: Plan, directory: Path, queue: SeqQueue, address: int, processes: int) -> int:
-    """The main function of a client process; returns the exit code."""
     gc.set_threshold(50_000, 20, 50)
     try:
         return ClientProcess(plan, directory, Mailbox(queue, address, 1), processes).run()

@@ -1,8 +1,8 @@
-"""Chooses the strategy that can reach a planted bug.
+"""Chooses a strategy (a generator of fault plans) whose plans can trigger a given planted bug.
 
-Many rules matter only with a feature or fault that few portfolio plans have, such as leases, membership changes or a lost
-disk. A bug in such a rule gets most of its plans from that feature's strategy. The feature is inferred from the methods
-that the bug overrides and the names that it uses, so this also works for a user's bugs.
+Much of the protocol runs only with a feature or fault that few plans of the default strategy (the *portfolio*) have, such as
+leases, membership changes or a lost disk. A bug in such code gets most of its plans from that feature's strategy. The feature
+is inferred from the methods that the bug overrides and the names that it uses, so this also works for a user's bugs.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,7 +23,7 @@ MODULES = {
     "epochs": ("epochs",),
     "multi_ops": ("multi_op",),
 }
-"""Strategy -> modules of ``paxos_impl`` whose methods need it."""
+"""For each strategy, the modules of ``paxos_impl`` whose bugs need that strategy."""
 METHODS = {
     "members": (
         "check_next_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_missing_values", "has_pre_votes",
@@ -50,7 +50,7 @@ METHODS = {
     "malformed": ("problem_with",),
     PORTFOLIO: ("has_promises", "is_quorum", "is_chosen"),
 }  # fmt: skip
-"""Strategy -> methods that need it, in any module."""
+"""For each strategy, the methods (in any module) whose bugs need that strategy."""
 USED = {
     "heavy": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
     "second_try": ("voted", "earlier_pages", "told_before"),
@@ -59,7 +59,7 @@ USED = {
     "epochs": ("is_outdated", "epoch"),
     "forgetful": ("forgot", "votes_from"),
 }
-"""Strategy -> names that need it when a bug uses them. Consulted last."""
+"""For each strategy, identifiers whose use in a bug's code suggests that strategy. This hint is consulted last."""
 FAMILIES = {
     "checksums": "checksums",
     "epochs": "epochs",
@@ -67,7 +67,7 @@ FAMILIES = {
     "member_changes": "members",
     "multi_op": "multi_ops",
 }
-"""File of planted bugs -> strategy, for bugs whose methods give no hint."""
+"""The strategy for each file of planted bugs. It is used for bugs whose methods give no hint."""
 
 
 def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str:
@@ -82,7 +82,7 @@ def _needs(mutant: Mutant) -> Iterator[list[str]]:
     """Candidate strategies from each kind of hint, the most reliable first."""
     for place, class_ in mutant.classes:
         for name in vars(class_):
-            method = getattr(getattr(CORRECT, place), name, None)  # for a released name, this is the current method
+            method = getattr(getattr(CORRECT, place), name, None)  # an old alias resolves to the current method
             if isfunction(method):
                 module = method.__module__.rpartition(".")[2]
                 yield [strategy for strategy, methods in METHODS.items() if method.__name__ in methods]

@@ -1,7 +1,7 @@
 """Runs the kill matrix: for each planted bug and strategy, how many schedules (simulated runs) it takes to detect the bug.
 
-* Each bug and strategy has several trials (``trial.py``) with disjoint seeds.
-* Harmless changes (equivalent mutants) must survive.
+* Each pair of a bug and a strategy has several trials (``trial.py``) with disjoint seeds.
+* Harmless changes (equivalent mutants) must survive, that is, go undetected. Detecting a bug is called a *kill*.
 * Trials run in rounds: first every trial runs a few schedules, then the survivors run up to ten times as many, and so on up to
   the budget. Easy bugs therefore never wait for hard ones. The result is the same as without rounds.
 """
@@ -24,7 +24,7 @@ from paxos_impl.mutants.registry import MutantError, all_mutants, find
 
 PORTFOLIO_TRIALS = 20
 OTHER_TRIALS = 5
-"""The default numbers of trials per bug: for the default strategy, and for any other."""
+"""The default number of trials per bug: ``PORTFOLIO_TRIALS`` for the default strategy, ``OTHER_TRIALS`` for any other."""
 BUDGET = 5000
 """The default maximum number of schedules in a trial."""
 FIRST_ROUND = 20
@@ -81,7 +81,7 @@ def run_matrix(
     on_round: OnRound | None = None,
     make_executor: Callable[[int], Executor] | None = None,
 ) -> MatrixResult:
-    """Run all trials that ``state`` does not contain yet, and summarise.
+    """Run all trials that the file ``state`` does not contain yet, and summarise the results.
 
     ``ids`` are ids of the registry, ``A+B`` for a pair, or ``FILE.py:ID`` for your own bug. ``bases`` is the number of trials
     for each bug and strategy. Raises UserError if an id is unknown.
@@ -97,7 +97,7 @@ def run_matrix(
 
 
 def round_levels(budget: int) -> list[int]:
-    """The cumulative schedules per trial after each round. The last is the budget, and at least three times the one before."""
+    """The cumulative schedules per trial after each round. The last level is the budget, at least 3 times the previous one."""
     levels = []
     level = FIRST_ROUND
     while 3 * level <= budget:

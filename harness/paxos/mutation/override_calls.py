@@ -1,7 +1,7 @@
 """Counts the calls of a planted bug's code, to distinguish a bug that survived from one that was never reached.
 
-Each overridden function or property is wrapped while a trial runs. Calls are not counted while the simulator rehearses a
-restart (``trial_restarts.py``), because that is not part of the run.
+Each overridden function or property is wrapped while a trial runs. Calls are not counted while the simulator tries a restart on
+a copy of a disk (``trial_restarts.py``), because that restart is not part of the run.
 """
 
 import contextlib
@@ -102,7 +102,7 @@ def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
 
 
 def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
-    """The correct methods to compare with. There are none unless only one class is planted, since two could interact."""
+    """The correct methods to compare with. Empty if more than one class is planted, because the bugs could interact."""
     classes = [each for one in mutants for each in one.classes]
     found = [pure_rule(class_, getattr(CORRECT, place)) for place, class_ in classes] if len(classes) == 1 else []
     return dict(one for one in found if one is not None)
@@ -114,7 +114,7 @@ def _set_attribute(class_: type, name: str, value: Any) -> None:
 
 
 def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
-    """Map the name of each overridden method to (class, attribute, value). ``__init__`` counts only if it is alone."""
+    """Map the name of each overridden method to (class, attribute, value). ``__init__`` counts only if nothing else does."""
     found: dict[tuple[type, str], Any] = {}
     for one in mutants:
         for place, class_ in one.classes:
@@ -147,7 +147,6 @@ def _counted(found: Any, wrap: Callable[[Any], Any]) -> Any:
 
 
 def total(many: Iterable[tuple[MethodCalls, ...]]) -> tuple[MethodCalls, ...]:
-    """The sum over several trials."""
     by_method: dict[str, list[MethodCalls]] = {}
     for one in (one for calls in many for one in calls):
         by_method.setdefault(one.method, []).append(one)
@@ -166,7 +165,7 @@ def _sum(method: str, each: Sequence[MethodCalls]) -> MethodCalls:
 
 
 def sentence(calls: Sequence[MethodCalls]) -> str:
-    """Describes the calls of a surviving bug; empty if nothing was counted."""
+    """Describe how often the methods of an undetected bug were called; empty if nothing was counted."""
     if not calls:
         return ""
     parts = [f"{one.method} was called in {one.schedules} of them ({_times(one)})" for one in calls if one.calls]

@@ -1,7 +1,7 @@
-"""Finds rule methods without side effects, which can be called again to see whether a planted bug changed the answer.
+"""Finds protocol methods without side effects. These can be called again to see whether a planted bug changed their result.
 
-Purity is decided conservatively from the source: a method, and all that it calls, may only read, compare and return. The
-bug's override must be pure too, and must be its only method, or it could change what the rule reads.
+Purity is decided conservatively from the source: a method, and all that it calls, may only read, compare and return. The bug's
+override must be pure too, and must be the bug's only method, or the bug could change the state that the correct method reads.
 """
 
 import ast
@@ -22,7 +22,7 @@ HARMLESS = (
 )  # fmt: skip
 BUILTINS = set("len max min sum any all sorted reversed abs range isinstance bool int set tuple".split())  # noqa: SIM905
 OF_MAPPINGS = {"get", "items", "keys", "values"}
-"""Read-only methods. A test checks that no protocol class has a method with one of these names."""
+"""Read-only methods of mappings. A test checks that no protocol class has a method with one of these names."""
 ANSWERS = {"bool", "int", "int | None"}
 _CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
 
@@ -41,7 +41,7 @@ def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None
 
 
 def _is_pure(found: Any, class_: type, base: type, above: tuple[Any, ...] = ()) -> bool:
-    """``self``'s methods are looked up in ``class_``, and ``super()``'s in ``base``."""
+    """Whether the method ``found`` is pure. Calls on ``self`` are looked up in ``class_``, calls on ``super()`` in ``base``."""
     if found in above:
         return True
     body = _body_of(found)
@@ -81,7 +81,7 @@ def _is_harmless_call(called: ast.expr, found: FunctionType, class_: type, base:
     if of_super or ast.unparse(called.value) == "self":
         method = inspect.getattr_static(base if of_super else class_, called.attr, None)
         return _is_pure(method, class_, base, (*above, found))
-    # A call into another part, such as `self.quorums.voters()` or `self.local.members().at(slot)`.
+    # A call into another component of the node, such as `self.quorums.voters()` or `self.local.members().at(slot)`.
     root, *path = ast.unparse(called.value).removesuffix("()").split(".")
     part = _CLASS_OF_FIELD.get(path[-1]) if root == "self" else None
     return part is not None and _is_pure(inspect.getattr_static(part, called.attr, None), part, part, (*above, found))

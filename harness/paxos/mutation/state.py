@@ -1,6 +1,6 @@
-"""Tracks the progress of the kill matrix's trials in a state file, and decides which of their seeds run next.
+"""Tracks mutation-testing trials (searches for one planted bug) in a state file, and decides which of their seeds run next.
 
-A trial's result is appended to the state file after each round, so an interrupted matrix resumes. A result is reused while the
+A trial's result is appended to the state file after each round, so an interrupted run can resume. A result is reused while the
 bug's source is unchanged, even if its file has moved. An unfinished trial starts over if the harness has changed.
 """
 
@@ -24,13 +24,13 @@ class Search:
         self.tasks = tuple(dict.fromkeys(tasks))
         self.ended: dict[Task, Trial] = {}
         self.reached: dict[Task, Trial] = {}
-        """Unfinished trials that have survived so far."""
+        """Unfinished trials that have not detected their bug so far."""
         self.schedules = 0
-        """Schedules run in this session."""
+        """The number of schedules (simulated runs) executed by this search, without those read from the state file."""
         self._state = state
         self._progress = progress
         self._whole: dict[Task, Task] = {}
-        """Running part -> its whole task."""
+        """Maps each running part to the task that it belongs to."""
         recorded = {_key(trial): trial for trial in read_trials(state)} if state is not None else {}
         hashes = {task.mutant: hash_of(find(task.mutant)) if task.mutant else "" for task in self.tasks}
         for task in self.tasks:

@@ -1,4 +1,5 @@
-"""The result of a kill matrix: a row for each bug and strategy, the survivors, and kills that should not have happened."""
+"""The result of mutation testing: a row for each planted bug and strategy, the undetected bugs, and the false alarms. A
+*schedule* is one simulated run. A *trial* runs schedules until one *kills* (detects) the bug, or its budget is used up."""
 
 import math
 from collections import Counter, defaultdict
@@ -19,7 +20,7 @@ class MatrixRow(msgspec.Struct, frozen=True, omit_defaults=True):
     trials: int
     killed: int
     schedules_mean: float
-    """All schedules divided by kills: an estimate of the mean that includes surviving trials."""
+    """Total schedules divided by kills: an estimate of the mean schedules per kill that also counts trials without a kill."""
     schedules_median: float | None
     """This and the following quantiles are None if the trial at that rank did not find the bug."""
     schedules_p95: float | None
@@ -31,7 +32,7 @@ class MatrixRow(msgspec.Struct, frozen=True, omit_defaults=True):
     """The number of kills that are visible in the client history alone."""
     most_schedules: int
     calls: tuple[MethodCalls, ...] = ()
-    """The calls of the bug's methods in the trials that it survived."""
+    """Call counts of the bug's methods, summed over the trials that did not detect it."""
     unfinished: int = 0
     """Trials that have neither found the bug nor reached their budget."""
     codes: tuple[str, ...] = ()
@@ -54,7 +55,7 @@ class MatrixResult(msgspec.Struct, frozen=True):
     unfinished: tuple[str, ...] = ()
     """One line for each trial that an interrupt left between two rounds."""
     unsteady: tuple[str, ...] = ()
-    """One line for each trial that does not count because its bug is not deterministic."""
+    """One line for each trial that does not count because its planted bug behaved differently in two runs of one plan."""
 
     @property
     def exit_code(self) -> int:
@@ -122,7 +123,6 @@ def _row(name: str, strategy: str, trials: list[Trial], unfinished: int) -> Matr
 
 
 def versions(trials: Iterable[Trial]) -> tuple[str, ...]:
-    """The distinct code hashes of these trials."""
     return tuple(sorted({trial.code for trial in trials if trial.mutant}))
 
 

@@ -1,7 +1,7 @@
 """Runs one trial: a strategy's plans against one planted bug, until a plan breaks a rule.
 
-* A failing plan is a *kill* only if it passes on the unmodified code. Otherwise the unmodified code has a bug, which is
-  reported with its seed, and the trial continues.
+* A failing plan counts as a *kill* (a detection of the bug) only if it passes on the unmodified code. Otherwise the unmodified
+  code has a bug, which is reported with its seed, and the trial continues.
 * A second run of the plan must also break the same rule after the same number of events. Otherwise the planted bug is not
   deterministic, and the trial ends without a kill.
 * A run that hangs is a kill by the rule ``harness/hang``.
@@ -35,7 +35,7 @@ SEEDS_APART = 1_000_000
 
 
 class Trial(msgspec.Struct, frozen=True):
-    """The result of one search. ``base`` numbers the trial, and its seeds start at ``base * SEEDS_APART``."""
+    """The result of one trial. ``base`` numbers the trial, and its seeds start at ``base * SEEDS_APART``."""
 
     mutant: str
     source_hash: str
@@ -57,7 +57,7 @@ class Trial(msgspec.Struct, frozen=True):
     clean_violations: tuple[tuple[int, str], ...] = ()
     """(seed, rule) of plans that the unmodified code did not pass."""
     code: str = ""
-    """The shortened ``code_hash`` of the harness; empty if unknown."""
+    """The shortened hash of the harness's source code; empty if unknown."""
     calls: tuple[MethodCalls, ...] = ()
     """The calls of the methods that the bug overrides, if they were counted."""
     unsteady: str = ""
@@ -85,12 +85,12 @@ class Task(msgspec.Struct, frozen=True):
 
 
 def plan_for(strategy: str, seed: int, mutants: Sequence[Mutant]) -> Plan:
-    """This seed's plan in a trial of these bugs, with the features that they need."""
+    """Generate the plan for ``seed``, with the features that these planted bugs need."""
     return plan_of(strategy_for(strategy, mutants, seed), seed, common_deployments(mutants))
 
 
 def plan_of(strategy: str, seed: int, deployments: tuple[str, ...]) -> Plan:
-    """This seed's plan. A mutant that exists in only one deployment fixes that deployment."""
+    """Generate the plan for ``seed``. If ``deployments`` has only one entry, the plan uses that deployment."""
     deployment: Any = deployments[0] if len(deployments) == 1 else None
     return generate(strategy, seed, Frame(deployment=deployment))
 
@@ -115,7 +115,7 @@ def run_trial(task: Task) -> Trial:
             trial = replace(trial, calls=counter.result())
             if mutants and (difference := _second_run(plan, parts, found, steps)):
                 return replace(trial, unsteady=difference)
-            # A run that hangs or raises would do so in the client view too.
+            # Skip ``client_view`` for a run that hangs or raises: its rerun would do the same.
             if mutants and not found.rule.startswith("harness/"):
                 trial = replace(trial, client_rule=client_view(plan, parts))
             return replace(trial, killed=True, rule=found.rule, sentence=found.sentence, seed=seed, drawn=plan.strategy)
@@ -148,7 +148,7 @@ def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
 
 
 def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> tuple[Violation | None, int]:
-    """The plan's first violation, and the events until then. ``as_recorded`` omits the simulator's own checks."""
+    """The plan's first violation, and the events until then. ``as_recorded`` omits the simulator-only checks."""
     from harness.paxos.backends.simulated.simulation import Simulation
 
     world = None
@@ -191,7 +191,7 @@ def client_view(plan: Plan, parts: Parts) -> str:
 
 
 def is_equivalent(mutants: Sequence[Mutant]) -> bool:
-    """A single harmless change must survive. A pair is meant to be killed."""
+    """Whether this is a single harmless change, which must go undetected. A pair of such changes is a real bug."""
     return len(mutants) == 1 and bool(mutants[0].equivalent)
 
 

@@ -1,13 +1,12 @@
-"""Acceptor memory: after every restart, an acceptor still knows what it has sent to others.
+"""Acceptor memory: after every restart, an acceptor still remembers the promises and votes that it has sent.
 
 Rules (Part-Time Parliament 2.3; Paxos Made Live 4.1)
 * promise/forgotten: each promise that was sent survives restarts, and so does the promise that a vote implies (Paxos Made
   Simple 2.2, 2.5).
-* promise/incomplete: a promise reports, for every slot it covers, the vote below its ballot with the ballot in which it was
-  cast, or that the slot is chosen (PMS 2.2, phase 1b). So does each of its pages. Votes reported at an earlier ballot may
-  be omitted if no vote was cast since.
-* vote/forgotten: each vote that was sent survives restarts, unless a later vote in its slot replaces it (PTP 2.3,
-  prevVote).
+* promise/incomplete: for every slot that a promise covers, it reports either the acceptor's latest vote in a lower ballot, with
+  that ballot, or that the slot is chosen (PMS 2.2, phase 1b). If a promise is split into pages, this holds for each page. Votes
+  reported in an earlier promise may be omitted if no vote was cast since.
+* vote/forgotten: each vote that was sent survives restarts, unless a later vote in its slot replaces it (PTP 2.3, prevVote).
 * snapshot/forgotten: a snapshot that was reported as durable is there after a restart (Paxos Made Live 5.5).
 
 Assumptions about the events
@@ -32,8 +31,8 @@ class AcceptorMemory:
         self.floor = votes.floor
         self.latest = votes.latest
         self.pages: dict[int, tuple[Ballot, int, dict[int, Ballot | None]]] = {}
-        """Acceptor -> (ballot of its latest promise, first slot covered since its start, slot -> reported ballot or None if
-        chosen). The pages are merged, because an acceptor that is asked twice repeats only some."""
+        """For each acceptor: (ballot of its latest promise, lowest slot covered since its last restart, reported vote ballots
+        by slot, with None for chosen). Pages are merged, because a repeated Prepare is answered with only some of them."""
         self.promises: dict[int, Ballot] = {}
         self.votes: dict[int, dict[Ballot, list[int]]] = {}
         """Acceptor -> ballot -> the slots of the votes that it sent, with repetitions."""
@@ -112,14 +111,14 @@ class AcceptorMemory:
     def on_memory_lost(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """The agent's snapshots are lost too, which is harmless: it fetches one before it reports any state."""
+        """An agent that lost its disk lost its snapshots too. That is harmless: it fetches one before it reports any state."""
         self.snapshots.pop(agent, None)
 
     def on_recovered(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
     ) -> None:
         if agent in self.pages:
-            # A compaction may be undone. The slots that it hid must be reported only if they are requested again.
+            # A restart may undo a compaction. The slots that reappear need to be reported only if they are requested again.
             promised, _, reported = self.pages[agent]
             self.pages[agent] = (promised, END, reported)
         sent = self.promises.get(agent, NO_BALLOT)

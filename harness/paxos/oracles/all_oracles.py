@@ -1,13 +1,12 @@
-"""The protocol rules that are checked step by step: during a simulated run, or afterwards in a record merged by time.
+"""The protocol rules that are checked step by step: during a simulated run, or afterwards on all nodes' traces, merged by time.
 
 ``docs/reference/rules.md`` lists the rules by file, and ``OnlineOracles`` shows when each check is enabled.
 
 Assumptions about the events
-* An event is seen before any message that follows from it is received. That needs one clock, and links slower than its
-  tick.
-* ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced, a power cut may lose it, so a vote
-  or promise that is missing after a restart is no violation by itself. ``recovered`` reports the acceptor's state after the
-  restart. That may be *more* than was seen, if it was killed between the append and the event.
+* An event is seen before any message that it caused is received. That needs one clock, finer than the network latency.
+* ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced, a power cut may lose it, so a vote or
+  promise that is missing after a restart is no violation by itself. ``recovered`` reports the acceptor's state after the
+  restart. That state may hold *more* than the events showed, if the node was killed between an append and its event.
 * ``told_X`` means that an agent sent message X, and ``heard_X`` that it received one. Only the simulator and lockstep
   report these.
 
@@ -77,12 +76,12 @@ class OnlineOracles:
         epochs: bool = False,
         malformed: bool = False,
     ) -> None:
-        """``voters``: the acceptors; ``spares``: agents that may become voters; ``names``: for messages. ``learners``
-        enables the rules that need the exact order of steps. ``reads``: as in ``plan.cluster``. ``decree_slots``: after how
-        many slots a decree is in force (default: ``window``). ``checksums``: (every, window). ``changes_members``,
-        ``epochs`` and ``malformed`` enable those checks. The rest is passed on: ``first`` to ``Decisions``, ``window`` to
-        ``OpenSlots`` (0: not checked), ``retransmit_ns`` and ``blocked_ns`` to ``Retransmissions``, ``lag_slots`` to
-        ``Elections``, and ``lease_ns`` to ``Leases``."""
+        """``voters``: the acceptors; ``spares``: agents that may become voters; ``names``: agent names for violation messages.
+        ``learners`` enables the rules that need the exact order of steps. ``reads``: as in ``plan.cluster``. ``decree_slots``:
+        after how many slots a membership change takes effect (default: ``window``). ``checksums``: the plan's limits
+        (``checksum_every``, ``window``). ``changes_members``, ``epochs`` and ``malformed`` enable those checks. The rest is
+        passed on: ``first`` to ``Decisions``, ``window`` to ``OpenSlots`` (0: not checked), ``retransmit_ns`` and
+        ``blocked_ns`` to ``Retransmissions``, ``lag_slots`` to ``Elections``, and ``lease_ns`` to ``Leases``."""
         self._sink = sink = Sink(names)
         self.violations = sink.violations
         self.electorate = Electorate(voters, quorum, decree_slots or window)
@@ -90,7 +89,7 @@ class OnlineOracles:
         """All agents that may ever vote."""
         self.handlers: dict[str, tuple[Handler, ...]] = {}
         self.wanted: set[str] = set()
-        """Frequent kinds of event, which are reported only while a check needs them."""
+        """High-volume kinds of event, which are reported only while a check needs them."""
         self._add_core(quorum, first or {})
         elections = None
         if learners:
@@ -191,7 +190,7 @@ class OnlineOracles:
             self.handlers[kind] = (*self.handlers.get(kind, ()), handler)
 
     def positions(self) -> dict[int, tuple[int, int]]:
-        """Agent -> (incarnation, slot its state covers)."""
+        """For each agent, its incarnation and the last slot that its state includes."""
         progress_of = self._decisions.progress_of.items()
         return {agent: (one.incarnation, one.slot) for agent, one in progress_of if one.incarnation >= 0}
 

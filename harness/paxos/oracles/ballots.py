@@ -6,12 +6,12 @@ Rules
   was never sent, because its round was not durable yet.)
 * ballot/not-led, ballot/below-phase-1: a proposal needs a finished phase 1 of its ballot that covers its slot (Paxos Made
   Simple 3).
-* ballot/forgotten: a proposer that restarts remembers a round at least as high as that of its highest ballot that others
-  know (PTP 2.3, lastTried).
+* ballot/forgotten: after a restart, a proposer remembers a round at least as high as any of its ballots that other nodes have
+  seen (PTP 2.3, lastTried).
 
 Assumptions about the events
-* Others know a ballot when one of them has promised it or voted in it (``Promises`` reports that), or when its node leads.
-* ``prepare`` has the first slot that phase 1 covers.
+* A ballot counts as seen once another node has promised it or voted in it (``Promises`` reports that), or its owner leads it.
+* The ``prepare`` event carries the first slot that phase 1 covers.
 
 Whether phase 1 was finished correctly is checked by ``Promises``.
 """
@@ -28,7 +28,7 @@ class Ballots:
         self.sink = sink
         self.seen_by_others: set[Ballot] = set()
         self.highest_seen: dict[int, int] = {}
-        """Node -> the highest round of its ballots that others have seen."""
+        """For each node, the highest round among its ballots that other nodes have seen."""
         self.used_by: dict[Ballot, tuple[int, int]] = {}
         self.first_slot: dict[Ballot, int] = {}
         self.led: dict[Ballot, tuple[int, int]] = {}

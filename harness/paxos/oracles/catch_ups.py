@@ -1,17 +1,18 @@
 """Catch-ups: a learner that is asked for a chosen value sends it, and one that gets no answer asks another peer.
 
 Rules
-* catch-up/unanswered: a learner that is asked twice for the values from a slot on, and has that slot's value, sends it, or
-  pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
+* catch-up/unanswered: a learner that has a slot's value and is asked repeatedly for the values from that slot on sends either
+  the value or pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
 * catch-up/one-peer: a learner that lacks a value or a page of a snapshot and gets no answer tries another peer, since the
   first may be down permanently.
 
 Assumptions about the events
 * Nothing is checked unless received (``heard_*``) and sent (``told_*``) messages are reported.
-* ``extra`` of ``heard_catch_up`` is (the requester, whether the agent can answer at once). It cannot if it was paused
+* ``extra`` of ``heard_catch_up`` is (the requester, whether the agent can answer at once). The agent cannot if it was paused
   recently or its disk is slow.
-* ``extra`` of ``told_catch_up`` is (the recipient, how often the peer that announces chosen slots has changed). That peer
-  is asked first. The order of peers starts over at each such change, and when the requester starts or stops leading.
+* ``extra`` of ``told_catch_up`` is (the recipient, how often the requester's *commit source* has changed). The commit source is
+  the peer that last announced chosen slots, and is asked first. The rotation through the peers restarts when it changes, and
+  when the requester starts or stops leading.
 * A slot that the agent has compacted is answered with a snapshot, and not checked.
 """
 
@@ -26,25 +27,25 @@ Request = tuple[int, int]
 """(requester, first slot)"""
 
 MOST_IN_A_ROW = 6
-"""The most consecutive requests to one peer for one slot. More than one is a margin for messages in flight."""
+"""This many requests in a row to one peer for one slot are a violation. Fewer are allowed, as replies may be in flight."""
 
 
 class CatchUps:
     """``Decisions`` handles each event first."""
 
     def __init__(self, sink: Sink, decisions: Decisions, learners: Sequence[int], election_timeout_ns: int) -> None:
-        """``election_timeout_ns``: an answer must leave within half of this; 0: not checked."""
+        """``election_timeout_ns``: an answer must be sent within half of this; 0: not checked."""
         self.sink = sink
         self.learners = learners
         self.decisions = decisions
         self.deadline_ns = election_timeout_ns // 2
         self.floor: dict[int, int] = {}
         self.open: dict[int, dict[Request, int]] = {}
-        """Agent -> unanswered request -> when it first arrived."""
+        """For each agent, its unanswered requests and when each one first arrived."""
         self.in_a_row: dict[int, tuple[tuple[int, int, int], int, int]] = {}
-        """Learner -> ((slot, peer, changes of the reporting peer), consecutive requests, time of the first)."""
+        """Learner -> ((slot, peer, changes of commit source), number of consecutive such requests, time of the first one)."""
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
-        """Learner -> (peer, page) -> requests since the last page arrived or anything else was requested."""
+        """For each learner, request counts by (peer, page). They are reset when a page arrives or it asks for values."""
         self.handlers = handlers_of(
             self, leader=self.on_new_role, step_down=self.on_new_role, installed=self.on_floor, cut=self.on_floor
         )
@@ -56,7 +57,7 @@ class CatchUps:
             self.on_floor(agent, inc, time_ns, None, int(extra.get("commit", 0)), None, None)
 
     def on_new_role(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """The order of peers starts over: a leader first asks the peer that compacted the slots."""
+        """Reset the count when the agent starts or stops leading: a leader first asks the peer that compacted the slots."""
         self.in_a_row.pop(agent, None)
 
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:

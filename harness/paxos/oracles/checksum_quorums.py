@@ -1,18 +1,19 @@
 """Checksum quorums: a learner relies on a snapshot only when a majority of the members has the same state.
 
 Rules (Paxos Made Live 6.2)
-* checksum/unconfirmed: where states are compared, a snapshot counts only when a majority has computed the same checksum
+* checksum/unconfirmed: if checksums are enabled, a learner uses a snapshot only when a majority has computed the same checksum
   after its slot. So damaged memory reaches neither a disk nor a peer.
 * checksum/not-heard: the snapshot's learner must also have received that checksum from a majority of the members.
-* checksum/still-doubts: a learner that has received its latest checksum from such a majority trusts its state again.
+* checksum/still-doubts: a learner that suspects its state is damaged trusts it again once a majority of the members has
+  confirmed its latest checksum.
 
 Assumptions about the events
 * ``checksum`` means that a checksum was computed, and ``snapshot`` that a snapshot is in use.
 * The last two rules need ``heard_checksum`` (a checksum was received). Its ``extra`` is (sender, checksum), and its
   ``value`` says whether the sender is still in the same incarnation.
-* A learner may lag behind a membership change. So a snapshot needs a majority of any membership that the learner may know,
-  and checksum/still-doubts needs a majority of each.
-* A node that has lost its memory takes unconfirmed snapshots until its next restart as a member.
+* A learner may lag behind a membership change. So a snapshot needs a majority of at least one membership that the learner may
+  consider current, and checksum/still-doubts needs a majority of all of them.
+* A node that has lost its disk takes unconfirmed snapshots until its next restart as a member.
 """
 
 from collections import defaultdict
@@ -27,16 +28,16 @@ from harness.paxos.oracles.oracle import Sink, handlers_of
 
 class _LearnerView(msgspec.Struct):
     own: dict[int, int] = {}
-    """Slot -> its checksum."""
+    """The learner's own checksum after each slot."""
     received: dict[tuple[int, int | None], int] = {}
-    """(slot, checksum) -> its senders (bits)."""
+    """For each (slot, checksum), a bitmask of the agents that sent it."""
     latest: int = 0
     """The highest slot with a checksum. The learner may have dropped the checksums of earlier slots."""
     agree: int = 0
-    """The senders (bits) of a matching checksum for ``latest``, since the learner computed its own."""
+    """A bitmask of the agents that have sent a matching checksum for ``latest`` since the learner computed its own."""
     doubts: bool = False
     confirmed: tuple[int, int] | None = None
-    """(time, slot) at which its doubt should have ended."""
+    """(time, slot) at which a majority confirmed the state, so that the learner should trust it again."""
     lost_memory: bool = False
 
 
@@ -46,14 +47,14 @@ class Comparisons:
         self.electorate = electorate
         self.learners = Term(0, sum(1 << one for one in learners), len(learners) // 2 + 1)
         self.views: defaultdict[tuple[int, int], _LearnerView] = defaultdict(_LearnerView)
-        """By agent and incarnation."""
+        """What each learner knows, keyed by (agent, incarnation)."""
         self.sees_messages = False
         self.handlers = handlers_of(
             self, state_trusted=self.on_doubt_over, state_damaged=self.on_doubt_over, installed=self.on_doubt_over
         )
 
     def _majorities(self, slot: int, agents: int) -> list[bool]:
-        """For each membership that a learner may know after that slot: whether ``agents`` (bits) are a majority of it."""
+        """For each membership that a learner at ``slot`` may be using: whether the bitmask ``agents`` is a majority of it."""
         oldest = self.electorate.at(slot + self.electorate.window)
         colocated = oldest.bits & self.learners.bits
         terms = [one for one in self.electorate.terms if one.first >= oldest.first] if colocated else [self.learners]
@@ -122,7 +123,7 @@ class ConfirmedSnapshots:
         self.matching: dict[tuple[int, int | None], set[int]] = {}
         """(slot, checksum) -> the learners that computed it."""
         self.excused: set[tuple[int, int]] = set()
-        """(agent, incarnation) of those that lost their memory."""
+        """(agent, incarnation) of the learners that lost their disks."""
         self.handlers = handlers_of(self)
 
     def on_memory_lost(

@@ -2,11 +2,10 @@
 
 Rules (Paxos Made Live 6.2)
 * checksum/unnoticed: a learner that has computed the checksum of a damaged state notices the difference and repairs it.
-* checksum/overdue: the next checksum is computed after ``checksum_every`` slots, and a few more if leaders change
-  meanwhile.
+* checksum/overdue: the next checksum is computed after ``checksum_every`` slots, or somewhat later if the leader changes.
 * checksum/false-alarm: no learner reports a damaged state unless a fault damaged it, and none reports differing states if
   no fault damaged any.
-* checksum/serves: a learner whose state is damaged, or in doubt, answers no client.
+* checksum/serves: a learner that knows or suspects that its state is damaged answers no client.
 * checksum/leads: such a learner neither leads nor tries to.
 
 Assumptions about the events
@@ -23,7 +22,7 @@ from harness.paxos.oracles.oracle import Sink, handlers_of
 PATIENCE_TIMEOUTS = 3
 """Election timeouts within which the learners of a healed cluster have exchanged their checksums."""
 TIMES_LATE = 3
-"""A checksum decree may be this many times later than usual when leaders change."""
+"""Leader changes may stretch the interval between two checksum commands by up to this factor."""
 
 
 class Checksums:
@@ -37,7 +36,7 @@ class Checksums:
         """Agent -> the slot after which its state was damaged."""
         self.any_damaged = False
         self.suspects: dict[int, int] = {}
-        """Agent -> since when it knows that its state is damaged or in doubt."""
+        """For each agent that knows or suspects that its state is damaged, the time at which it found out."""
         self.computed: dict[int, tuple[int, int]] = {}
         """Agent -> (slot, time) of its last checksum."""
         self.handlers = handlers_of(
@@ -112,7 +111,7 @@ class Checksums:
     def on_told_answer(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """``value``: the status."""
+        """``value`` is the status of the reply."""
         if self.suspects and agent in self.suspects and value == "ok":
             what = (
                 f"answers a client, though it has known for {(time_ns - self.suspects[agent]) / 1e9:.3f} s that its "

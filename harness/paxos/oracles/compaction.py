@@ -3,14 +3,14 @@
 Rules (Paxos Made Live 5.5)
 * promise/floor: the *floor* in a promise, up to which the leader treats all slots as chosen, never exceeds the acceptor's
   compacted log or snapshot. Otherwise the leader would wait for a value that no node has.
-* stable/held-up: a leader that has lost contact with a learner declares slots stable (safe to compact) once all other
-  learners have reported durable snapshots of them. Otherwise the logs of separate acceptors grow for as long as that
-  learner is away.
+* stable/held-up: a leader that has lost contact with a learner declares slots stable (safe to compact) once all other learners
+  have reported durable snapshots of them. Otherwise the logs of acceptors that run as separate processes grow for as long as
+  that learner is unreachable.
 
 Assumptions about the events
 * Nothing is checked without the events for sent floors (``told_floor``) and received snapshot reports (``heard_snapshot``,
   whose ``extra`` is the sender).
-* ``told_heartbeat`` is as in ``heartbeats.py``. A heartbeat that does not list the reachable agents resets all timers.
+* ``told_heartbeat`` lists the agents that the leader heard from recently. If that list is None, this check starts over.
 """
 
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ from harness.paxos.oracles.oracle import Sink, handlers_of, show
 from harness.record.rows import Ballot
 
 GONE_TIMEOUTS = 10
-"""A learner is gone this many election timeouts after the last heartbeat that lists it as heard."""
+"""A learner counts as unreachable once the leader has not listed it as heard from for this many election timeouts."""
 
 
 class _LeaderView(msgspec.Struct):
@@ -30,7 +30,7 @@ class _LeaderView(msgspec.Struct):
 
     ballot: Ballot
     heard_ns: dict[int, int]
-    """Learner -> when it was last heard."""
+    """When the leader last listed each learner as heard from."""
     durable: dict[int, int] = {}
     """Learner -> the slot of its snapshot."""
     due: tuple[int, int] = (0, 0)
@@ -70,7 +70,7 @@ class GoneLearners:
             view.due = time_ns + self.timeout_ns, self._covered_by_reachable(view, time_ns)
 
     def _covered_by_reachable(self, view: _LeaderView, time_ns: int) -> int:
-        """The slot that all reachable learners have snapshotted; 0 if none is gone, or none is heard now."""
+        """The slot that all reachable learners have snapshotted; 0 if all are reachable, or this heartbeat lists none."""
         reachable = [one for one, at_ns in view.heard_ns.items() if time_ns - at_ns <= GONE_TIMEOUTS * self.timeout_ns]
         if len(reachable) == len(self.learners) or time_ns not in view.heard_ns.values():
             return 0

@@ -1,10 +1,11 @@
-"""Confirmations: an acceptor answers a heartbeat only if it knows of no later leader. Reads and check-quorum rely on that.
+"""Confirmations: an acceptor confirms a leader (answers its heartbeat) only if it knows of no later leader. Reads and
+check-quorum rely on that.
 
 Rules
 * leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot
   (Ongaro's thesis 6.4).
-* leader/confirmed-by-new: a node that was readmitted after losing its disk does not confirm a leader that is still in
-  earlier slots, because it may have forgotten a promise there (Paxos Made Live 5.1).
+* leader/confirmed-by-new: a node that was readmitted after losing its disk confirms a leader only once that leader has reached
+  the node's first slot as a member. The node may have forgotten promises for earlier slots (Paxos Made Live 5.1).
 
 Assumptions about the events
 * Nothing is checked unless answers to heartbeats are reported (``told_confirmation``).
@@ -26,7 +27,7 @@ class Confirmations:
         self.commit: dict[tuple[Ballot, int], int] = {}
         """(ballot, heartbeat number) -> commit index."""
         self.votes_from: dict[int, int] = {}
-        """New member -> its first slot."""
+        """For each readmitted node, the first slot in which it votes again."""
         self.handlers = handlers_of(self)
 
     def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:

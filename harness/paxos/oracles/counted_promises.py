@@ -1,17 +1,16 @@
-"""Counted promises: a leader has received every promise that it counts, with all its pages.
+"""Counted promises: a leader has received every promise that it counts, with all its pages (long promises are split).
 
 Rule
-* promise/not-heard: for each acceptor that a leader counts, it has received the promise of exactly this ballot (Paxos Made
+* promise/not-heard: a leader has received a promise for exactly its ballot from each acceptor that it counts (Paxos Made
   Simple 2.2, phase 1b), in pages that cover every slot of its phase 1. Pages of an earlier ballot count if the acceptor
-  says that they still hold.
+  says that they are still valid.
 
-It is not enough that the acceptor did promise, which ``Promises`` checks: the leader needs the votes that the promise
-reports.
+It is not enough that the acceptor did promise, which ``Promises`` checks: the leader needs the votes that the promise reports.
 
 Assumptions about the events
 * Nothing is checked unless received promises are reported (``heard_promise``). A leader's promise to itself is not
   reported; ``DurablePromises`` checks that one.
-* ``prepare`` has the first slot of phase 1, ``leader`` the acceptors that were counted.
+* The ``prepare`` event carries the first slot of phase 1, and the ``leader`` event the acceptors that were counted.
 """
 
 from typing import Any
@@ -27,7 +26,7 @@ class CountedPromises:
         self.first_slot: dict[int, int] = {}
         """Agent -> the first slot of its latest phase 1."""
         self.pages: dict[int, tuple[Ballot, dict[int, list[tuple[int, int]]]]] = {}
-        """Agent -> the ballot that it prepares, and sender -> (first slot of a page, first slot after it)."""
+        """For each candidate: (its ballot, the half-open slot ranges of the pages received from each sender)."""
         self.earlier_pages: dict[tuple[int, int], dict[Ballot, list[tuple[int, int]]]] = {}
         """(agent, sender) -> the pages of earlier ballots."""
         self.handlers = handlers_of(self)
@@ -42,8 +41,8 @@ class CountedPromises:
     def on_heard_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``slot``: first slot of the page; ``extra``: (sender, first slot after the page, or None if it is the last
-        one); ``value``: the earlier ballot whose pages of the slots below still hold, or None."""
+        """``slot``: first slot of the page; ``extra``: (sender, first slot after the page, or None for the last page);
+        ``value``: an earlier ballot whose pages are still valid for the slots below ``slot``, or None."""
         sender, after = extra
         prepared, pages = self.pages.get(agent, (NO_BALLOT, {}))
         if ballot == prepared:

@@ -1,4 +1,4 @@
-"""Counted votes: a node considers a value chosen only after receiving its votes, or voting for it in the leader's ballot.
+"""Counted votes: a node considers a value chosen only if it got a quorum's votes, or voted for it in the leader's ballot.
 
 Rules (Paxos Made Simple 2.2 and 2.3)
 * decision/not-heard: a leader, and a learner that runs as a separate process, considers a value chosen only when it has
@@ -11,7 +11,7 @@ where there is none.
 
 Assumptions about the events
 * Nothing is checked unless received votes are reported (``heard_vote``). A node's vote to itself is not reported.
-* ``chosen`` names a ballot unless the value came from another learner, a promise or the log.
+* The ``chosen`` event carries a ballot unless the value came from another learner, a promise or the log.
 * ``Votes`` and ``DurableVotes`` handle every event first.
 """
 
@@ -29,7 +29,7 @@ class CountedVotes:
         self.votes = votes
         self.sees_votes = False
         self.heard: dict[int, dict[tuple[Ballot, int], int]] = {}
-        """Agent -> (ballot, slot) -> the acceptors (bits) whose votes it has received since its start, for open slots."""
+        """For each agent and undecided (ballot, slot), a bitmask of the acceptors whose votes this incarnation received."""
         self.handlers = handlers_of(self)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:

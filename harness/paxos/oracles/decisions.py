@@ -10,14 +10,13 @@ Rules
 Assumptions about the events
 * ``started`` carries the last slot of the recovered state (``commit``). Without it, the first ``applied`` or ``installed``
   after the restart is used.
-* ``chosen`` means that a learner did not have the value and has it now, also if it reads it from its log.
+* ``chosen`` means that a learner has obtained a value that it did not have, possibly by reading its own log.
 * ``state_rotted`` says that a fault has damaged an agent's state; that state is not compared until the agent reports
   ``state_damaged``, installs a snapshot or restarts.
-* ``snapshot``, ``restored``, ``installed`` and ``stopped`` carry a checksum of the state. If it is None, nothing is
-  compared.
+* ``snapshot``, ``restored``, ``installed`` and ``stopped`` carry a checksum of the state. If it is None, nothing is compared.
 
-A value that is lost and never learned again is caught by the liveness check. Whether a learned value was chosen is checked
-by ``Votes`` and ``DurableVotes``.
+A value that is lost and never learned again is caught by the liveness check. ``Votes`` and ``DurableVotes`` check that a
+learned value was chosen.
 """
 
 from collections.abc import Mapping
@@ -29,7 +28,7 @@ from harness.paxos.oracles.oracle import Handler, Sink, handlers_of, ignore
 from harness.paxos.oracles.votes import Votes
 
 DAMAGED = -1
-"""Replaces the agent of an outcome that came from a damaged state."""
+"""Stored in ``Decisions.outcome`` instead of the agent's id if the outcome was computed from a damaged state."""
 
 
 class Progress:
@@ -41,15 +40,15 @@ class Progress:
         self.chosen_incarnation = life
         """The incarnation that ``chosen`` and ``covered`` belong to; -1 before the first."""
         self.incarnation = -1
-        """The incarnation whose ``slot`` is known; -1: none."""
+        """The incarnation that ``slot`` belongs to; -1 if none is known yet."""
         self.slot = 0
-        """The slot up to which its state is applied."""
+        """The last slot that the learner's state includes."""
         self.chosen: set[int] = set()
-        """Slots above ``covered`` that it knows as chosen."""
+        """Slots above ``covered`` that the learner knows to be chosen."""
         self.covered = 0
-        """The slot up to which it has applied or installed since it started; 0 if none."""
+        """The last slot that this incarnation has applied, or installed from a snapshot; 0 if none."""
         self.open: set[int] | None = None
-        """While it leads: slots in which it proposed and that it does not know as chosen yet."""
+        """If the agent is leader, the slots in which it has proposed but has not yet learned a chosen value."""
 
     def cover(self, slot: int) -> None:
         self.covered = slot

@@ -5,14 +5,14 @@ Rules (Part-Time Parliament 2.3, nextBal and lastTried)
   one is synced.
 * ballot/not-durable: a proposer sends a Prepare only after the ballot's round is synced.
 
-Sending it earlier is wrong even if the power does not fail.
+Sending either message before the sync is a violation even if the power does not fail.
 
 Assumptions about the events
 * Nothing is checked unless syncs and sent messages (``told_promise``, ``told_prepare``) are reported.
 * A sync covers what the agent had ``promised``, voted for or announced with ``prepare`` before the sync began.
 * State that an agent recovers after a kill may be in the page cache only, until the next sync. State that it recovers after
   a power cut (``power_lost``) is durable.
-* ``Promises`` and ``Votes`` handle every event first: they know what each acceptor has promised, by voting too.
+* ``Promises`` and ``Votes`` handle every event first: they track each acceptor's promise, including one implied by a vote.
 """
 
 from typing import Any

@@ -11,7 +11,7 @@ Assumptions about the events
 * A sync covers the votes that the agent had ``accepted`` before the sync began. A killed process's writes stay in the page
   cache until the next sync. Votes recovered after a power cut are durable.
 * If sent votes are reported (``told_vote``), every vote is checked, not only those that a learner counts.
-* Only the first ``chosen`` of a slot that names a ballot is checked: a learner that catches up from a peer, or reads its
+* Only the first ``chosen`` of a slot that carries a ballot is checked: a learner that catches up from a peer, or reads its
   log, counts no votes.
 * ``Votes`` handles every event first: it counts the votes.
 
@@ -37,7 +37,7 @@ class DurableVotes:
         self.without_power: set[int] = set()
         """Agents that have not restarted since their power was cut."""
         self.unchecked: set[int] = set()
-        """Slots that have only been learned without a ballot so far."""
+        """Slots that cannot be checked yet, because none of their ``chosen`` events has carried a ballot."""
         self.handlers = handlers_of(self)
 
     def on_sync_begun(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -91,7 +91,7 @@ class DurableVotes:
         self.sink.blame("vote/not-durable", agent, what, time_ns, slot, ballot=ballot)
 
     def learned(self, agent: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any) -> None:
-        """Check a slot that was learned for the first time, or is still unchecked."""
+        """Check that a quorum's votes are durable. Called when a slot is first learned, and again while it is ``unchecked``."""
         if not self.sees_syncs:
             return
         if ballot is None or ballot[0] < 0:

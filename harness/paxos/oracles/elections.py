@@ -2,10 +2,10 @@
 
 Rules
 * election/no-pre-vote: phase 1 begins only when a quorum has granted the pre-vote of that attempt (Ongaro's thesis 9.6).
-  Otherwise a node that was away deposes a healthy leader.
+  Otherwise a node that returns from a partition deposes a healthy leader.
 * election/granted-too-soon: no pre-vote is granted within an election timeout of hearing from the leader (also 9.6).
-* election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. All clients would wait
-  until it has caught up.
+* election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. If that replica won, all
+  clients would have to wait until it caught up.
 * election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made Simple
   2.4: some node must try). If a node never tries at all, only the liveness check detects it.
 
@@ -14,12 +14,12 @@ Assumptions about the events
 * A pre-vote is granted before the candidate can count it. The candidate's own grant is not seen.
 * The candidate's progress is sampled when it sends the request, and the voter's when it sends the grant. The voter may have
   learned more since it decided, so twice the lag limit is allowed.
-* A sitting leader may repeat phase 1 without a pre-vote, if the next membership has not promised or if it needs earlier
+* The current leader may repeat phase 1 without a pre-vote, if it lacks promises from the next membership or if it needs earlier
   slots than its phase 1 covered.
-* Pre-votes are not logged. So an agent may ask about the same ballot again after a restart, and late grants from before the
-  restart count.
-* A grant may wait for a sync before it is sent, so a heartbeat received in the last half timeout does not count. ``extra``
-  is None if the message may be much older (after a pause, or with a slow disk), or if the agent's clock is wrong.
+* Pre-votes are not logged. So an agent may request pre-votes for the same ballot again after a restart, and late grants from
+  before the restart count.
+* A grant may wait for a sync before it is sent, so a heartbeat received less than half an election timeout earlier is ignored.
+  ``extra`` is None if the message may be much older (after a pause, or with a slow disk), or if the agent's clock is wrong.
 """
 
 from typing import Any
@@ -30,7 +30,7 @@ from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
 IDLE_TIMEOUTS = 10
-"""The bound on any wait, in election timeouts. With the largest backoff a wait is below eight."""
+"""The most election timeouts that a node without a leader may wait before it campaigns. The largest backoff is below eight."""
 
 
 class Elections:
@@ -43,18 +43,18 @@ class Elections:
         self.decisions = decisions
         self.lag_slots = lag_slots
         self.position: dict[Ballot, int] = {}
-        """Ballot -> how far its candidate had learned when it asked for pre-votes."""
+        """For each ballot, the last slot that its candidate had learned when it asked for pre-votes."""
         self.sink = sink
         self.promises = promises
         self.timeout_ns = election_timeout_ns
         self.last_asked: dict[int, Ballot] = {}
-        """Agent -> the ballot that its latest pre-vote asked about."""
+        """The ballot of each agent's latest pre-vote request."""
         self.asked: dict[int, set[Ballot]] = {}
-        """Agent -> all ballots that its pre-votes asked about."""
+        """The ballots of all of each agent's pre-vote requests."""
         self.asked_before_restart: dict[int, set[Ballot]] = {}
-        """Agent -> the ballots that its pre-votes asked about before its restart."""
+        """The ballots of each agent's pre-vote requests before its last restart."""
         self.granted: dict[Ballot, int] = {}
-        """Ballot -> voters (bits) that granted its pre-vote."""
+        """For each ballot, a bitmask of the voters that granted a pre-vote."""
         self.first_slot: dict[int, int] = {}
         """Agent -> the first slot of its latest phase 1."""
         self.leads: set[int] = set()
@@ -107,7 +107,7 @@ class Elections:
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        """``extra``: (ballot, time) of the leader that it heard last."""
+        """``extra``: (ballot, time) of the last message that the agent received from a leader."""
         self.granted[ballot] = self.granted.get(ballot, 0) | 1 << agent
         if extra is None:
             return
@@ -121,7 +121,7 @@ class Elections:
             self.sink.blame("election/granted-too-soon", agent, what, time_ns, other=ballot[1], ballot=ballot, led=led)
 
     def _check_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
-        is_member = self.promises.electorate.latest.has(agent)  # a removed node cannot lead instead
+        is_member = self.promises.electorate.latest.has(agent)  # a removed voter is no alternative as leader
         own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
         learned = self.position.get(ballot)
         if own is not None and learned is not None and own - learned > 2 * self.lag_slots:

@@ -1,4 +1,4 @@
-"""Electorate: the voters of each slot, computed from the chosen decrees alone.
+"""Electorate: the voters of each slot, computed from the chosen membership commands alone.
 
 The nodes have their own code for this (``paxos_impl/members.py``). This independent implementation exposes mistakes there.
 A *decree* is a membership command in the log.
@@ -6,8 +6,8 @@ A *decree* is a membership command in the log.
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6)
 * A decree in slot n is in force from slot n + ``window`` on.
 * A ``member`` decree readmits a node that lost its disk: its promises and votes count only from a given incarnation.
-* A ``change-members`` decree adds a node, removes one, or both. It has no effect unless it names the first slot of the
-  latest membership, and that membership is in force.
+* A ``change-members`` decree adds a node, removes one, or both. Like a compare-and-set, it carries the first slot of the
+  membership that it expects. It has no effect unless that membership is the latest one and already in force.
 """
 
 from collections.abc import Collection
@@ -23,7 +23,7 @@ class Term(msgspec.Struct, frozen=True):
 
     first: int
     bits: int
-    """The members, one bit each."""
+    """A bitmask of the members' ids."""
     quorum: int
 
     def has(self, agent: int) -> bool:
@@ -41,7 +41,7 @@ class Electorate:
         self.window = window
         self.terms = [Term(0, sum(1 << agent for agent in founders), quorum)]
         self.since = dict.fromkeys(founders, 0)
-        """The latest members, and the incarnation since which each remembers everything."""
+        """For each member of the latest membership, the first incarnation whose promises and votes count."""
         self.changed_at: list[int] = []
         """The first slot of each membership, including readmissions."""
 
@@ -61,8 +61,8 @@ class Electorate:
         return self.terms[0]
 
     def left_without_quorum(self, slot: int, lost: Collection[int]) -> list[int]:
-        """The lost agents of the first membership from ``slot`` on that has no quorum without them. A later membership
-        cannot take over until the slots of that one are chosen."""
+        """Find the first membership from ``slot`` on that has no quorum without the ``lost`` agents, and return its lost
+        members, or []. A later membership does not help, because it takes over only after all earlier slots are chosen."""
         for term in (self.at(slot), *(later for later in self.terms if later.first > slot)):
             missed = [agent for agent in term.agents if agent in lost]
             if len(term.agents) - len(missed) < term.quorum:
@@ -74,7 +74,7 @@ class Electorate:
         return (agents & term.bits).bit_count() >= term.quorum
 
     def apply_decree(self, slot: int, decree: Any) -> bool:
-        """Apply a decree chosen in ``slot``. Returns whether it changes anything."""
+        """Apply a decree that was chosen in ``slot``. Returns whether it changes anything."""
         if not self.window:
             return False
         if decree.f == MEMBER:

@@ -1,15 +1,15 @@
-"""Epochs: a command that is bound to an epoch is executed in that epoch or not at all.
+"""Epochs: each new leader starts an epoch. A command that is bound to (guarded by) an epoch is executed in it or not at all.
 
 Rules (Paxos Made Live 5.3)
 * epoch/not-begun: a leader's first new value begins a new epoch.
-* epoch/executed: no command is executed that is bound to an epoch other than that of its log position.
-* epoch/refused: a command is not refused if it is bound to the epoch of its position, or was executed before.
+* epoch/executed: a bound command is executed only if its slot lies in the epoch that it is bound to.
+* epoch/refused: a command is not refused as outdated if its slot lies in its epoch, or if it was executed before.
 * epoch/bound-anew: all attempts of an operation are bound to the same epoch. Otherwise one that waited through a leader
   change would still be executed.
 
 Assumptions about the events
-* ``leader`` carries the leader's first new slot. An epoch begins with the slot of its decree, and is numbered by that slot.
-* ``applied`` comes from the first agent that applies a slot, in the order of slots; ``extra`` has the skipped commands.
+* ``leader`` carries the leader's first new slot. An epoch begins at the slot of its ``epoch`` command, which also numbers it.
+* Only the first ``applied`` event of each slot is used, in slot order; its ``extra`` lists the skipped commands.
 
 That a client reports an operation as failed only if it was not executed is checked by ``witness``.
 """
@@ -73,6 +73,6 @@ class Epochs:
 
 
 def _epoch_of(command: Any) -> int | None:
-    """The epoch in a MultiOp's guard."""
+    """The epoch that the guard of a ``multi`` command (a transaction) requires, or None."""
     tests = command.expected if command.f == "multi" else ()
     return next((int(operand) for test, _, operand in tests if test == "epoch"), None)

@@ -1,24 +1,24 @@
 """Heartbeats: what a leader says about the log is true, and a leader without a quorum steps down.
 
 Rules
-* commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners rely on
-  it.
+* commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners rely on it.
 * stable/not-durable: the slots that a leader announces as stable (safe to compact) are in durable snapshots of a majority
   of the learners, or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is compacted only after
   a snapshot). Checked where the roles are separate processes, since acceptors then compact their logs on that announcement.
-* cut/not-stable: separate acceptors compact only slots that are stable.
+* cut/not-stable: acceptors that run as separate processes compact only slots that are stable.
 * leader/overtaken: a leader that hears that an acceptor has compacted slots above its commit index stops proposing there or
   steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
-* leader/deaf: a leader that has long lacked contact with a quorum steps down (check-quorum; Ongaro's thesis 6.2).
+* leader/deaf: a leader steps down after two election timeouts without contact with a quorum (check-quorum;
+  Ongaro's thesis 6.2).
 
 Assumptions about the events
 * Nothing is checked without the events for sent heartbeats and snapshot reports (``told_heartbeat``, ``told_snapshot``).
 * ``heard_cut`` means that a leader learns of a compaction above its commit index. ``extra`` of ``told_accept`` is (the
-  recipient, the commit index in the Accept, or None if the message may have been delayed). That event is reported only
-  while it is in ``wanted``.
+  recipient, the commit index in the Accept, or None if the message may have been delayed). ``told_accept`` is reported only
+  after a check has added it to the set ``wanted``.
 * A slot is chosen when a quorum has voted for it, or a learner has it.
 * ``told_heartbeat`` names the agents from which the leader handled any message within ``DEAF_TIMEOUTS`` election timeouts.
-  It is None if a clock fault, a pause or a slow disk may have delayed a heartbeat or changed the leader's clock.
+  That list is None if a clock fault, a pause or a slow disk may have delayed a heartbeat or changed the leader's clock.
 """
 
 from typing import Any
@@ -34,8 +34,8 @@ DEAF_TIMEOUTS = 2
 
 
 GONE_TIMEOUTS = 6
-"""A learner that is silent for this many election timeouts may be left out. The nodes wait for ten; the margin is for
-heartbeats that do not list the agents heard."""
+"""The stable slot may ignore a learner that has been silent for this many election timeouts. The nodes wait for ten; the margin
+allows for heartbeat events that lack the list of agents heard from."""
 
 
 class Heartbeats:
@@ -50,7 +50,7 @@ class Heartbeats:
         election_timeout_ns: int,
         wanted: set[str],
     ) -> None:
-        """``election_timeout_ns``: 0 disables leader/deaf. ``wanted``: as for ``Retransmissions``."""
+        """``election_timeout_ns``: 0 disables leader/deaf. ``wanted``: the high-volume event kinds that checks need."""
         self.wanted = wanted
         self.sink = sink
         self.votes = votes
@@ -60,7 +60,7 @@ class Heartbeats:
         self.prefix = 0
         """Every slot up to this is chosen."""
         self.overtaken: dict[int, tuple[Ballot, int, int]] = {}
-        """Leader -> (its ballot, the compacted slot that it heard of, when)."""
+        """For each leader that heard of a compaction above its commit index: (its ballot, the compacted slot, the time)."""
         self.leads_since: dict[int, tuple[Ballot, int]] = {}
         self.gone_ns = GONE_TIMEOUTS * election_timeout_ns
         self.heard_ns: dict[tuple[int, int], int] = {}
@@ -147,7 +147,7 @@ class Heartbeats:
             return
         members = self.votes.electorate.at(open_slot)
         if members.first and not members.has(agent):
-            return  # it was removed, which members/goes-on checks
+            return  # the leader was removed from the membership; the rule members/goes-on covers that case
         reached = {one for one in (*heard, agent) if members.bits >> one & 1}
         if len(reached) < members.quorum:
             what = (

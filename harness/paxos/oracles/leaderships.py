@@ -1,16 +1,16 @@
-"""Leaderships: phase 1 covers every open slot, and a leader leaves no gap below its new slots.
+"""Leaderships: phase 1 covers every undecided slot, and a leader leaves no gap below its new slots.
 
 Rules
-* phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica knows
-  what its learner has; a separate proposer knows what is stable (``heartbeats.py``), and what a learner has reported as
-  applied.
-* proposal/gap: a leader begins a new slot only if it has proposed in every slot below, from the first of its phase 1 on, or
-  that slot is chosen. A gap would block the log forever (PMS 3).
+* phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica may skip
+  the slots that it has learned. A proposer that runs as a separate process may skip the slots that are stable (covered by
+  durable snapshots, see ``heartbeats.py``), or that a learner has reported as applied.
+* proposal/gap: a leader proposes in a new slot only if every lower slot that its phase 1 covers is chosen or has its proposal.
+  A gap would block the log forever (PMS 3).
 
 Assumptions about the events
-* ``prepare`` has the first slot that phase 1 covers, ``leader`` the leader's first new slot.
+* The ``prepare`` event carries the first slot that phase 1 covers, and the ``leader`` event the leader's first new slot.
 * Separate proposers are checked only if snapshot reports are seen (``told_snapshot``).
-* A slot that some learner knows as chosen, or in which a quorum has voted, is no gap, whether the leader knows it or not.
+* A slot that some learner knows as chosen, or in which a quorum has voted, is not a gap, whether the leader knows it or not.
 """
 
 from collections.abc import Sequence
@@ -90,7 +90,7 @@ class Leaderships:
             self.sink.blame("phase-1/uncovered", agent, what, time_ns, slot, ballot=ballot, known=known)
 
     def _skippable(self, agent: int, inc: int) -> int | None:
-        """The slot up to which its phase 1 may skip; None if unknown."""
+        """The last slot that the agent's phase 1 may skip; None if unknown."""
         if agent not in self.snapshots.learners:
             return max(self.snapshots.stable(), self.applied.get(agent, 0)) if self.snapshots.are_reported else None
         return self.decisions.learned_by(agent, inc)

@@ -1,8 +1,8 @@
 """Leases: nobody else can become leader while a leader relies on its lease.
 
 Rules
-* lease/broken: an acceptor that has granted a lease promises no ballot of another node until the lease must have ended
-  (Paxos Made Live 5.2), even if it has restarted since.
+* lease/broken: an acceptor that has granted a lease promises no ballot to any node but the holder until the lease has certainly
+  expired (Paxos Made Live 5.2), even if it has restarted since.
 * lease/after-restart: leases are not logged, so a restarted acceptor does not know who holds one. For one lease period it
   promises nothing new to anybody.
 * lease/not-granted: a leader answers a read by lease only while it holds the leases of a quorum.
@@ -24,12 +24,12 @@ ROUNDING_NS = 1000
 
 class Leases:
     def __init__(self, sink: Sink, electorate: Electorate, lease_ns: int) -> None:
-        """``lease_ns``: the shortest time that a lease lasts, by the run's own clock."""
+        """``lease_ns``: the shortest time that a lease lasts, in the simulation's true time."""
         self.sink = sink
         self.electorate = electorate
         self.lease_ns = lease_ns
         self.granted: dict[int, dict[int, tuple[Ballot, int]]] = {}
-        """Acceptor -> node -> (ballot, when it granted the latest lease)."""
+        """(ballot, time) of the latest lease granted, keyed by acceptor and then by lease holder."""
         self.restarted_ns: dict[int, int] = {}
         """Acceptor -> when it last restarted after having granted a lease."""
         self.handlers = handlers_of(self)

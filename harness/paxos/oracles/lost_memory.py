@@ -1,8 +1,8 @@
-"""Lost memory: an agent that may have forgotten promises or votes abstains, and never abstains without cause.
+"""Lost memory: an agent abstains (stops voting) if, and only if, disk damage may have erased its promises or votes.
 
 Rules (Paxos Made Live 5.1)
-* memory/takes-part: such an agent neither promises nor votes, grants no pre-vote, and does not try to lead, not even after
-  further restarts. The other nodes treat it as dead.
+* memory/takes-part: an agent that has lost durable state neither promises nor votes, grants no pre-vote, and does not try to
+  lead, not even after further restarts. The other nodes treat it as dead.
 * memory/not-lost: no agent reports lost memory unless a fault damaged its disk.
 
 Assumptions about the events
@@ -10,7 +10,7 @@ Assumptions about the events
   other oracles keep the agent's earlier promises and votes, since a dead agent breaks no promise.
 * ``disk_damaged`` says that a fault deleted or corrupted durable data. Without it only the first rule is checked.
 
-An agent that fails to *notice* the loss restarts without something that it has sent. ``Promises``, ``Votes`` and
+An agent that fails to *notice* the loss restarts without a promise or vote that it has sent. ``Promises``, ``Votes`` and
 ``AcceptorMemory`` report that.
 """
 
@@ -32,7 +32,7 @@ class LostMemory:
             "disk_damaged": self.on_disk_damaged,
             "memory_lost": self.must_be_damaged,
         }
-        """For backends that report disk faults."""
+        """Additional handlers, for backends that report disk faults."""
 
     def on_memory_lost(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -52,7 +52,7 @@ class LostMemory:
             self.sink.blame("memory/not-lost", agent, what, time_ns)
 
     def took_part(self, agent: int, time_ns: int, ballot: Ballot, what: str) -> None:
-        """The agent did something that requires intact memory."""
+        """Report a violation if an agent that must abstain took part in the protocol. ``what`` describes its action."""
         if agent in self.lost:
             sentence = f"{what} {show(ballot)}, though it has forgotten what it promised and voted before"
             self.sink.blame("memory/takes-part", agent, sentence, time_ns, ballot=ballot)

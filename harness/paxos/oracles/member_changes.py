@@ -2,23 +2,22 @@
 
 Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 * members/not-as-decreed: a replica executes a membership change (a *decree*) exactly when the rules allow it
-  (``electorate.py``), and it arrives at the members that the rules give.
+  (``electorate.py``), and computes the same members as those rules.
 * members/no-member: only members of a slot vote there, and no leader proposes in a slot where it is not a member.
 * members/lagging: an agent is added only when it has caught up. Otherwise slots would wait for its vote.
 * members/no-quorum-left: after every change, the leader can reach a quorum of the new members.
-* members/goes-on: a leader that was removed steps down when all slots before are chosen.
-* members/disturbs: a node that knows of its removal requests no pre-votes. A node that does not know gets none from those
-  that do.
+* members/goes-on: a leader that was removed steps down once all slots in which it is still a member are chosen.
+* members/disturbs: a node that knows of its removal requests no pre-votes. A removed node that does not know yet is granted no
+  pre-vote by the nodes that do.
 * members/not-known: no leader proposes more than ``window`` slots beyond what it has learned. A decree in between could
   change the members of that slot.
 * members/not-filled: a leader keeps proposing, no-ops if necessary, until the new members are in force.
 
 Assumptions about the events
-* ``members`` comes when a replica has applied such a decree, and after a restart.
-* Rules about messages are checked only if sent messages are reported (``told_heartbeat``, ``told_pre_vote``,
-  ``told_grant``).
-* A message may wait for a sync before it is sent. So a removed node is reported only at its second pre-vote, and half an
-  election timeout must have passed in the other cases.
+* A replica emits ``members`` when it has applied a decree, and after a restart.
+* Rules about messages are checked only if sent messages are reported (``told_heartbeat``, ``told_pre_vote``, ``told_grant``).
+* A message may wait for a sync before it is sent. So a removed node's first pre-vote request is excused, and the other rules
+  allow a delay of half an election timeout.
 * A deposed leader knows only what was chosen earlier, so members/lagging and members/no-quorum-left do not apply to it.
 """
 
@@ -33,7 +32,7 @@ from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE
 
 LAG_TIMEOUTS = 4
-"""A new member must have applied what others had applied this many election timeouts ago. The nodes allow one."""
+"""A new member must have applied what others had applied this many election timeouts ago. The nodes' own limit is one."""
 
 
 class MemberChanges:
@@ -42,7 +41,7 @@ class MemberChanges:
     def __init__(
         self, sink: Sink, votes: Votes, decisions: Decisions, elections: Elections | None, election_timeout_ns: int
     ) -> None:
-        """``elections``: None if no messages are seen."""
+        """``elections`` is None if the backend does not report messages."""
         self.sink = sink
         self.electorate = votes.electorate
         self.promises = votes.promises
@@ -59,9 +58,9 @@ class MemberChanges:
         self.pending: dict[int, tuple[int, int, set[int]]] = {}
         """Leader -> (time, slot, members) of a proposed change, to be checked at its next heartbeat."""
         self.proposed: set[tuple[int, Any]] = set()
-        """(slot, decree) pairs. A later leader must propose an inherited decree again, whoever is reachable."""
+        """(slot, decree) pairs. These are checked only once: a later leader must re-propose an inherited decree in any case."""
         self.removed_since_ns: dict[tuple[int, Ballot], int] = {}
-        """(leader, ballot) -> its first heartbeat after its last slot as a member."""
+        """(leader, ballot) -> the time of its first heartbeat after its last slot as a member."""
         self.last_decree: dict[int, tuple[int, int, frozenset[int]]] = {}
         """Replica -> (time, slot, members) of the last decree that it applied."""
         self.asked_ns: dict[int, int] = {}
@@ -69,7 +68,7 @@ class MemberChanges:
         self.last_slot: dict[Ballot, int] = {}
         """Ballot -> the last slot in which its leader proposed."""
         self.idle_since_ns: dict[tuple[Ballot, int], int] = {}
-        """(ballot, commit index) -> the leader's first idle heartbeat while a change was pending."""
+        """(ballot, commit index) -> when the leader was first seen proposing nothing while a change was not yet in force."""
         self.reached: dict[int, int] = {}
         """Agent -> the highest slot that its state has ever covered."""
         self.before_restart: dict[int, tuple[int, int]] = {}
@@ -77,7 +76,7 @@ class MemberChanges:
         self.handlers = handlers_of(self, installed=self.on_applied)
 
     def decreed(self, agent: int, time_ns: int, slot: int, command: Any, carried_out: bool, rightly: bool) -> None:
-        """``Memberships`` reports each decree when it is first applied."""
+        """Called when a decree is first applied. ``carried_out``: the agent executed it; ``rightly``: it should have."""
         if carried_out == rightly:
             return
         what = "carries out" if carried_out else "does not carry out"

@@ -1,4 +1,4 @@
-"""The main function of an agent's process, which the launcher forks."""
+"""The main function of the process of one agent (a node of the built-in Paxos). The launcher forks this process."""
 
 import gc
 from pathlib import Path
@@ -38,7 +38,7 @@ def run_agent(
     *,
     founded: bool = False,
 ) -> int:
-    """Run until stopped or failed, and return the exit code. ``founded``: see ``Config.founded``."""
+    """Run the agent and return its exit code. With ``founded``, an empty disk means data loss rather than a new node."""
     # Collect only young objects. State and log have no cycles, and scanning them is slow.
     gc.set_threshold(5000, _NEVER, _NEVER)
     name = agent_specs(plan)[agent].name

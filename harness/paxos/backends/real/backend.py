@@ -1,9 +1,9 @@
-"""The ``processes`` backend: it runs each agent of the built-in Paxos as an operating-system process.
+"""The ``processes`` backend: it runs each agent (node) of the built-in Paxos as an operating-system process.
 
-* An agent counts as up, and can be faulted, only after its first report.
-* Events that arrive during a wait for something else stay in ``events`` until they are handled.
-* Evidence is observed: exit codes from the launcher, states from /proc, counts from the switchboard and the file port.
-* An agent that stopped by itself stays down until it is restarted, and its exit is noted in the record.
+* An agent counts as up, and can be faulted, only after it has sent its first report to the harness.
+* Events that arrive while the backend waits for something else stay in ``events`` until they are handled.
+* Evidence of a fault's effect comes from exit codes, /proc, and counters in the switchboard (message proxy) and file layer.
+* An agent that stopped by itself stays down until it is restarted, and its exit is noted in the run's record.
 """
 
 import mmap
@@ -41,7 +41,7 @@ START_S = 60.0
 """How long a process may take to start and send its first report."""
 DEATH_S = RealTimeBackend.death_s
 OPERATOR_S = 30.0
-"""How long the operator may take to acknowledge a command."""
+"""How long the operator (the client that requests membership changes) may take to acknowledge a command."""
 DISK_OPERATIONS = ("set_full", "sync_error", "slow_sync", "wipe", "corrupt")
 CLIENT_PROCESSES_MAX = 2
 CLIENTS_PER_PROCESS = 64
@@ -53,7 +53,7 @@ def client_processes(plan: Plan) -> int:
 
 
 class _Member(Member):
-    """``ready`` is set at its first report."""
+    """One agent. ``ready`` is set when its current incarnation sends its first report."""
 
     def __init__(self, id_: int, name: str, role: str) -> None:
         super().__init__(id_, name, role)
@@ -75,10 +75,10 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         self.plan = plan
         self.data = data
         self.progress: dict[int, dict[str, Any]] = {}
-        """Client address -> what it reported last."""
+        """The latest progress report of each client process, keyed by its address."""
         self.client_addresses = tuple(FIRST_CLIENT_ADDRESS + index for index in range(client_processes))
         self._operator_reports: dict[int, Evidence] = {}
-        """Fault -> the operator's last report."""
+        """The operator's latest report, keyed by fault index."""
         self._initial_voters = agents_playing(plan, "acceptor")
         self._clocks: dict[int, dict[int, tuple[int, float]]] = {}
         self._damaged: set[int] = set()
@@ -149,7 +149,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         lost: EOFError | None = None
         try:
             self._proxy.listen()
-        except EOFError as error:  # the launcher knows why, unless it is gone itself
+        except EOFError as error:  # the launcher will report why the switchboard died, unless it died too
             lost = error
             _wait_readable((self._launcher.control,), DEATH_S)
         try:
@@ -244,7 +244,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     # -- the agents' events and state ----------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Hold agents at exactly these events. ``would_forget`` is not available on this backend."""
+        """Make agents wait for ``go_on`` at exactly these kinds of event. ``would_forget`` is not available on this backend."""
         bits = sum(WATCH_BITS[kind] for kind in frozenset(kinds) - SIMULATOR_ONLY)
         for panel in self._panels:
             panel.words[Word.WATCHED] = bits
@@ -253,7 +253,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         self._panels[event.agent].words[Word.GO] = event.number
 
     def applied(self) -> dict[str, int]:
-        """Learner -> its applied slot; 0 if it is down. Omits those that correctly refuse to start from a damaged disk."""
+        """Return each learner's applied slot (0 if it is down). Omits learners that cannot start on a corrupted disk."""
         return {
             member.name: self._panels[member.id].words[Word.APPLIED] if member.up else 0
             for member in self._members
@@ -321,7 +321,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     # -- members ------------------------------------------------------------------------------------------------------
 
     def _votes(self, member: _Member) -> bool:
-        """Ask the agent that knows of the latest membership change."""
+        """Whether the member is a voter, according to the agent that knows the most recent membership."""
         if member.role != "replica":
             return True
         words = max((panel.words for panel in self._panels), key=lambda words: words[Word.MEMBERS_SINCE])
@@ -335,7 +335,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         return self._ask_operator("end_change", fault)
 
     def _ask_operator(self, word: str, fault: int, *rest: Any) -> Evidence:
-        """The operator is in the first client process."""
+        """Send a command to the operator, which runs in the first client process, and wait for its report."""
         self._operator_reports.pop(fault, None)
         self._send_command(self.client_addresses[0], word, self._commands, fault, *rest)
         if not self._wait(lambda: fault in self._operator_reports, OPERATOR_S):
@@ -417,7 +417,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         return evidence
 
     def _set_clock(self, agent: int, jump_ns: int) -> Evidence:
-        """Jump, and run at the product of the active rates. The offset that a drift built up remains after it ends."""
+        """Shift the clock, and set its rate to the product of the active drifts. An ended drift leaves its offset behind."""
         rate = 1.0
         for _, one in self._clocks[agent].values():
             rate *= one

@@ -1,4 +1,5 @@
-"""The launcher of the ``processes`` backend (see ``harness/backends/launcher.py``).
+"""The launcher forks all other processes of the ``processes`` backend (see
+``harness/backends/launcher.py``).
 
 If the harness dies, even by SIGKILL, the kernel kills the launcher and then all its children.
 """
@@ -37,7 +38,7 @@ class _Server:
         self.attach, self.attach_far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 
     def run(self) -> None:
-        """Serve until the harness closes its end."""
+        """Serve until the harness closes the control socket."""
         poll = select.poll()
         poll.register(self.control, select.POLLIN)
         poll.register(self.children.wake, select.POLLIN)
@@ -84,7 +85,6 @@ class _Server:
         near.close()
 
     def _child(self, request: Spawn, queue: SeqQueue) -> int:
-        """The child's main function; returns the exit code."""
         self.control.close()
         self.attach.close()
         if request.role != "switchboard":
@@ -124,14 +124,13 @@ class LauncherGone(LauncherError, EOFError):
 
 
 class Launcher(LauncherHandle):
-    """The harness's side. Its methods raise LauncherGone if the launcher has exited."""
+    """The harness's handle on the launcher process. Its methods raise LauncherGone if the launcher has exited."""
 
     exit_s = DEATH_S
 
     def __init__(self, setup: Setup, memory_fd: int) -> None:
         super().__init__(__spec__.name, [memory_fd])
         self.pending: deque[Notice] = deque()
-        """The notices that have not been handled."""
         self._switchboard: SeqQueue | None = None
         self._send(messages.encode(setup))
 

@@ -1,10 +1,10 @@
-"""Power loss and damage, applied to the files of a dead agent.
+"""Emulates power loss and disk corruption by editing the files of an agent (node) whose process is dead.
 
-SIGKILL alone loses no data, because the page cache survives. So the unsynced bytes and names that the agent's file port
-published in its panel are removed here.
+SIGKILL alone loses no data, because the page cache survives. So each agent publishes in shared memory (its ``Panel``) which
+bytes and directory changes are not synced yet, and this module removes them.
 
-The bytes follow the model of boxes and virtual time (``unsynced.py``). Name changes are undone latest first. Not emulated:
-an undone truncation, and the loss of bytes that the port wrongly believes to be synced.
+Bytes are lost by the same model as on the other backends (``unsynced.py``). Directory changes are undone in reverse order. Not
+emulated: undoing a truncation, and losing bytes that the agent's file layer wrongly believes to be synced.
 """
 
 from pathlib import Path
@@ -48,7 +48,7 @@ def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evide
 
 
 def wipe(directory: Path, panel: Panel) -> Evidence:
-    """Remove everything, synced or not. The agent must be dead."""
+    """Delete all files, synced or not. The agent must be dead."""
     drop_padding(directory, panel)
     files = _files(directory)
     evidence = {"wiped_files": len(files), "wiped_bytes": sum(path.stat().st_size for path in files)}
@@ -71,7 +71,7 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
             return {"nothing_to_damage": True}
         record = read_disk_record(panel)
         for marker in filter(lambda path: is_marker(path.name), _files(directory)):
-            # Data is corrupted at rest, long after the operating system has written back the unsynced marker.
+            # Corruption at rest happens long after the OS has flushed the never-synced marker file, so treat it as durable.
             record.durable[marker.stat().st_ino] = marker.stat().st_size
         publish(panel, record)
         name, start, end = found
@@ -88,7 +88,7 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
 
 
 def _undo(directory: Path, change: NameChange) -> None:
-    """Undo one name change. The agent may have died before making it."""
+    """Undo one directory change. The agent may have died after announcing the change but before making it."""
     aside = directory / LIMBO / change.aside if change.aside else None
     if change.what == "rename":
         if (directory / change.new).exists() and not (directory / change.name).exists():

@@ -1,4 +1,4 @@
-"""Records an agent's complete decided log and its bounded trace. Rows are buffered until the host calls ``flush``."""
+"""Writes all of an agent's decided values, and a size-limited trace of its other events. Rows are buffered until ``flush``."""
 
 from pathlib import Path
 from typing import Any

@@ -1,14 +1,13 @@
-"""The switchboard: the network of the ``processes`` backend. It is a single-threaded, non-blocking process that no fault
-kills.
+"""The switchboard: the message proxy of the ``processes`` backend. It is one non-blocking thread, and no fault kills it.
 
 Rules
-* Every frame crosses it. It reads only a frame's header, unless the link has a fault.
-* ``nemesis.links`` decides the fate of each frame under a link fault. Delayed frames wait in a heap.
-* A frame goes to the target's current incarnation, or is counted as lost if there is none. A dead sender's frames still
-  arrive.
-* A receiver that does not read, such as a paused agent, has a bounded queue. Overflow is counted as lost; commands always fit.
+* Every frame passes through the switchboard, which reads only a frame's header, unless the link has a fault.
+* ``nemesis.links`` decides whether a link fault drops, delays or duplicates a frame. Delayed frames wait in a heap.
+* A frame goes to the target's current incarnation, or is counted as lost if there is none. A dead sender's frames still arrive.
+* A receiver that does not read, such as a paused agent, has a bounded queue. Excess frames count as lost; commands are always
+  queued.
 
-The harness sends commands to ``SWITCHBOARD_ADDRESS`` as ``[word, number, …]``, and gets ``["answer", number, result]``.
+The harness sends commands to ``SWITCHBOARD_ADDRESS`` as ``[name, number, …]``, and gets ``["answer", number, result]``.
 """
 
 import select
@@ -34,7 +33,7 @@ ADDRESS_BYTES = 8
 
 
 class Endpoint:
-    """One incarnation's end of the network."""
+    """The switchboard's connection to one incarnation of a process."""
 
     __slots__ = (
         "address", "incarnation", "packet_bytes", "packets", "queue", "read_in", "send_packet", "waiting", "waiting_bytes",
@@ -52,7 +51,7 @@ class Endpoint:
         self.packets: deque[bytes] = deque()
         """The unsent packets of the first waiting frame."""
         self.read_in = -1
-        """The loop iteration in which it was last read."""
+        """The loop iteration in which this endpoint was last read."""
 
 
 class Switchboard:
@@ -105,7 +104,7 @@ class Switchboard:
     # -- forwarding ---------------------------------------------------------------------------------------------------
 
     def _read(self, endpoint: Endpoint) -> None:
-        """Read one frame, or more if the endpoint was also readable last time. A failed read costs more than another poll."""
+        """Read one frame, or a batch if the last poll also found data here. An empty read costs more than another poll."""
         receive, unpack, by_link, endpoints = (
             endpoint.queue.receive,
             HEAD.unpack_from,
@@ -210,7 +209,7 @@ class Switchboard:
         self._epoll.register(fds[0], select.EPOLLIN)
 
     def _detach(self, endpoint: Endpoint) -> None:
-        """Called when its process is gone and all its frames have been read."""
+        """Remove an endpoint whose process has exited and whose frames have all been read."""
         if endpoint.address == CONTROL_ADDRESS:
             raise EOFError("the harness is gone")
         fd = endpoint.queue.fileno()

@@ -36,7 +36,7 @@ class SimulatedLoad:
         self.step(self.clients.start, self._loop.now_ns)
 
     def step(self, event: Callable[..., None], *arguments: Any) -> None:
-        """Run one event of the clients. Their sessions are tested code too: an exception there is a violation."""
+        """Run one client event. Client sessions are part of the code under test, so an exception in them is a violation."""
         try:
             event(*arguments)
             self.flush()

@@ -1,12 +1,12 @@
 """The simulated clock of one agent.
 
-Injects: an offset, a jump, another rate. Only a negative jump sets the clock back. Does not inject: coarse resolution,
-leap seconds.
+Injects: an offset, a jump, a faster or slower rate. Only a negative jump sets the clock back. Does not inject: coarse
+resolution, leap seconds.
 """
 
 
 class SimulatedClock:
-    """Converts the run's time to what the agent's clock shows, and its deadlines back. Integer nanoseconds."""
+    """Converts between the simulation's true time and the time on the agent's clock, in integer nanoseconds."""
 
     def __init__(self) -> None:
         self.rate = 1.0
@@ -19,7 +19,7 @@ class SimulatedClock:
         return self._read_ns + int((now_ns - self._since_ns) * self.rate)
 
     def when_ns(self, reading_ns: int) -> int:
-        """The run's time at which the clock will show ``reading_ns``."""
+        """The true time at which the clock will show ``reading_ns``."""
         if self.rate == 1.0:
             return reading_ns - self._read_ns + self._since_ns
         return self._since_ns + int((reading_ns - self._read_ns) / self.rate) + 1

@@ -1,6 +1,6 @@
-"""The agents of a simulated run: their steps, messages, timers and syncs.
+"""Runs the agents (Paxos nodes) of a simulation: their steps, messages, timers and syncs.
 
-The agents are the same code as on real processes, and nothing here knows what a ballot is.
+The agents run the same code as on real processes. This module contains no Paxos logic.
 """
 
 import contextlib
@@ -40,7 +40,7 @@ from paxos_impl.parts import Parts
 RESTART_NS = 5_000_000
 """The delay from a restart request until the agent runs."""
 DIGEST_BLOCK = 64
-"""The digest is updated once it has this many new entries."""
+"""The run's digest (a hash of all its events) is updated in batches of this many events."""
 SENT_KINDS: dict[type, str] = {
     Prepare: "sent_prepare",
     Promise: "sent_promise",
@@ -51,25 +51,25 @@ SENT_KINDS: dict[type, str] = {
 
 MakeProcess = Callable[[AgentSpec, Config, Parts], SimulatedProcess]
 Event = Callable[[Any, int], None]
-"""An agent's event handler: (argument, the time on its clock)."""
+"""An agent's event handler: it takes one argument and the time on the agent's clock."""
 
 
 class Options(TypedDict, total=False):
     """Options of a simulated run besides its plan."""
 
     record: bool
-    """Keep the rows of the run directory."""
+    """Keep in memory the rows that a real run would write to its run directory."""
     oracles: bool
-    """Check every step. This is the default."""
+    """Run the invariant checks at every step. True by default."""
     as_recorded: bool
     """Check only what a record of real processes would show. The trigger ``would_forget`` then never fires."""
     parts: Parts | None
     """The classes of agents and clients. By default, those that the plan names."""
     stop_at_first: bool
     keep_notes: bool
-    """Keep what goes into the digest, to find where two runs differ."""
+    """Keep the events that are hashed into the digest, to find where two runs differ."""
     make_process: MakeProcess | None
-    """Lockstep uses this to replace the simulated processes with real ones."""
+    """The lockstep backend uses this to replace the simulated processes with real ones."""
 
 
 class SimulatedCluster:
@@ -235,7 +235,7 @@ class SimulatedCluster:
         self.loop.at(now_ns + latency_ns, self._end_sync, process, process.incarnation)
 
     def _stay_busy(self, process: SimulatedProcess, processor: Processor) -> None:
-        """If its work takes time, the agent handles nothing else until it is done."""
+        """Block the agent until its simulated processor has finished the current work."""
         if process.blocked or processor.free_ns <= self.loop.now_ns:
             return
         process.blocked = True
@@ -248,8 +248,8 @@ class SimulatedCluster:
         assert processor is not None
         if process.incarnation != incarnation or process.node is None or not process.blocked or processor.sync_waits:
             return
-        if processor.free_ns != at_ns:  # it got more work, for example after a clock jump
-            if not process.node.log.syncing:  # otherwise it continues when the sync ends
+        if processor.free_ns != at_ns:  # the agent got more work, for example after a clock jump
+            if not process.node.log.syncing:  # otherwise the agent continues when the sync ends
                 self._continue_work(process, processor, incarnation)
             return
         if process.paused:
@@ -321,11 +321,11 @@ class SimulatedCluster:
         if process.blocked:
             self._unblock(process, now_ns)
         if "would_forget" in self.watched and self.observer.trial_restarts.is_due(process):
-            # After the messages that this sync releases, because their content must survive too.
+            # Try the restart after the messages that waited for this sync are sent: what they promise must survive too.
             self.loop.at(self.loop.now_ns, self._try_restart, process, process.incarnation)
 
     def _try_restart(self, process: SimulatedProcess, incarnation: int, _c: Any) -> None:
-        """Try a restart on a copy of the disk. If the agent would forget something, fire the ``would_forget`` triggers."""
+        """Try a restart on a copy of the disk. Fire the ``would_forget`` triggers if the agent would lose state."""
         if "would_forget" not in self.watched or not process.up or process.incarnation != incarnation:
             return
         now_ns = self.loop.now_ns
@@ -435,7 +435,7 @@ class SimulatedCluster:
     # -- observing ------------------------------------------------------------------------------------------------------
 
     def make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
-        """Return one incarnation's trace. It feeds the checks, the digest, the record and the triggers, in that order."""
+        """Return one incarnation's trace callback. Each event goes to the checks, digest, record and triggers, in order."""
         observer, loop, agent, name = self.observer, self.loop, process.id, process.name
         handlers_of, note = observer.all_handlers.get, observer.block.append
         stop_at = observer.oracles.violations if observer.stop_at_first else []

@@ -3,11 +3,11 @@
 Injects:
 * loss of unsynced bytes: all, a suffix, or a suffix replaced by garbage;
 * loss of random unsynced writes or 512-byte sectors, which then read as their old content or as zeros;
-* loss of a suffix of the unsynced directory changes, and an unsynced truncation undone, even under later appends;
+* loss of a suffix of the unsynced directory changes, and loss of an unsynced truncation, even if appends followed it;
 * a flipped bit in synced data, the loss of everything, a full disk (an append writes half), and a failed sync (data lost).
 
-Syncs take time, and do not cover what is appended meanwhile. Does not inject: reordered name changes, lost synced data, or
-wrong data from a read.
+A sync takes time, and does not cover what is appended while it runs. Does not inject: reordered directory changes, lost synced
+data, or wrong data from a read. The *marker* is a small file with which a node detects that it has lost durable data.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from paxos_impl.marker import FIRST_MARKER, is_marker
 UNSYNCED_MODES = ("lost", "torn", "garbled", "scattered", "kept")
 
 SYNCS_TO_SETTLE = 3
-"""Bytes count as old after this many later syncs of their file, whose records prove that they were durable."""
+"""Synced bytes count as settled after this many further syncs of their file. The later records prove that they were durable."""
 
 
 class _File:
@@ -34,17 +34,17 @@ class _File:
         self.durable = 0
         """Bytes that survive a power cut."""
         self.cut: bytes | None = None
-        """The bytes that were truncated here, until the truncation is durable."""
+        """The file's content before an unsynced truncation; None if there is no such truncation."""
         self.cut_at = 0
-        """The shortest length to which it was truncated since the last sync."""
+        """The shortest length to which the file was truncated since the last sync."""
         self.writes: list[int] = []
-        """Where each write that is not durable ends."""
+        """The end offset of each unsynced write."""
         self.earlier: deque[int] = deque([0] * SYNCS_TO_SETTLE, SYNCS_TO_SETTLE)
-        """``durable`` before each of the last syncs."""
+        """The value of ``durable`` before each of the last ``SYNCS_TO_SETTLE`` syncs."""
 
     @property
     def settled(self) -> int:
-        """The bytes that are old enough to be damaged. Damage in newer ones would look like a torn tail."""
+        """The length of the prefix that a fault may corrupt. Damage in newer bytes would look like a torn tail."""
         return min(self.earlier[0], self.durable)
 
 
@@ -61,14 +61,14 @@ class SimulatedDisk:
         """The total number of bytes appended to all files."""
         self.syncs = 0
         self.name_syncs = 0
-        """Syncs that made a name change durable, and so changed which files a power cut would leave."""
+        """The number of syncs that made a directory change durable, and so changed which files a power cut would leave."""
         self._durable_names: dict[str, _File] = {}
         self._directory_changes: list[tuple[str, str, _File | None]] = []
         self._syncing: list[tuple[_File, int]] = []
         self._syncing_changes = 0
 
     def found(self) -> None:
-        """Initialise the disk for a newly founded cluster, with the first marker file."""
+        """Initialise the disk for a new cluster, with the first marker file."""
         self.files[FIRST_MARKER] = self._durable_names[FIRST_MARKER] = _File()
 
     # -- the file port -------------------------------------------------------------------------------------------------
@@ -91,7 +91,7 @@ class SimulatedDisk:
             self._check_space()
         file.data += data
         file.writes.append(len(file.data))
-        if name[0] == "m":  # the marker: no message relies on it
+        if name[0] == "m":  # the marker file is neither counted nor a trigger point, because no message relies on it
             return
         self.appended_bytes += len(data)
         if self.on_append is not None:
@@ -173,7 +173,7 @@ class SimulatedDisk:
             _apply(self._durable_names, change)
         lost = garbled = 0
         names = {id(file): name for name, file in self._durable_names.items()}
-        # The marker last, so it does not change the log's random numbers.
+        # Process the marker last, so that the random draws for log files stay the same.
         for name in sorted(names.values(), key=is_marker):
             file = self._durable_names[name]
             tail = len(file.data) - file.durable
@@ -199,12 +199,11 @@ class SimulatedDisk:
         }  # fmt: skip
 
     def process_died(self) -> None:
-        """Written data stays with the operating system. A running sync is never reported as finished."""
+        """Handle a process crash: written data stays in the page cache, and a running sync never completes."""
         self._syncing = []
         self._syncing_changes = 0
 
     def wipe(self) -> dict[str, int]:
-        """Lose everything, synced or not."""
         lost = {"wiped_files": len(self.files), "wiped_bytes": sum(len(file.data) for file in self.files.values())}
         self.files = {}
         self._durable_names = {}
@@ -213,7 +212,7 @@ class SimulatedDisk:
         return lost
 
     def corrupt(self, draw: Callable[[], float], newest: bool = False) -> dict[str, int | str]:
-        """Flip one bit of old synced data, or of the newest synced record, never of the marker; {} if there is none."""
+        """Flip one bit of settled data, or of the newest synced record, never of the marker. Returns {} if there is none."""
         if newest:
             return self._corrupt_newest(draw)
         names = [name for name, file in sorted(self.files.items()) if file.settled > 0 and not is_marker(name)]
@@ -230,7 +229,7 @@ class SimulatedDisk:
         if found is None:
             return {}
         for marker in filter(is_marker, self.files):
-            # Data is corrupted at rest, long after the operating system has written back the unsynced marker.
+            # Corruption at rest happens long after the OS has flushed the never-synced marker file, so treat it as durable.
             self.files[marker].durable = len(self.files[marker].data)
         name, start, end = found
         at = start + int(draw() * (end - start))
@@ -243,7 +242,7 @@ class SimulatedDisk:
 
 
 def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], float]) -> int:
-    """Damage what is kept of an unsynced tail: one flipped bit, or noise over its end and beyond. Returns the bytes hit."""
+    """Flip a bit in the surviving unsynced tail, or write noise that may extend it. Returns the number of bytes changed."""
     if kept and draw() < 0.5:
         file.data[start + int(draw() * kept)] ^= 1 << int(draw() * 8)
         return 1

@@ -23,7 +23,7 @@ class SimulatedNemesis:
         self.loop, self.processes, self.observer = cluster.loop, cluster.processes, cluster.observer
         self.faults: list[FaultEvent] = []
         self.leader_at: dict[int, str] = {}
-        """Fault -> the leader when it began; empty if there was none."""
+        """The name of the leader when each fault began, keyed by fault index; empty if there was no leader."""
         self._on_power_lost, self._on_disk_damaged = map(self.observer.handler, ("power_lost", "disk_damaged"))
         self.scheduler = Scheduler(cluster.plan, self, self.record)
         cluster.watched, cluster.trigger = self.scheduler.watched_kinds, self._trigger
@@ -149,7 +149,7 @@ class SimulatedNemesis:
             if operation == "slow_sync":
                 process.sync_extras_ns[fault] = int(params["delay_ns"])
                 continue
-            if operation in ("set_full", "sync_error"):  # the others leave a disk that works
+            if operation in ("set_full", "sync_error"):  # after the other operations the disk still works
                 process.disk_faults.add(fault)
             if operation == "set_full":
                 process.disk.full = True

@@ -1,11 +1,11 @@
 """The simulated network: when, how often and whether a message arrives.
 
 Injects: a latency with jitter on every link (which alone reorders messages), and the link faults of ``nemesis.links``:
-loss, duplicates, delay, reordering, one-way cuts, throttle. A message that is on its way when a partition begins still
+loss, duplicates, delay, reordering, one-way cuts, throttle. A message that is in flight when a partition begins still
 arrives, and so do messages that an agent sent before it was restarted. Does not inject: damaged messages, loss without
-a fault, a limit on the messages on their way.
+a fault, a limit on the number of messages in flight.
 
-There is one random stream for each directed link, so that removing a fault leaves the other links as they were.
+There is one random stream for each directed link, so that removing a fault from a plan does not change the other links.
 """
 
 from collections.abc import Callable, Sequence
@@ -20,9 +20,9 @@ from nemesis.plan import Plan
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage
 
 Sender = tuple[int, int]
-"""An address and the incarnation there."""
+"""(address, incarnation of the process at that address)"""
 Route = tuple[Callable[[], float], Link]
-"""A link's random stream, and its key for faults."""
+"""A link's random stream, and the key under which its faults are looked up."""
 
 
 class SimulatedNetwork:
@@ -34,14 +34,14 @@ class SimulatedNetwork:
         self.links = Links(plan.seed)
         self._rules_of = self.links.by_link
         self.decisions = 0
-        """The number of messages whose fate has been decided."""
+        """The number of messages sent so far, whether delivered or lost."""
         self.on_message: Callable[[int, int, AnyMessage, Sequence[int]], None] | None = None
         """If messages are recorded: called with (source, target, message, arrival times). A lost message has no times."""
         self._latency_ns = plan.network.latency_ns
         self._jitter_ns = float(plan.network.jitter_ns)  # it is only multiplied by floats
         self._seed = plan.seed
         self._routes: dict[int, dict[int, Route]] = {}
-        """By source and target."""
+        """The route of each link, keyed by source and then by target."""
 
     def quiet_at_ns(self) -> int:
         """When the last message in flight arrives. A heal is complete only then."""

@@ -1,6 +1,6 @@
 """Watches a simulated run without affecting it: the online checks, the digest, and the optional recording.
 
-The digest covers every delivery and every protocol step, so it shows whether two runs were identical.
+The digest is a hash of every delivery and every protocol step, so it shows whether two runs were identical.
 """
 
 import hashlib
@@ -23,9 +23,9 @@ from nemesis.plan import CLOCK_DRIFT, Plan, changes_members
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage
 
 UNRECORDED = frozenset({"sync_begun", "sync_ended", "power_lost", "disk_damaged"})
-"""Kinds of events that real processes do not record, besides messages that leave and arrive (``seen_messages.py``)."""
+"""Event kinds that real processes do not record, in addition to the message events of ``seen_messages.py``."""
 NETWORK = ("network", 0)
-"""The network's key in a recorded trace, like an agent's (name, incarnation)."""
+"""The key of the network's events in a recorded trace. It has the same form as an agent's key: (name, incarnation)."""
 
 
 class Recording(msgspec.Struct):
@@ -35,7 +35,7 @@ class Recording(msgspec.Struct):
     faults: list[FaultEvent] = []
     events: dict[tuple[str, int], list[AgentEvent]] = {}
     clients: dict[int, int] = {}
-    """Process number of the history -> logical client."""
+    """Maps each process number in the history to its logical client."""
 
 
 class Stopped(BaseException):
@@ -76,7 +76,7 @@ def _make_oracles(
 
 
 class Observer:
-    """``cluster.Options`` describes the options."""
+    """Observes one run. The keyword arguments are described in ``cluster.Options``."""
 
     def __init__(
         self,
@@ -123,17 +123,17 @@ class Observer:
             added = self.oracles.handlers
             self.all_handlers = {kind: added[kind] for kind in added if not (as_recorded and kind in UNRECORDED)}
         self.handlers = {kind: in_turn(handlers) for kind, handlers in self.all_handlers.items()}
-        """Kind of event -> one function that calls all its handlers."""
+        """For each kind of event, one function that calls all handlers of that kind."""
 
     def handler(self, kind: str) -> Handler:
         """Return a handler that passes this kind of event to the checks and the recording, but not to the digest."""
-        check_end_of_run: Handler = self.handlers.get(kind, ignore)
+        check: Handler = self.handlers.get(kind, ignore)
         recording = self.recording
         if recording is None:
-            return check_end_of_run
+            return check
 
         def observed(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-            check_end_of_run(agent, inc, time_ns, ballot, slot, value, extra)
+            check(agent, inc, time_ns, ballot, slot, value, extra)
             rows = recording.events.setdefault((self._names[agent], inc), [])
             rows.append(AgentEvent(time_ns, kind, None if ballot == NO_BALLOT else ballot, slot, value, extra))
 
@@ -163,7 +163,7 @@ class Observer:
         self.history.append(operation)
 
     def record_message(self, source: int, target: int, message: AnyMessage, arrivals: Sequence[int]) -> None:
-        """Add a row for each copy that arrives, or one for the loss. The clients' messages are in the history instead."""
+        """Record one row per delivered copy of a message, or one row if it is lost. Client messages are only in the history."""
         if self.recording is None or max(source, target) >= FIRST_CLIENT_ADDRESS:
             return
         rows = self.recording.events.setdefault(NETWORK, [])

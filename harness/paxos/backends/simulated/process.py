@@ -1,6 +1,6 @@
 """The simulated process of one agent: it can be paused, slowed, killed, and restarted as a new incarnation.
 
-Injects: death between steps or between two effects of one, pauses after which messages and timers come all at once,
+Injects: a crash between steps or between two side effects of a step, pauses after which messages and timers arrive in a burst,
 slowness (each step takes time), a restart that takes time. If the plan says that syncs block, what arrives during a sync is
 handled after it as one batch. Does not inject: partial execution of Python code inside one effect, loss of the page cache
 without a power cut.
@@ -30,13 +30,13 @@ class Died(BaseException):
 
 
 MakeTrace = Callable[["SimulatedProcess", int], Trace]
-"""(process, incarnation) -> that incarnation's trace"""
+"""(process, incarnation) -> the callback to which that incarnation reports its events"""
 
 
 class SimulatedProcess:
     """One agent over all its incarnations. Disk and clock persist; each restart creates a new node."""
 
-    # Only for speed, as in ``paxos_impl.agent.Agent``.
+    # The slots are only for speed, as in ``paxos_impl.agent.Agent``.
     __slots__ = (
         "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "commit_source", "commit_source_changes", "config",
         "corrupted", "crashed", "disk", "disk_draw", "disk_faults", "disk_was_damaged", "drifts", "free_ns", "heard_ns",
@@ -55,7 +55,7 @@ class SimulatedProcess:
         self.make_trace = make_trace
         self.disk = SimulatedDisk()
         self.processor: Processor | None = None
-        """None if its work takes no time."""
+        """None if the plan does not model processing costs."""
         self.clock = SimulatedClock()
         self.incarnation = 0
         self.sender: Sender = (spec.id, 0)
@@ -65,39 +65,39 @@ class SimulatedProcess:
         """Why the agent stopped by itself; empty if it did not."""
         self.paused = False
         self.waiting: deque[Callable[[], None]] = deque()
-        """Events that arrived while it was paused."""
+        """Events that arrived while the agent was paused."""
         self.in_a_step = False
-        """A trigger fired in the middle of its step. Faults take effect when the step has ended."""
+        """True while a trigger fires in the middle of a step. Further steps of this agent wait until that step has ended."""
         self.blocked = False
-        """It is waiting for its sync, or busy."""
+        """True while the agent waits for a blocking sync, or its processor is busy."""
         self.heard_ns: dict[int, int] = {}
-        """Address -> when a message from there was handled last."""
+        """When the agent last handled a message from each sender, keyed by address."""
         self.led_by: tuple[Ballot, int] = (NO_BALLOT, LONG_AGO_NS)
-        """(ballot, time) of the leader that it heard last, unless that leader has restarted since."""
+        """(ballot, time) of the latest message from a leader. Messages from a leader's earlier incarnations do not count."""
         self.led_ns = LONG_AGO_NS
-        """When it last heard from any leader."""
+        """When the agent last heard from any leader."""
         self.commit_source = -1
-        """The agent that last reported the commit index to it."""
+        """The peer that last reported the commit index to this agent."""
         self.commit_source_changes = 0
-        """How often that agent has changed."""
+        """How often ``commit_source`` has changed."""
         self.last_sent: AnyMessage | None = None
-        """The last heartbeat, or vote for learners, that it sent."""
+        """The last ``Heartbeat`` or ``Vote`` that the agent sent. It is kept so that a broadcast is reported only once."""
         self.held_until_ns = 0
         """Messages sent before this time may be stale, because of a pause, a slow disk or a clock change."""
         self.inbox: list[tuple[Sender, AnyMessage]] = []
-        """Messages that arrived while it was blocked."""
+        """Messages that arrived while the agent was blocked."""
         self.timer_missed = False
-        """A timer became due while it was blocked."""
+        """A timer became due while the agent was blocked."""
         self.wake_ns: int | None = None
         self.step_costs_ns: dict[int, int] = {}
-        """Fault -> how long each step takes while that fault is on. The longest one counts."""
+        """The duration of a step under each active slowdown, keyed by fault index. The longest one applies."""
         self.free_ns = 0
         self.sync_extras_ns: dict[int, int] = {}
-        """Fault -> time that it adds to each sync."""
+        """The extra latency of a sync, keyed by fault index."""
         self.drifts: dict[int, float] = {}
-        """Fault -> rate of the clock; they multiply."""
+        """The clock rate of each active drift, keyed by fault index. The rates are multiplied."""
         self.clock_is_true = True
-        """No clock fault has touched it, so it shows the run's time."""
+        """True until the first clock fault: the agent's clock shows the simulation's true time."""
         self.disk_faults: set[int] = set()
         """The active faults that make its disk fail."""
         self.disk_was_damaged = False
@@ -136,7 +136,7 @@ class SimulatedProcess:
         self.disk.process_died()
 
     def rot(self, part: str, seed: str) -> Evidence:
-        """Damage one entry of its state in memory."""
+        """Corrupt one entry of the agent's in-memory state, and remember it for ``look_for_rot``."""
         found = self.damage(part, seed)
         if "after" in found:
             self.corrupted = (self.incarnation, found)
@@ -147,7 +147,7 @@ class SimulatedProcess:
         return rot.damage(self.node, part, seed, self.node.context.trace)
 
     def look_for_rot(self) -> None:
-        """Report whether that damage is still there."""
+        """Trace an event if the entry that ``rot`` damaged in this incarnation is still damaged."""
         if self.up and self.node is not None and self.corrupted is not None and self.corrupted[0] == self.incarnation:
             self.report_rot(self.corrupted[1])
 
@@ -159,5 +159,5 @@ class SimulatedProcess:
         self.waiting.append(event)
 
     def hold(self, until_ns: int) -> None:
-        """Note that the agent or its messages are delayed until then."""
+        """Record that the agent or its messages are delayed until ``until_ns``, so that timing checks excuse it."""
         self.held_until_ns = max(self.held_until_ns, until_ns)

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from paxos_impl.node import Node
 
 KB = 1000
-"""The unit of the plan's prices."""
+"""Bytes per kilobyte, the unit of the plan's ``costs``."""
 USUAL_STEP_NS = 1_000_000
-"""A slowed agent's ``step_costs_ns`` apply per this much work."""
+"""A slowdown fault adds its ``step_costs_ns`` once for every this many nanoseconds of work."""
 
 
 class _Process(Protocol):
@@ -41,9 +41,9 @@ class Processor:
         self.process = process
         self.free_ns = 0
         self.sync_waits = False
-        """A sync has ended. It is handled before further work, or a busy agent would never see it."""
+        """True while a finished sync waits for the core. It goes before new work, or a busy agent would never handle it."""
         self._owed_ns = 0.0
-        """The cost of the work done since the last accounting."""
+        """Processing time that has been incurred but not yet added to ``free_ns``."""
         self._node: Node | None = None
         self._machine: StateMachine | None = None
         self._coded_bytes = 0
@@ -55,7 +55,7 @@ class Processor:
         self._owed_ns += self.costs.message_ns + self.costs.coding_ns_per_kb * size / KB
 
     def counting(self, trace: Trace) -> Trace:
-        """The same trace, which also counts the commands that the agent executes."""
+        """Wrap ``trace`` so that it also charges for the commands that the agent executes."""
 
         def counted(kind: str, ballot: Any = None, slot: int = 0, value: Any = None, extra: Any = None, /) -> None:
             if kind == "applied":

@@ -1,9 +1,9 @@
-"""Reports to the oracles which messages leave and reach an agent. The digest does not depend on this.
+"""Reports to the oracles (invariant checks) which messages an agent sends and receives. This does not affect the run's digest.
 
-What an agent must not forget (promises, votes, durable snapshots) goes through ``observed``, which may also record it.
+Messages that state something the agent must not forget (promises, votes, durable snapshots) can also be written to the record.
 
-A message may leave long after it was created, because of a sync or a pause. Timing checks then get None, as they do when
-the agent's clock is wrong (``SimulatedProcess.hold``).
+A sync or a pause can delay a message long after it was created (``SimulatedProcess.hold``). For such a message, or if the
+agent's clock is wrong, the oracles get None instead of timing data, and skip their timing checks.
 """
 
 from collections.abc import Callable, Mapping, Sequence, Set
@@ -44,13 +44,13 @@ from paxos_impl.messages import (
 )
 
 _UNPROMPTED = frozenset({Applied, CatchUp})
-"""A learner sends these unprompted, so they do not show that it hears a leader."""
+"""A learner sends these unprompted, so they do not show that it can receive messages from the leader."""
 LONG_SYNC = 8
 """A sync counts as a delay if it takes more than ``recent_ns`` divided by this."""
 
 
 def recent_ns(plan: Plan) -> int:
-    """How long a leader's contacts count as recent. A pause, slow disk or clock change excuses an agent for the same time."""
+    """How long a received message counts as recent, and how long timing checks stay off after a delay or clock change."""
     return DEAF_TIMEOUTS * plan.timing.election_timeout_ns
 
 
@@ -66,7 +66,7 @@ OnViolation = Callable[[str, str, tuple[str, ...]], None]
 
 
 class SeenMessages:
-    """The messages of one run. ``leaves``: type of a message -> what to call when one leaves an agent."""
+    """The messages of one run. ``leaves`` maps a message type to the function to call when an agent sends one."""
 
     def __init__(
         self,
@@ -81,9 +81,9 @@ class SeenMessages:
         judges: bool,
         records: bool,
     ) -> None:
-        """``handlers``: the oracles' handlers by kind; ``observed``: the same for kinds that are also recorded; ``found``:
-        called for an overlong page; ``wanted``: enables the frequent kinds. Without ``judges``, only recorded kinds are
-        reported."""
+        """``handlers``: the oracles' handlers by event kind. ``observed`` returns a handler that also records the event.
+        ``found`` reports an overlong page. ``wanted``: the high-volume kinds that an oracle needs now. ``judges`` enables the
+        oracles, and ``records`` the recording; without ``judges``, only the kinds that are recorded are reported."""
         self.loop = loop
         self.processes = processes
         self.page_bytes = plan.limits.page_bytes
@@ -152,7 +152,7 @@ class SeenMessages:
         handler(process.id, process.incarnation, self.loop.now_ns, ballot, slot, value, extra)
 
     def _is_fresh(self, process: SimulatedProcess) -> bool:
-        """Whether the message was created just now, by a clock that has been right for long enough."""
+        """Whether the agent's timing can be trusted: its clock runs at the true rate, and nothing has delayed it recently."""
         runs_true = process.clock_is_true or process.clock.rate == 1.0
         return runs_true and self.loop.now_ns > process.held_until_ns + self.recent_ns
 
@@ -172,7 +172,7 @@ class SeenMessages:
         self._on_vote(process.id, process.incarnation, now_ns, message.ballot, message.slot, None, None)
 
     def _report_vote_once(self, process: SimulatedProcess, target: int, message: Vote) -> None:
-        """The same vote sent to another learner adds nothing."""
+        """Report a vote only once, even if it is sent to several learners."""
         if message is not process.last_sent:
             process.last_sent = message
             self._report_vote(process, target, message)
@@ -196,7 +196,7 @@ class SeenMessages:
         return [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
 
     def _report_what_is_wanted(self) -> None:
-        """Accepts are sent most often. They are reported only while a check needs them."""
+        """Start reporting Accepts once a check needs them. They are the most frequent message, so they are off by default."""
         if "told_accept" in self._wanted:
             self.leaves[Accept] = self._report_accept
 
@@ -259,7 +259,7 @@ class SeenMessages:
             report(process, sender, message)
 
     def _is_current_incarnation(self, sender: Sender) -> bool:
-        """An agent ignores a node's messages from before its restart, once it has heard the new incarnation."""
+        """Whether the sender has not restarted since sending. If it has, the receiver may rightly ignore the message."""
         return sender[1] == self.processes[sender[0]].incarnation
 
     def _on_received_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:

@@ -1,8 +1,8 @@
-"""The simulator: a whole cluster, its clients and its nemesis in one process and virtual time. Equal plans give identical
-runs.
+"""The simulator: a whole cluster, its clients and its nemesis in one process and virtual time. Equal plans give identical runs.
 
-A run has these phases: load and faults for ``duration_ns``; the heal, until delayed messages have arrived; load for
-``settle_ns`` (liveness); operations in flight end; a power cut of all agents, if the plan has one; the learners converge.
+A run has these phases: (1) load and faults for ``duration_ns``; (2) the faults are healed and delayed messages arrive; (3) load
+for ``settle_ns``, to check liveness; (4) operations in flight finish; (5) all agents (nodes) lose power, if the plan says so;
+(6) the learners converge.
 """
 
 import contextlib
@@ -34,15 +34,15 @@ class SimulatedRun(msgspec.Struct):
     violations: list[Violation]
     digest: str
     steps: int
-    """Agent steps and delivery decisions."""
+    """The number of agent and client steps, plus the number of messages sent."""
     commands: int
-    """Operations answered ok."""
+    """The number of operations that succeeded."""
     duration_ns: int
     healed_ns: int
     recording: Recording | None
     faults: list[FaultEvent]
     notes: list[Any] | None
-    """What went into the digest, if it was kept."""
+    """The events that were hashed into ``digest``; None unless ``keep_notes`` was set."""
     situations: tuple[str, ...]
     """The coverage points reached before the final power cut; empty without oracles."""
     remark: str = ""
@@ -125,7 +125,7 @@ class Simulation:
         self.loop.at(RESTART_NS, self.cluster.load.start)
 
     def _heal(self) -> None:
-        """Heal everything, or as much as a majority of the voters (and half of the others) needs."""
+        """Heal all faults. If ``plan.heal`` is "majority", heal only a majority of the voters and half of the other nodes."""
         broken = self.nemesis.scheduler.minority() if self.plan.heal == "majority" else frozenset[int]()
         self._heal_and_restart(lambda: self.nemesis.scheduler.heal_all(broken), broken)
 
@@ -156,8 +156,7 @@ class Simulation:
             self.loop.run_until(min(self.loop.now_ns + self.plan.timing.client_retry_ns, bound_ns))
 
     def _await_convergence(self, furthest: int, bound_ns: int) -> None:
-        """With the load stopped, wait until all agents are up and all learners have been at one slot, at least
-        ``furthest``, for an election timeout."""
+        """Wait until all agents are up and all learners stay at one slot, at least ``furthest``, for an election timeout."""
         timeout_ns = self.plan.timing.election_timeout_ns
         previous: set[int] = set()
         while self.loop.now_ns < bound_ns:
@@ -178,7 +177,7 @@ class Simulation:
 
     def _await_catch_up(self) -> None:
         """Give lagging learners time to catch up: one round trip and one sync per page, which may hold a single slot, plus
-        a heartbeat to hear of the last slot."""
+        a heartbeat to learn that the last slot is chosen."""
         network, disk = self.plan.network, self.plan.disk
         round_trip_ns = 2 * (network.latency_ns + network.jitter_ns) + 2 * (disk.sync_ns + disk.jitter_ns)
         if lacking := self._slots_apart():
@@ -226,7 +225,7 @@ class Simulation:
             )
 
     def _check_rejoined(self) -> None:
-        """Liveness: long after the heal, agents that lost their memory are readmitted, unless a leader's link stays cut."""
+        """Liveness: long after the heal, agents that lost their disks are readmitted, unless the leader is still faulted."""
         broken = self.nemesis.scheduler.broken()
         if self.observer.last_leader in broken:
             return
@@ -285,5 +284,5 @@ def _rare_collections() -> Iterator[None]:
 
 
 def simulate(plan: Plan, **options: Unpack[Options]) -> SimulatedRun:
-    with _rare_collections():  # until the simulation is garbage, so that one collection frees it
+    with _rare_collections():  # covers the simulation's whole lifetime, so that a single collection frees it
         return Simulation(plan, **options).run()

@@ -1,9 +1,9 @@
-"""Trial restarts: what would an agent know if its power failed now?
+"""Trial restarts: they test what an agent (node) would recover if its power failed now.
 
-A bug in logging, checkpoints or recovery shows only if the power fails at the right moment. So recovery is tried on a copy
-of the disk, after syncs that changed the set of files and sometimes after others. This does not affect the run: nothing is
-sent or recorded, and none of its random numbers are used. If the agent would lack something that it has sent, the trigger
-``would_forget`` fires, and the checks see a real restart.
+A bug in logging, checkpoints or recovery shows only if the power fails at the right moment. So recovery is tried on a copy of
+the disk, after syncs that changed the set of files and sometimes after others. This does not affect the run: nothing is sent or
+recorded, and none of its random numbers are used. If the agent would lose a promise, vote or other state that it has reported
+to its peers, the trigger ``would_forget`` fires. Its fault then causes a real restart, which the checks see.
 """
 
 from collections.abc import Callable
@@ -17,15 +17,15 @@ from harness.paxos.oracles.recall import RECOVERY_KINDS, Recall, Step
 from paxos_impl.node import Node
 
 BEHIND = {"installed": 3, "restored": 1}
-"""The steps after which an agent's memory may be ahead of its files -> after how many of the next syncs a restart is tried."""
+"""For each event that can leave an agent's memory ahead of its files, how many of the next syncs get a trial restart."""
 ALL_UP_TO = 6
-"""A restart is tried after each of this many first syncs that change the set of files, and then ever more rarely."""
+"""The first this many syncs that change the set of files always get a trial restart; later ones get one ever more rarely."""
 ONE_SYNC_IN = 64
 """Of the other syncs, one in this many is followed by a trial restart."""
 
 
 class TrialRestarts:
-    """The trial restarts of one run. Each costs the reading of a log."""
+    """The trial restarts of one run. Each one has to read the agent's whole log."""
 
     under_way = False
     """Whether a trial restart is running in this process. The agents' code is then not part of any run."""
@@ -37,7 +37,7 @@ class TrialRestarts:
         self._draw = Random(f"{seed}/rehearsals").random
         self._changes: dict[int, int] = {}
         self._syncs_to_try: dict[int, int] = {}
-        """Agent -> after how many of its next syncs a restart is tried."""
+        """For each agent, how many of its next syncs will be followed by a trial restart."""
         self.handlers: dict[str, Handler] = {kind: self._listener(syncs) for kind, syncs in BEHIND.items()}
 
     def _listener(self, syncs: int) -> Handler:
@@ -47,7 +47,7 @@ class TrialRestarts:
         return on_step
 
     def is_due(self, process: SimulatedProcess) -> bool:
-        """Called after each sync."""
+        """Decide whether to try a restart after the sync that has just ended."""
         if process.disk_was_damaged:
             return False
         agent, changes = process.id, process.disk.name_syncs
@@ -59,7 +59,7 @@ class TrialRestarts:
         return self._draw() * (changes / ALL_UP_TO if changed else ONE_SYNC_IN) < 1.0
 
     def would_forget(self, process: SimulatedProcess, now_ns: int) -> bool:
-        """Whether a power cut now would leave the agent unable to start, or without something that it has sent."""
+        """Whether a power cut now would leave the agent unable to start, or lose state that it has reported to peers."""
         self.made += 1
         steps: list[Step] = []
 
