@@ -41,11 +41,11 @@ TRIES = 5
 SPACING_NS = 300 * MILLISECOND
 """The interval between faults that begin without their triggers."""
 FALLBACK_KINDS = ("pause", "kill", "drop")
-"""What replaces a kind that this machine cannot inject: the first of these that the plan has."""
+"""A kind that this machine cannot inject is replaced by the first of these that occurs in the plan."""
 
 
 class AdaptiveScheduler(ChainedScheduler):
-    """``served``: whether an operation is known to have succeeded during a fault. A single node is not expected to."""
+    """``served()`` returns whether an operation is known to have succeeded during a fault. It is ignored for a single node."""
 
     def __init__(self, plan: Plan, backend: FaultHost, record: Record, served: Callable[[], bool]) -> None:
         super().__init__(plan, backend, record)
@@ -57,7 +57,7 @@ class AdaptiveScheduler(ChainedScheduler):
         self._adapting = True
 
     def needs_more_time(self) -> bool:
-        """Whether a fault has yet to begin, finish or take effect, or no operation has succeeded during the last ones."""
+        """Whether a fault has yet to begin, finish or take effect, or no operation has succeeded during a fault yet."""
         return (
             any(edge == BEGIN or self._is_late(index) for _, edge, index in self._due)
             or any(not self._is_simulator_only(index) for index in self._triggers.waiting())

@@ -1,13 +1,13 @@
 """A scheduler for faults that depend on what the system does: the fields ``from_ns``, ``wait_ns``, ``within_ns``,
 ``until``, ``linger_ns`` and ``name``.
 
-* At ``from_ns`` the aliases of a fault are bound to nodes. Its trigger starts to count ``wait_ns`` later. After ``within_ns``
-  it is skipped.
-* ``until`` counts from the beginning of the fault. When it fires, the fault ends ``linger_ns`` later, or at ``duration_ns``
-  if that is sooner. ``until: failover`` waits for a leader that the fault does not hit.
-* Three events are derived here. ``failover``: a node other than the last known leader leads. ``fault:NAME``: a fault with that
-  name has begun. ``served``: a write succeeded. The clients' counts are sampled on a fixed grid, so a deterministic backend
-  repeats the run however it is stepped.
+* At ``from_ns`` a fault's node aliases, such as ``@leader``, are bound to nodes. Its trigger is armed ``wait_ns`` later. The
+  fault is skipped if the trigger has not fired within ``within_ns``.
+* The end trigger ``until`` is armed when the fault begins. When it fires, the fault ends ``linger_ns`` later, or at
+  ``duration_ns`` if that is sooner. ``until: failover`` waits for a new leader that is not a target of the fault.
+* Three events are derived here. ``failover``: a different node has become the leader. ``fault:NAME``: a fault with that name
+  has begun. ``served``: a write succeeded. The clients' success counts are sampled at fixed times (``GRID_NS``), so a run on a
+  deterministic backend does not depend on the size of the steps in which it is advanced.
 * A ``verify`` step is active until its verification is over. It is not a fault, so its rows in the record are notes.
 """
 
@@ -30,7 +30,7 @@ GRID_NS = 50 * MILLISECOND
 REPORT_DELAY_NS = 150 * MILLISECOND
 """Clients report with a delay, so a success reported this soon after a fault began may predate the fault."""
 LOOK_AHEAD_NS = 400 * MILLISECOND
-"""The leader is polled often from this long before a fault."""
+"""Frequent polling for the leader starts this long before a fault."""
 BIND, ARM, EXPIRE = 0, 1, 2
 
 
@@ -44,7 +44,7 @@ class LeaderHost(Protocol):
     """A backend on which polling for the leader is expensive."""
 
     def poll_leader(self, lazily: bool) -> None:
-        """Ask the system for its leader now, and from then on rarely or often."""
+        """Ask the system for its leader now. From then on, poll rarely if ``lazily`` is true, and otherwise often."""
 
 
 class ChainedScheduler(Scheduler):
@@ -60,7 +60,7 @@ class ChainedScheduler(Scheduler):
         self._aliases_at: dict[int, dict[str, str]] = {}
         """``from_ns`` -> alias -> node name."""
         self._awaiting_success: dict[int, int | None] = {}
-        """Fault -> the count of successes to exceed, once it is known."""
+        """For faults with ``until: served``: fault index -> the success count to exceed, or None until it is sampled."""
         self._sample_ns = 0
         self._leader: int | None = None
         self._follows_leader = any(
@@ -140,7 +140,7 @@ class ChainedScheduler(Scheduler):
         super().heal_all(broken)
 
     def _add(self, fault: Fault) -> None:
-        """Schedule the fault that was just appended to the plan. It begins, or its trigger starts to count, in the future."""
+        """Schedule the fault that was just appended to the plan. Its start, or the arming of its trigger, is in the future."""
         assert fault.from_ns is not None
         index = len(self.plan.faults) - 1
         self._open_window(index, fault, fault.from_ns)
@@ -196,7 +196,7 @@ class ChainedScheduler(Scheduler):
             self.observe(node, "replica", FAULT + fault.name, 0, now_ns)
 
     def _verify(self) -> None:
-        """Start the verification as soon as no fault is active, or see whether it is over."""
+        """Start the pending verification once no fault is active, or check whether the running one has finished."""
         if self._verifying is None:
             return
         active = self._active[self._verifying]
@@ -255,7 +255,7 @@ class ChainedScheduler(Scheduler):
 
     def _end(self, index: int) -> None:
         if self.plan.faults[index].kind == VERIFY and isinstance(self.backend, ClientHost):
-            return  # its duration limits the verification, which may start later
+            return  # a verify step's duration is a timeout that counts from the start of the verification
         active = self._active.get(index)
         super()._end(index)
         if active is not None:

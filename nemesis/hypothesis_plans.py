@@ -48,7 +48,7 @@ def plans(
 def faults(
     draw: st.DrawFn, plan: Plan, *, kinds: Sequence[str] = tuple(KINDS_AND_WEIGHTS), triggers: bool = True
 ) -> Fault:
-    """Single faults that are valid in that plan; lengths up to eight election timeouts."""
+    """Generate one fault that is valid in ``plan`` and lasts up to eight election timeouts."""
     changeable = plan.cluster.deployment == "collapsed" and plan.heal == "all"
     kind = KINDS[draw(st.sampled_from([kind for kind in kinds if kind != "members" or changeable]))]
     triggered = triggers and draw(st.booleans())
@@ -64,7 +64,7 @@ def faults(
 
 
 def targets(cluster: Cluster, *, it: bool = False) -> st.SearchStrategy[str]:
-    """Targets that exist in the cluster. Pass ``it=True`` only for a fault with a trigger."""
+    """Targets that exist in the cluster. ``it=True`` adds the target ``it`` (the node that fired the fault's trigger)."""
     names = [name for name, _ in members(cluster)]
     roles = sorted({role for _, role in members(cluster)})
     simple = [target for target in TARGETS if ":" not in target and target != "leaders" and (it or target != "it")]

@@ -14,7 +14,7 @@ class Nesting:
     def __init__(self) -> None:
         self.depth = 0
         self.inside = b""
-        """The mark that opened the current string or comment."""
+        """The character that opened the current string or comment; empty outside of both."""
         self.escaped = False
 
     def too_deep_at(self, piece: bytes) -> int | None:

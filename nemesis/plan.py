@@ -78,7 +78,7 @@ def load_plan(path: Path) -> Plan:
 
 
 def read_plan_bytes(path: Path) -> bytes:
-    """The content of a plan file, but only as much as ``decode_plan`` needs to refuse one that is too large."""
+    """Read a plan file, up to one byte over the size limit, so that ``decode_plan`` can reject an oversized one."""
     with path.open("rb") as file:
         return file.read(MOST_PLAN_BYTES + 1)
 
@@ -117,7 +117,7 @@ def _check_size_limits(data: bytes, where: str) -> None:
     try:
         count = len(msgspec.json.decode(data, type=_RawFaults).faults)
     except (msgspec.DecodeError, UnicodeDecodeError):
-        return  # the full decoding explains it
+        return  # the full decoding that follows reports the error
     if count > MOST_FAULTS:
         raise PlanError(where, [f"faults: {count:,} are more than the limit of {MOST_FAULTS:,}; split the plan"])
 
@@ -130,7 +130,7 @@ def _version_problem(version: int) -> str:
 
 
 def _newer_version(data: bytes) -> str:
-    """A plan of a newer version may have fields that this one does not know: then its version is the problem."""
+    """An error message if the plan has a newer format version, which would explain its unknown fields; otherwise ""."""
     try:
         plan = msgspec.json.decode(data)
     except msgspec.DecodeError:

@@ -1,4 +1,4 @@
-"""A plan: everything a run does, as data. Running the plan again repeats the run; a seed only helps to make a plan.
+"""A plan: everything a run does, as data. Running the same plan repeats the run; a seed only serves to generate a plan.
 
 All times are nanoseconds of the run's own time (virtual in the simulator). A plan made for the simulator runs in real time
 after its times are multiplied by ``timing.scale``, since real timers may be off by 10 ms.
@@ -23,16 +23,16 @@ Deployment = Literal["collapsed", "classic", "system", "maelstrom"]
 Heal = Literal["all", "majority"]
 Reads = Literal["log", "index", "lease"]
 CLOCK_DRIFT = 0.1
-"""What leases rely on: no clock runs faster or slower by more than this share, and none jumps."""
+"""The clock bound that leases assume: no clock runs fast or slow by more than this fraction, and none jumps."""
 
 
 class Plant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """A planted bug. It is stored with the plan, so that the plan repeats the same run anywhere."""
 
     id: str
-    """One of ``torture list mutants``, such as ``A01``; ``A01+P05`` plants both; ``FILE.py:ID`` is a bug of that file."""
+    """One of ``torture list mutants``, such as ``A01``; ``A01+P05`` plants both; ``FILE.py:ID`` is a bug from that file."""
     source_hash: str = ""
-    """SHA-256 of its source. If the source has changed, the plan is refused, because it would run different code."""
+    """SHA-256 of the bug's source. If the source has changed, the plan is refused, because it would run different code."""
     texts: dict[str, str] = {}
     """File name, as in ``id`` -> its text when the plan was made. The plan runs this copy, not the current file."""
 
@@ -55,7 +55,7 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     images: dict[str, str] = {}
     """The name of each container image -> its digest. The plan runs only these images."""
     directory: str = ""
-    """The working directory in which the user's file was named. It is used if the current one has no such file."""
+    """The working directory when the plan was made. The user's file is looked up there if it is not in the current one."""
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -203,12 +203,12 @@ class Costs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Faults that are generated during the run, at the pace of the system. The stored plan has the faults instead."""
+    """Settings for generating faults during the run, paced by the system. The stored plan lists those faults instead."""
 
     kinds: tuple[str, ...] = ()
     """Only these kinds, and each of them at least once. Empty: all that the backend offers, except `corrupt` and `wipe`."""
     scenarios: int = 1
-    """The run is extended until this many episodes are over."""
+    """The run is extended until this many episodes (generated fault scenarios) have finished."""
     rolling_upgrade: bool = False
     """Upgrade one node after the other, between the episodes."""
     without: tuple[str, ...] = ()
@@ -235,9 +235,9 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     disk_mb: int = 4096
     """The size of each node's disk."""
     lazy_leader: bool = False
-    """The system's `leader` is called every 2 s, when an event has ended a fault, after a verification, and up to 20 times
-    a second while a fault waits for a new leader. Unless this is set, it is also called that often before each fault.
-    """
+    """Poll for the leader less often. The system's `leader` is always called every 2 s, when an event has ended a fault, after
+    a verification, and up to 20 times a second while a fault waits for a new leader. Unless this is set, it is also called up
+    to 20 times a second before each fault."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -270,7 +270,7 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     network: Network = Network()
     disk: Disk = Disk()
     faults: tuple[Fault, ...] = ()
-    """See above."""
+    """The faults to inject."""
     mutant: Plant | None = None
     """The planted bug, as set by ``--mutant``."""
     client_links_faulty: bool = False

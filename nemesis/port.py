@@ -47,7 +47,7 @@ class LinkRule(msgspec.Struct, frozen=True):
     params: dict[str, Parameter]
     """The parameters, with defaults filled in."""
     stream: str = ""
-    """The fault's part of the keys of random streams. It stays the same when other faults are removed from the plan."""
+    """The part of a random stream's key that identifies the fault. It is stable when other faults are removed from the plan."""
 
 
 class MemberChange(msgspec.Struct, frozen=True):
@@ -97,7 +97,7 @@ class FaultHost(Protocol):
         """The effect of that fault's rules so far, as ``remove_links`` would report it."""
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
-        """For ``corrupt`` and ``wipe``, the nodes have already been killed."""
+        """Inject a disk fault. For ``corrupt`` and ``wipe``, the caller has already killed the nodes."""
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 
@@ -112,4 +112,4 @@ class FaultHost(Protocol):
         """Start an operator that requests these changes, one after the other."""
 
     def end_change(self, fault: int) -> Evidence:
-        """Stop the operator, and return the outcome: ``in_force`` and ``given_up``."""
+        """Stop the operator. The evidence reports the outcome of its changes under the keys ``in_force`` and ``given_up``."""

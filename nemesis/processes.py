@@ -6,10 +6,10 @@ the process, memory pressure, priorities.
 
 Rules
 -----
-* A process is identified by pid *and* start time, so that a pid that was given to another process is never signalled.
+* A process is identified by pid *and* start time, so that an unrelated process that reuses the pid is never signalled.
 * Nothing is reaped here: that is done by whoever started the processes.
-* Signals go to all processes first. Then each is watched until it shows the effect, at most ``CONFIRM_S``: a stop takes
-  effect when the process is next scheduled, some milliseconds later on a busy machine.
+* All processes are signalled first. Each is then polled until its state shows the effect, for at most ``CONFIRM_S``: a stop
+  takes effect only when the process is next scheduled, some milliseconds later on a busy machine.
 * Undoing a fault twice is the same as once, and does nothing to a process that is gone.
 * The helpers for ``stutter`` and ``hog`` are separate processes that end when the harness dies (``stutterer.py`` says why),
   so that no process stays stopped and no core stays busy.
@@ -45,7 +45,7 @@ Identity = tuple[int, float]
 
 
 class Victim:
-    """A process that can be faulted, created once its pid is known. ``name`` is the node's."""
+    """A process that faults can target. ``name`` is the name of its node."""
 
     def __init__(self, name: str, pid: int) -> None:
         """Raises psutil.NoSuchProcess if it is gone already."""
@@ -87,19 +87,19 @@ class Tree(Victim):
 
     def members(self) -> list[psutil.Process]:
         found = _children(self.process)
-        for process in found:  # grows meanwhile
+        for process in found:  # the list grows during the iteration
             found += _children(process)
         return found
 
     def state(self) -> str:
-        """``gone`` or stopped if all processes are; otherwise the status of one that is not stopped."""
+        """The combined status: ``gone`` or stopped if all processes are; otherwise the status of one that is not stopped."""
         if _state(self.process) == GONE:
             return GONE
         alive = [state for process in self.members() if (state := _state(process)) != GONE]
         return next((state for state in alive if state not in _STOPPED), alive[0] if alive else psutil.STATUS_IDLE)
 
     def signal(self, send: Callable[[psutil.Process], None]) -> None:
-        """Signal all processes, then those that were started meanwhile. A process that is about to stop starts no more."""
+        """Signal all processes, and repeat for any forked meanwhile. This ends, because a stopping process cannot fork."""
         reached: set[psutil.Process] = set()
         while fresh := [process for process in self.members() if process not in reached]:
             for process in fresh:
@@ -144,7 +144,7 @@ class ProcessFaults:
         self._pins: dict[Identity, _Pin] = {}
 
     def kill(self, victims: Sequence[Victim]) -> Evidence:
-        """Send SIGKILL. The evidence has each state, and the milliseconds until it was seen."""
+        """Send SIGKILL. The evidence gives each victim's final state, and the milliseconds until that state was observed."""
         for victim in victims:
             victim.kill()
             self._paused.pop(victim.identity, None)
@@ -187,7 +187,7 @@ class ProcessFaults:
         return evidence
 
     def end_stutter(self, fault: int) -> Evidence:
-        """The evidence has the stops made and seen, and the time spent stopped and in total."""
+        """End a stutter. The evidence gives the stops sent and observed, the time spent stopped, and the total time."""
         return {
             stutter.victim.name: stutter.end(held=stutter.victim.identity in self._paused)
             for stutter in self._stutters.pop(fault, [])
@@ -210,7 +210,7 @@ class ProcessFaults:
         return {"cpu": cpu, "hogs": hogs, "pinned": [victim.name for victim in alive], **gone}
 
     def end_hog(self, fault: int) -> Evidence:
-        """The evidence has the CPU time of the busy loops, and each victim's CPU time and preemptions."""
+        """End a hog fault. The evidence gives the CPU time of the busy loops, and each victim's CPU time and preemptions."""
         group = self._hogs.pop(fault, None)
         if group is None:
             return {}
@@ -233,7 +233,7 @@ class ProcessFaults:
 
 
 def _confirm(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidence:
-    """Wait until every process shows the effect. One that does not in time is reported with ``confirmed: false``."""
+    """Wait until ``shows`` holds for every process's state. A process that times out is reported as ``confirmed: false``."""
     began = time.monotonic()
     waiting = list(victims)
     evidence: Evidence = {}
@@ -268,7 +268,7 @@ class _Stutter:
         """The helper's output: a byte for each command that it obeyed, then its final report."""
 
     def hold(self) -> None:
-        """Wait until the helper has stopped resuming its victim."""
+        """Tell the helper not to resume its victim, and wait for the acknowledgement. Kill the helper if none comes."""
         if not self._request(b"h"):
             self._child.kill()
 
@@ -304,7 +304,7 @@ class _Stutter:
         return True
 
     def end(self, held: bool) -> Evidence:
-        """Quit, and make sure that the victim runs unless another fault keeps it paused."""
+        """Stop the helper, and resume the victim unless ``held`` says that another fault keeps it paused."""
         assert self._child.stdin is not None and self._child.stdout is not None
         self._write(b"q")
         if not self._read_until(lambda: self._output.endswith(b"}\n")):
@@ -320,7 +320,7 @@ class _Stutter:
 
 
 class _Hogs:
-    """Busy loops on one CPU, and the CPU time that their victims had used before."""
+    """Busy loops on one CPU. Also remembers the victims' CPU usage at the start, to report the difference."""
 
     def __init__(self, cpu: int, victims: list[Victim]) -> None:
         self.cpu = cpu
@@ -369,7 +369,7 @@ def _usage(victim: Victim) -> tuple[float, int] | None:
 
 
 class _Pin:
-    """Keeps the threads of a process on one CPU, and remembers where they were allowed before."""
+    """Pins the threads of a process to one CPU, and remembers their previous CPU affinity."""
 
     def __init__(self, victim: Victim) -> None:
         self.victim = victim
@@ -390,7 +390,7 @@ class _Pin:
             _allow(thread, {cpu})
 
     def remove(self, fault: int) -> bool:
-        """Undo it if this was the last fault that pinned the threads. Returns whether it was."""
+        """Restore the affinity if no other fault still pins the threads. Returns whether it was restored."""
         if fault in self._faults:
             self._faults.remove(fault)
         if self._faults:

@@ -6,13 +6,13 @@ when a node did something that a trigger waits for, and ``heal_all`` at the end.
 
 Rules
 -----
-* *Targets* are chosen when the fault begins; random ones among the nodes that are up.
+* *Targets* are chosen when the fault begins. Random targets are chosen among the nodes that are up.
 * *Evidence*: every begin and every end is recorded with what the backend saw, even if a node was already down or no node fits
-  the target. A fault with ``{"unsupported": …}`` is healed at once, in case a part of it took effect; one with ``{"error": …}``
-  when its time is over.
+  the target. A fault whose evidence has ``{"unsupported": …}`` is healed at once, in case a part of it took effect. One with
+  ``{"error": …}`` is healed at its planned end.
 * *Healing*: ``heal_all`` heals all faults, the newest first. If one cannot be healed, that is recorded and the others are still
   healed. It may be called again. No fault begins afterwards, and triggers that never fired are noted.
-* *Healing a majority*: faults that disable only a minority (``Steps.disables``) stay.
+* *Healing a majority*: with ``heal: majority``, faults that disable only a minority (``Steps.disables``) stay active.
 """
 
 import heapq
@@ -44,7 +44,7 @@ class Scheduler:
         self.plan = plan
         self.backend = backend
         self.errors: list[str] = []
-        """Exceptions in the backend's methods. Each makes the verdict of the run ERROR at best."""
+        """Exceptions raised by the backend's methods. If there are any, the run cannot pass; its verdict is ERROR or worse."""
         self.healed = False
         self._record = record
         self._due: list[tuple[int, int, int]] = []
@@ -119,8 +119,8 @@ class Scheduler:
         return list(dict.fromkeys(reversed(hit)))
 
     def minority(self) -> frozenset[int]:
-        """The nodes that stay broken when only a majority is healed: the most recently affected, up to the number that each
-        role tolerates (fewer than half of the voters with intact disks, and half of the other nodes)."""
+        """The nodes that stay broken when only a majority is healed. The most recently affected nodes are chosen, up to the
+        failures that each role tolerates: fewer than half of the voters and half of any other role, minus damaged nodes."""
         roles = {view.id: view.role if view.votes else "learner" for view in self.backend.agents()}
         spare = {
             role: (count - 1) // 2 if role in VOTING_ROLES else count // 2

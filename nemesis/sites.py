@@ -22,9 +22,9 @@ PREFIXES = (FILE, LOG, *CODE)
 OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove")
 RENAMED_TO = " -> "
 SIGHTINGS_MAX = 2000
-"""Limit on distinct (node, site) pairs between two surveys, in case a program prints text that masking cannot group."""
+"""Limit on distinct (node, site) pairs between two calls of ``sites_seen``, in case masking cannot group a program's output."""
 SIGHTINGS_PER_MESSAGE = 280
-"""This many sightings fit into one message between the processes of a box, however long their sites are."""
+"""This many sightings always fit into one message between the sandbox's processes, even with the longest sites."""
 LONGEST_TEMPLATE, SITE_BYTES_MAX = 100, 200
 SCANNED_CHARACTERS = 1000
 """Only this much of a log line is used to learn its template."""
@@ -80,7 +80,7 @@ def log_site(line: str) -> str:
 
 @lru_cache(maxsize=4096)
 def file_site(operation: str, paths: tuple[str, ...]) -> str:
-    """``paths``: the file, or the old and the new name of a renamed one."""
+    """The site of a file operation. ``paths`` holds the file's path, or the old and the new path for a rename."""
     patterns = ("/".join(map(_masked, _RANDOM_NAME.sub("*", path).split("/"))) for path in paths)
     return " ".join(f"{FILE}{operation} {RENAMED_TO.join(patterns)}".split())
 
@@ -131,7 +131,7 @@ class SiteWatcher:
         return reached
 
     def file_operation(self, node: int, operation: str, *paths: str) -> list[str]:
-        """Returns the watched sites that it matches. A rename matches by its old name, its new name or both."""
+        """Return the watched sites that this operation matches. A rename matches by its old name, its new name or both."""
         if self._seen is not None:
             self.count(node, file_site(operation, paths))
         return [

@@ -21,7 +21,7 @@ LOOK_S = 0.2
 """How often to check whether the harness is still running."""
 
 LONGEST_STOP_S = 1.0
-"""The longest wait, at the end, for the only stop to take effect."""
+"""The longest wait for the stop in ``stop_once`` to take effect."""
 
 
 class Over(Exception):
@@ -66,7 +66,7 @@ class Stutterer:
             reached.update(fresh)
 
     def wait(self, seconds: float) -> None:
-        """Let time pass, obeying commands; time does not count while held."""
+        """Sleep while handling commands from the harness. Time spent on hold does not count towards ``seconds``."""
         left = seconds
         while self.held or left > 0:
             began = time.monotonic()

@@ -17,8 +17,8 @@ Grammar (words are separated by spaces; parts in brackets are optional)::
 A replica plays every role. ``which`` counts the events that match the rest of the trigger, from the start of the run, or
 per incarnation with "in a life". Each trigger fires once.
 
-An event is observed at the moment it happens: before the messages it sends leave the host, and before the next effect
-of the same step. A fault aimed at one message (``limit: 1``) at ``sent_accept`` therefore affects that very message.
+An event is observed at the moment it happens: before any resulting message leaves the host, and before the node's next side
+effect. So a fault with ``limit: 1`` that is triggered by ``sent_accept`` affects exactly that Accept.
 """
 
 import re
@@ -77,8 +77,8 @@ WATCHABLE: dict[str, str] = {
 """Events that a trigger may name: a node's protocol steps, and the moments when it writes its log or sends a message."""
 
 SIMULATOR_ONLY = frozenset({"would_forget"})
-"""Events that only the simulator and lockstep report, because they try out what a power cut would do. In real time they never
-happen, and the record says so for each fault that waited for one."""
+"""Events that only the simulator and the lockstep backend report, because they require simulating a power cut. In real time
+they never happen, and the run's record notes that for each fault that waited for one."""
 
 SAID = "said:"
 """``said:NAME``: a node of a black-box system printed a line that matches ``log_events[NAME]``."""
@@ -122,7 +122,7 @@ def event_of(text: str | None) -> str:
 
 
 def parse_trigger(text: str) -> Trigger:
-    """Raises TriggerError."""
+    """Parse a trigger in the grammar above. Raises TriggerError."""
     head, site = split_site(text)
     if site and (problem := site_problem(site)):
         raise TriggerError(f"trigger {text!r}: {problem}")

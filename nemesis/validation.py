@@ -85,7 +85,7 @@ _AT_MOST = {
     "timing.scale": 10_000,
 }
 _NAME = re.compile(r"\w[\w.-]*")
-"""A name becomes a directory of the store, so it must not be a path."""
+"""A plan's name becomes a directory in the run store, so it must not be a path."""
 
 
 def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str]) -> Iterator[str]:
@@ -148,7 +148,7 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
 
 
 def _process(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
-    """The names of processes and roles are checked when the system is loaded."""
+    """Validate a fault's field ``process``. Process and role names are checked later, when the system is loaded."""
     if fault.process and fault.kind not in KINDS_ON_PROCESS:
         yield (
             f"{where}.process: {fault.kind} affects a whole node; the faults that can target one process are "
@@ -378,7 +378,7 @@ def _trigger(where: str, text: str, members: list[tuple[str, str]]) -> Iterator[
 
 
 def _observable(where: str, text: str | None, black_box: bool) -> Iterator[str]:
-    """The built-in Paxos reports every step; other programs offer only what can be observed from outside."""
+    """Check that the backend can observe the event. Only the built-in Paxos reports its internal protocol steps."""
     try:
         kind = parse_trigger(text).kind if text else ""
     except TriggerError:

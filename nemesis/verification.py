@@ -1,7 +1,7 @@
 """Verification: waits until the system works again, during a run (the step ``verify``) or at its end.
 
-The clients do the probing (``harness/clients/verifier.py``). This side starts them, keeps the deadline, and turns their
-report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``.
+The clients do the probing (``harness/clients/verifier.py``). This module starts the probing, enforces the deadline, and turns
+the clients' report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``.
 """
 
 import re
@@ -16,7 +16,7 @@ from nemesis.port import Evidence
 
 PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
 REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
-"""After an operator action with such a name, or one that another undoes, its target need not serve clients."""
+"""Matches actions that take a node out of service, so it need not serve clients. Actions with an undo action count too."""
 
 
 class Order(msgspec.Struct, frozen=True):
@@ -36,7 +36,7 @@ class Report(msgspec.Struct, frozen=True):
     number: int = 0
     stage: Literal["operations", "digests", "done"] = "operations"
     missing: list[tuple[str, int]] = []
-    """(kind of operation, node) that was tried and has not succeeded yet; node -1: at any node."""
+    """The (operation kind, node) pairs that were tried and have not succeeded yet. Node -1 means any node."""
     digests: Evidence = {}
 
 
@@ -49,7 +49,7 @@ class Verification:
         """Operator action -> the action that it undoes."""
         self.running = False
         self.failed = False
-        """A verification has failed. The run injects no further faults, which could cure the damage."""
+        """Whether a verification has failed. If so, no further faults are injected, because they could hide the damage."""
         self._nodes = nodes
         self._host = cast(ClientHost, nodes.backend)
         self._order = Order(0, [], [], {}, None)
@@ -73,7 +73,7 @@ class Verification:
                 self._removed.add((name, node))
 
     def exited(self) -> list[int]:
-        """The nodes in service that are down although they have their data."""
+        """The nodes that should be serving and whose disks are intact, but that are down."""
         return [node for node in self._in_service(up=False) if node not in self._nodes.damaged]
 
     def _in_service(self, *, up: bool) -> list[int]:
@@ -81,7 +81,7 @@ class Verification:
         return [view.id for view in self._nodes.backend.agents() if view.up == up and view.id not in removed]
 
     def start(self, targets: Collection[int], limit_ns: int = 0) -> None:
-        """``limit_ns`` applies to the operations, and then again to the digests."""
+        """Start a verification. ``limit_ns`` is the timeout for each stage: operations succeed, then state digests agree."""
         self._began_ns = self._stage_began_ns = self._nodes.backend.now_ns()
         self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns
         self.running, self._stage = True, "operations"

@@ -1,4 +1,4 @@
-"""Acceptor: the memory of the protocol.
+"""The Paxos acceptor, which durably stores promises and votes. PTP in citations is The Part-Time Parliament.
 
 Rules (Paxos Made Simple, section 2.2; The Part-Time Parliament, section 2.3)
 * **P1a** promise ballot b only if no higher one was promised. The promise is durable before the answer is sent.
@@ -63,9 +63,9 @@ class Acceptor(Grants):
         self.voted: Ballot = NO_BALLOT
         """The highest ballot in which a vote may have been cast."""
         self.decided: dict[int, Value] = {}
-        """Values known to be chosen. In a collapsed replica this is its learner's dictionary."""
+        """Values known to be chosen. If the roles are co-located, this dictionary is shared with the learner."""
         self.floor = 0
-        """Slots up to this are chosen, and their values are deleted here."""
+        """The compaction point: slots up to this are chosen, and this acceptor has deleted their values."""
         self.stable = 0
         self.leader_heard_ns = self.promised_ns = NEVER_NS
         self.vote_listeners = () if self.config.collapsed else self.config.learners
@@ -86,7 +86,7 @@ class Acceptor(Grants):
             return
         if self.precedes(self.promised, message.ballot):
             if self.must_wait_for_leases(message.ballot):
-                return  # the candidate asks again
+                return  # the candidate will resend its Prepare
             self.promised_ns = self.context.now_ns
             self.make_promise(message.ballot)
         elif message.told > message.slot:
@@ -149,16 +149,15 @@ class Acceptor(Grants):
         return max(self.floor, self.context.votes_from - 1)
 
     def is_same_promise(self, message: Prepare) -> bool:
-        """The pages for the promised ballot stay valid until its candidate leads, even if this acceptor has restarted
-        meanwhile. Otherwise it would resend the first pages forever.
-        """
+        """Whether the Prepare continues a paged promise for the same ballot. Pages already sent stay valid until that candidate
+        leads, even if this acceptor restarts; without this rule it would resend the first pages forever."""
         return message.since == message.ballot and all(
             vote[0] != message.ballot for vote in reversed(self.votes.values())
         )
 
     def holds_since(self, ballot: Ballot) -> bool:
-        """A promise for ``ballot`` is still accurate if no vote was cast since. Such a vote would have that ballot or
-        higher (P1a)."""
+        """Whether a promise made for ``ballot`` is still accurate: no vote was cast since, which would be at or above it
+        (P1a)."""
         return self.precedes(self.voted, ballot)
 
     # -- phase 2b -----------------------------------------------------------------------------------------------------
@@ -201,7 +200,7 @@ class Acceptor(Grants):
             self.promised = ballot
 
     def has_voted(self, ballot: Ballot, slot: int, value: Value) -> bool:
-        """A repeated Accept is answered again, but its vote is in the log already."""
+        """Whether this exact vote is already logged. A repeated Accept is then answered without logging it again."""
         vote = self.votes.get(slot)
         return vote is not None and vote[0] == ballot and vote[1] == value
 
@@ -221,11 +220,11 @@ class Acceptor(Grants):
             self.context.log.append(ChosenRecord(slot, chosen))
 
     def log_vote(self, ballot: Ballot, slot: int, value: Value) -> None:
-        """When this record is read back it raises the promise too."""
+        """Log the vote. On recovery this record also raises the promise, so no separate promise record is needed."""
         self.context.log.append(VoteRecord(ballot, slot, value, self.chosen_in_log()))
 
     def chosen_in_log(self) -> int:
-        """Every slot up to this is chosen and has its value in this log, so a restart can recover it locally."""
+        """The slot up to which all slots are chosen and have their values in this log, so a restart recovers them locally."""
         return self.context.local.chosen_in_log()
 
     # -- election and heartbeats --------------------------------------------------------------------------------------
@@ -252,16 +251,16 @@ class Acceptor(Grants):
         return learned < 0 or own is None or own - learned <= max(self.config.keep_slots, self.config.window)
 
     def is_deposed(self, ballot: Ballot) -> bool:
-        """The leader's ballot is below the promised one. Such a leader is refused, and no longer protected from elections."""
+        """Whether the leader's ballot is below the promise. Its heartbeats are then refused and no longer prevent elections."""
         return self.precedes(ballot, self.promised)
 
     def may_confirm(self, message: Heartbeat) -> bool:
-        """A readmitted node confirms no leader in earlier slots, where it may have promised a higher ballot."""
+        """A readmitted node confirms no leader in slots before its readmission, where it may have promised a higher ballot."""
         return message.commit + 1 >= self.context.votes_from
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
         if self.context.forgot and not self.may_answer(message):
-            self.leader_heard_ns = self.context.now_ns  # it may be a member again within an election timeout
+            self.leader_heard_ns = self.context.now_ns  # this node may be readmitted within an election timeout
             return
         if self.is_deposed(message.ballot):
             self.send(source, Nack(message.ballot, self.promised))
@@ -278,7 +277,7 @@ class Acceptor(Grants):
             self.on_stable()
 
     def on_stable(self) -> None:
-        """A majority of the learners has durable snapshots up to ``stable``, so a classic acceptor can compact up to there.
+        """A majority of the learners has durable snapshots up to ``stable``, so a standalone acceptor can compact up to there.
         A replica's log also holds its state, and is compacted after its own snapshots (``Replica.checkpoint``)."""
         if (
             not self.config.collapsed
@@ -290,7 +289,7 @@ class Acceptor(Grants):
             self.context.log.start_checkpoint(self.checkpoint(0, b"", 0, ()))
 
     def on_clock_set_back(self, by_ns: int) -> None:
-        """Otherwise a leader heard "in the future" would be protected until then, although it may be dead."""
+        """Shift the timestamps back too. Otherwise a leader last heard "in the future" would block elections even if dead."""
         super().on_clock_set_back(by_ns)
         self.leader_heard_ns -= by_ns
         self.promised_ns -= by_ns

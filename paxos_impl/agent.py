@@ -38,7 +38,7 @@ class Config(msgspec.Struct, frozen=True):
     acceptors: tuple[int, ...]
     learners: tuple[int, ...]
     collapsed: bool
-    """Whether each process plays all roles, or one (the classic deployment)."""
+    """True if each process plays all roles (co-located roles); False if each plays one (the ``classic`` deployment)."""
     heartbeat_ns: int = 20_000_000
     election_timeout_ns: int = 100_000_000
     retransmit_ns: int = 40_000_000
@@ -52,17 +52,17 @@ class Config(msgspec.Struct, frozen=True):
     page_bytes: int = 65_536
     rounds_kept: int = 256
     checksum_every: int = 0
-    """Slots between two checksum decrees (``checksums.py``); 0: there are none."""
+    """Slots between two log entries that make replicas compare state checksums (``checksums.py``); 0 disables them."""
     epochs: bool = False
     """Each new leader begins a new epoch (``epochs.py``)."""
     by_decree: bool = False
-    """Members can change by decree, and a node that lost its disk rejoins as a new one (``members.py``). Collapsed only."""
+    """Membership changes go through the log, and a node that lost its disk rejoins (``members.py``). Co-located roles only."""
     reads: str = "log"
-    """How reads are served (``reads.py``, ``leases.py``): log, index or lease. The last two need the collapsed deployment."""
+    """How reads are served (``reads.py``, ``leases.py``): log, index or lease. The last two need co-located roles."""
     clock_drift: float = 0.1
     """No clock runs faster or slower than real time by more than this share. Only leases rely on it (``leases.py``)."""
     founded: bool = False
-    """Each disk was given a marker (``marker.py``), so an empty disk means data loss rather than a new node."""
+    """Whether each disk was initialised with a marker (``marker.py``), so an empty disk means data loss, not a new node."""
 
     @property
     def pages_at_once(self) -> int:
@@ -102,12 +102,12 @@ class Context:
         """This node votes from this slot on. Earlier slots precede its readmission."""
         self.local = LocalRoles()
         self.planted: Mapping[Any, Any] = {}
-        """Class of a part -> the class to use in its place (``parts.py``)."""
+        """Component class -> the subclass with a planted bug to use in its place (``parts.py``)."""
         self.now_ns = 0
         self.timers: dict[str, int] = {}
         self.timer_handlers: dict[str, Callable[[], None]] = {}
         self.discarded: list[object] = []
-        """Compacted values. ``Node`` frees a few after each batch of events: a million commands take 200 ms."""
+        """Compacted values, which ``Node`` frees a few at a time, because freeing a million commands at once takes 200 ms."""
 
     def discard(self, by_slot: dict[int, Any], floor: int) -> None:
         """Delete the entries of slots up to ``floor``."""
@@ -115,7 +115,7 @@ class Context:
 
 
 def slots_above(slots: Collection[int], floor: int) -> list[int]:
-    """The entries in slot order. Only these few are sorted, not the whole log."""
+    """The slots above ``floor``, sorted. Filtering first avoids sorting the whole log."""
     return sorted([slot for slot in slots if slot > floor])
 
 
@@ -151,18 +151,18 @@ class LocalRoles:
         """Node ``source`` has compacted its log up to slot ``floor``, which is above what is known here."""
 
     def backs_another(self) -> bool:
-        """The acceptor of this process has promised a ballot of another node within the last election timeout."""
+        """Whether the acceptor of this process has promised another node's ballot within the last election timeout."""
         return False
 
     def ask_for_missing_values(self) -> None:
-        """Called when this node believes that it is not a member, and hears no leader."""
+        """Request missing chosen values. Called when this node believes that it is not a member, and hears no leader."""
 
     def last_progress_ns(self) -> int:
         """When the learner of this process last received missing data, or began to request it."""
         return 0
 
     def members(self) -> Members:
-        """The members by slot, as far as this process has applied the log. Collapsed deployment only."""
+        """The members by slot, as far as this process has applied the log. Co-located roles only."""
         raise NotImplementedError
 
     def incarnation_of(self, node: int) -> int:
@@ -170,7 +170,7 @@ class LocalRoles:
         return 0
 
     def read(self, command: Command) -> Any:
-        """What a read returns now, from the state of this process. Collapsed deployment only."""
+        """Execute a read against the current state of this process. Co-located roles only."""
         raise NotImplementedError
 
     def is_sound(self) -> bool:
@@ -178,15 +178,15 @@ class LocalRoles:
         return True
 
     def awaits_checksums(self) -> bool:
-        """This process is computing a checksum, or slower ones may still do so."""
+        """Whether this process is computing a state checksum, or slower processes may still be computing theirs."""
         return False
 
     def last_checksum(self) -> int:
-        """The slot at which this process was done with the last checksum decree."""
+        """The slot at which this process finished its latest state checksum."""
         return 0
 
     def answers_clients(self) -> bool:
-        """Whether this process's learner answers clients. Classic learners all do, and the first answer counts."""
+        """Whether this process's learner answers clients. With separate roles all learners do, and the first answer counts."""
         return True
 
 
@@ -279,7 +279,7 @@ class Agent(Component):
         """A checkpoint that covers ``slot`` survives a power cut from now on."""
 
     def on_clock_set_back(self, by_ns: int) -> None:
-        """The clock was set back by ``by_ns``: move all times that were noted. (Timers have been moved already.)"""
+        """The clock was set back by ``by_ns``: shift all stored timestamps accordingly. Timers are already shifted."""
 
     # -- what a host can observe --------------------------------------------------------------------------------------
 
@@ -302,5 +302,5 @@ class Agent(Component):
         return len(members) >= self.quorum_size
 
     def is_stale(self, source: int, incarnation: int) -> bool:
-        """A message from before its sender's restart is dropped, because the sender may have forgotten it."""
+        """Whether the message predates its sender's latest restart. If so it is dropped: the sender may have forgotten it."""
         return incarnation < self.incarnations.get(source, 0)

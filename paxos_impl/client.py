@@ -1,7 +1,7 @@
 """Client session: one operation at a time, retried until it is answered or times out.
 
 Rules
-* A retry repeats the same command with the same session and seq, so that the sessions execute it once.
+* A retry repeats the same command with the same session and sequence number (seq), so that the servers execute it only once.
 * A client id is never used twice, not even after the client's process has restarted.
 * **Definite failure**: ``fail`` means that the operation definitely did not happen. "Malformed" always proves that, since no
   server proposes such a command. "Not leader" proves it only if every attempt got that answer, and links cannot
@@ -52,7 +52,7 @@ class ClientConfig(msgspec.Struct, frozen=True):
     retry_ns: int = 60_000_000
     timeout_ns: int = 500_000_000
     pause_ns: int = 5_000_000
-    """Wait this long before asking the next server, after a refusal that names none."""
+    """How long to wait before asking the next server, after a refusal that does not name a leader."""
     links_may_duplicate: bool = False
 
 
@@ -233,7 +233,7 @@ class ClientSession:
         self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)
 
     def bind(self, operation: Command) -> Command:
-        """Bind the operation to the latest known epoch once, so that all attempts name the same (PML section 5.3)."""
+        """Bind the operation to the latest known epoch once, so all retries use the same one (Paxos Made Live, section 5.3)."""
         return operation if self.epoch is None or not needs_epoch(operation) else bound_to(operation, self.epoch)
 
     def _ask_reader(self, operation: Command, now_ns: int) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from paxos_impl.messages import Command
 
 MEMBER = "member"
-"""Makes the node ``key`` a new member since the incarnation ``value`` (``members.py``)."""
+"""Readmits the node ``key`` as a new member, starting with its incarnation ``value`` (``members.py``)."""
 CHANGE = "change-members"
 """Adds the agents that ``key`` names with ``+``, and removes those with ``-`` (``members.Change``)."""
 CHECKSUM = "checksum"
@@ -20,7 +20,7 @@ DECREES = frozenset({MEMBER, CHANGE, CHECKSUM, EPOCH})
 
 
 CHECKSUMS, EPOCHS = 1, 2
-"""The client ids of checksum and epoch decrees, which keep decrees unique. Their seq is the slot, or the leader's ballot."""
+"""Pseudo client ids of checksum and epoch decrees. With the seq (the slot, or the leader's ballot) they make each unique."""
 
 
 def is_decree(command: Command) -> bool:

@@ -1,13 +1,13 @@
 """Epochs: a client can ask that its operation be refused if the leader changes before it executes.
 
 Rules (Paxos Made Live, section 5.3)
-* **The epoch is an entry of the database.** The first new value that each leader proposes contains a decree that changes it
-  (``own_decrees.py``). Its number is the slot of that decree, so no two leaders share an epoch, and it only grows.
+* **The epoch is an entry of the database.** Each leader's first new proposal contains a decree (an internal command) that
+  changes the epoch (``own_decrees.py``). The new epoch is that decree's slot, so it only grows and no two leaders share one.
 * **Bound operations**: a MultiOp with the test ``["epoch", "", NUMBER]`` is executed only if that is the epoch *at its place
   in the log*, whatever the epoch was when a leader received it. Otherwise the client is told that a new epoch has begun.
 * **One epoch for all attempts**: a client that does not know the epoch asks for it first, and then retries its operation
-  unchanged. So a refusal proves that no attempt was executed and none will be: the session would know of an earlier one, and
-  an old epoch never returns.
+  unchanged. So a refusal proves that no attempt was or will be executed: the session table would have recorded an earlier
+  execution, and an old epoch never returns.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ IN_EPOCH = "epoch"
 WHICH_EPOCH = "which-epoch"
 """The function with which a client asks the leader for the epoch. It takes no slot."""
 EPOCH_QUERY_SEQ = -1
-"""The seq of that request, outside the session's numbering."""
+"""The sequence number of a ``WHICH_EPOCH`` request, which is outside the session's numbering."""
 
 
 def epoch_of(command: Command) -> int | None:

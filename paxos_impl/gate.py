@@ -1,11 +1,11 @@
 """The send barrier (``Gate``): a message is sent only when the log records that it relies on are durable.
 
-**Durability rule.** Every message waits for all records that this agent appended before it in *any* step. That includes
-messages to itself, and answers that are repeated from memory. One sync releases all waiting messages (group commit).
+**Durability rule.** A message waits for all records that this agent has appended so far, even while handling earlier events.
+That includes messages to itself, and answers repeated from memory. One sync releases all waiting messages (group commit).
 
-**Exemption.** A leader's Accept may leave before the leader's own vote is durable. Phase 2a promises nothing about the
-sender's disk: its ballot was durable before its Prepare left, and its own vote counts only as an Accepted to itself,
-which waits like any other. (Paxos Made Simple, section 2.3; Paxos Made Live, section 4.1.)
+**Exemption.** A leader's Accept may be sent before the leader's own vote is durable. Phase 2a promises nothing about the
+sender's disk: the ballot was durable before the Prepare was sent, and the leader's vote counts only through an Accepted to
+itself, which waits like any other message. (Paxos Made Simple, section 2.3; Paxos Made Live, section 4.1.)
 """
 
 from __future__ import annotations

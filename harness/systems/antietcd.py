@@ -55,7 +55,7 @@ class Antietcd(System):
 
 
 class Client:
-    """Only etcd's reads and writes, because antietcd supports only some of its transactions."""
+    """Offers only reads and writes, because antietcd supports only a subset of etcd's transactions."""
 
     def __init__(self, address: str) -> None:
         self._etcd = etcd.Client(address)

@@ -9,8 +9,8 @@ from harness.systems.system import Cluster, Node, System
 
 PORT = 11300
 FILE_BYTES = {"half-full": 1_000_000, "full": 100_000, "tiny": 4096}
-"""The size of one log file. The emptier a file stays, the more jobs each request moves: about a hundred at the default of
-10 MB."""
+"""The size of one log file. The emptier a file is, the more jobs beanstalkd's log compaction migrates on each request: about a
+hundred at the default size of 10 MB."""
 
 
 class Beanstalkd(System):

@@ -1,4 +1,4 @@
-"""Translate a Compose file into images by role: each service becomes a role. What has no equivalent becomes a note."""
+"""Translate a Compose file: each service becomes a role with an image. Untranslatable keys are reported as notes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ VARIABLE = re.compile(
     r"\$(?:\$|(?P<bare>[A-Za-z_]\w*)|\{(?P<name>\w+)(?:(?P<how>:?[-?+])(?P<word>(?:[^{}]|\{[^{}]*\})*))?\})"
 )
 DATA = re.compile(r"data|db|var/lib|stor|state|wal|raft|log|snap", re.IGNORECASE)
-"""A directory of the host that is mounted at such a path holds data, not configuration."""
+"""A bind mount whose path in the container matches this is assumed to hold data, not configuration."""
 REASONS = {
     **dict.fromkeys(("ports", "expose"), "clients reach the service's own ports, at node.address"),
     "depends_on": "all nodes start together; put steps that must follow the start into setup()",
@@ -34,7 +34,7 @@ REASONS = {
 
 
 class Service(msgspec.Struct):
-    """The keys that are translated."""
+    """The keys of a Compose service that can be translated."""
 
     image: str = ""
     command: str | list[str] | None = None
@@ -52,7 +52,7 @@ class Service(msgspec.Struct):
 
 
 class Compose:
-    """``target``: the directory of the system file, to which paths are made relative. Raises UserError."""
+    """A translated Compose file. Paths become relative to ``target``, the system file's directory. Raises UserError."""
 
     def __init__(self, file: Path, target: Path) -> None:
         self._file, self._target = file, target
@@ -80,7 +80,7 @@ class Compose:
             raise UserError(f"{file} has no service with an image")
         published = {self.images[name].name for name in self.roles if services[name].get("ports")}
         self.client_roles = [name for name, image in self.images.items() if not published or image.name in published]
-        """The services that publish ports, and those with the same images."""
+        """The roles that clients connect to: the services that publish ports, and any others that use the same images."""
 
     def _note(self, service: str, text: str) -> None:
         self.notes[text] = list(filter(None, dict.fromkeys([*self.notes.get(text, ()), service])))
@@ -214,7 +214,7 @@ def _text(file: Path) -> str:
 
 
 def _load(file: Path) -> Any:
-    """Scalars stay text, because YAML 1.1 would turn ``no`` into False and ``010`` into 8."""
+    """Parse the YAML file. Scalars stay strings, because YAML 1.1 would turn ``no`` into False and ``010`` into 8."""
 
     @cache
     def size(node: Any) -> int:

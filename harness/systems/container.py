@@ -25,7 +25,7 @@ RESERVED = ("/proc", "/sys", "/dev", "/tmp/torture", "/run/torture")
 
 
 def image_digests(used: SystemUsed, system: System) -> dict[str, str]:
-    """Image name -> digest. Afterwards all of them are in the cache. Raises ImageError."""
+    """Load the system's images into the cache, and return the digest for each image name. Raises ImageError."""
     digests = {image.name: _unpacked(image.name, used.images, system).digest for image in images_of(system).values()}
     for name, digest in used.images.items():
         _note_change(name, folder_of(system), digest)
@@ -57,7 +57,7 @@ def hostnames(system: System, node: Node) -> tuple[str, ...]:
 
 
 def containers(plan: Plan, system: System, cluster: Cluster) -> dict[str, Container]:
-    """By node name, for the nodes that run in an image. Raises ImageError."""
+    """Return a Container for each node that runs in an image, keyed by node name. Raises ImageError."""
     digests, roles = plan.system.images if plan.system else {}, images_of(system)
     return {node.name: Container(digests, system, node, cluster) for node in cluster.nodes if node.role in roles}
 
@@ -89,7 +89,7 @@ class Container:
         self.root = Root(str(self._files), volumes, mounts, directory, hostname)
 
     def _volumes(self, paths: Sequence[str]) -> dict[str, str]:
-        """A single volume is the node's folder. Several are directories in it."""
+        """Map each volume to a path in the node's folder: the folder itself for a single volume, else a subdirectory."""
         real = {"/" / resolve_in(self._files, path).relative_to(self._files) for path in paths}
         for path in real:
             if any(path.is_relative_to(one) or Path(one).is_relative_to(path) for one in RESERVED):
@@ -107,7 +107,7 @@ class Container:
         return int(entry[2]), int(group), entry[5] or "/"
 
     def _entry(self, table: str, key: str) -> list[str]:
-        """A number needs no entry, and neither does root."""
+        """Look up a name or id in /etc/passwd or /etc/group. Numeric ids and root get a default entry if unlisted."""
         with suppress(OSError):
             for line in resolve_in(self._files, f"/etc/{table}").read_text(errors="replace").splitlines():
                 fields = [*line.split(":"), *[""] * 6]
@@ -116,8 +116,8 @@ class Container:
         return [key, "", "0" if key == "root" else key, "0", "", "/"]
 
     def command(self, words: Sequence[str], search_path: str) -> tuple[str, ...]:
-        """The complete command for what the system's ``command`` returned. Words that do not begin with a program
-        replace ``Cmd``, and so are arguments of the entrypoint."""
+        """Build the full command line from ``words``, the result of the system's ``command``. If ``words`` does not begin with
+        a program, it replaces the image's ``Cmd`` and is passed to the entrypoint as arguments."""
         if not words or not self._has_program(words[0], search_path):
             names_entrypoint = words and self._entrypoint and words[0] == posixpath.basename(self._entrypoint[0])
             words = (

@@ -12,11 +12,11 @@ from harness.systems.system import System
 from nemesis.faults import KINDS
 
 NOTE = "checks"
-"""The kind of the note that holds it in the record."""
+"""The kind of the note under which ``Declared`` is stored in a run's record."""
 
 
 class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The attributes of ``System`` with the same names. ``checkers`` holds their names."""
+    """Copies of the ``System`` attributes with the same names. ``checkers`` holds only the checkers' names."""
 
     agreement: dict[str, str] = {}
     never_decreases: dict[str, str] = {}
@@ -42,7 +42,7 @@ def declared_by(system: System) -> Declared:
 
 
 def checker_name(checker: object) -> str:
-    """Its ``name``, or else that of its class or function: ``NoGaps`` and ``no_gaps`` both become ``no-gaps``."""
+    """The checker's ``name``, or else its class or function name: ``NoGaps`` and ``no_gaps`` both become ``no-gaps``."""
     own = getattr(checker, "__name__", type(checker).__name__)
     derived = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|_", "-", own).strip("-<>").lower()
     return str(getattr(checker, "name", "") or derived)
@@ -54,7 +54,7 @@ def groups(pattern: re.Pattern[str], prefix: str) -> list[str]:
 
 
 def mistakes(system: System) -> Iterator[str]:
-    """Yield the mistakes in these attributes, so that a run can be refused before it starts."""
+    """Yield a message for each invalid declaration of the system, so that a run can be refused before it starts."""
     for attribute in ("agreement", "never_decreases", "never_decreases_until_restart", "log_events"):
         patterns = getattr(system, attribute)
         if not isinstance(patterns, dict):

@@ -90,7 +90,7 @@ class Etcd(System):
         for member in _request(connection, "cluster/member/list", {})["members"]:
             if url in member["peerURLs"]:
                 if not member.get("name"):
-                    return  # added, and never started
+                    return  # the replacement was already added and has not started yet
                 _request(connection, "cluster/member/remove", {"ID": member["ID"]})
         _request(connection, "cluster/member/add", {"peerURLs": [url]})
 
@@ -99,7 +99,7 @@ class Etcd(System):
             _request(connection, "maintenance/defragment", {})
 
     def compact(self, node: Node, cluster: Cluster) -> None:
-        """No workload deletes keys, so this first deletes one of its own: compaction treats tombstones differently."""
+        """Delete a scratch key, then compact. Compaction treats tombstones differently, and no workload creates any."""
         with closing(_connected(node.address)) as connection:
             _request(connection, "kv/put", {"key": _base64("scratch")})
             revision = _request(connection, "kv/deleterange", {"key": _base64("scratch")})["header"]["revision"]

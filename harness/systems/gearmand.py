@@ -11,7 +11,7 @@ from harness.systems.system import Cluster, Node, System
 PORT = 4730
 CAN_DO, GRAB_JOB, NO_JOB, JOB_ASSIGN, WORK_COMPLETE, SUBMIT_JOB_BG, JOB_CREATED = 1, 9, 10, 11, 13, 18, 8
 ECHO_REQ, ECHO_RES = 16, 17
-"""The packet types of its protocol."""
+"""The packet types of the Gearman protocol."""
 
 
 class Gearmand(System):
@@ -20,7 +20,7 @@ class Gearmand(System):
     isolated = True
     missing = "apt install gearman-job-server"
     nodes = 1
-    excluded_faults = ("sync_error", "disk_full")  # it cannot tell a worker that a completion was not stored
+    excluded_faults = ("sync_error", "disk_full")  # gearmand cannot tell a worker that a completion was not stored
     version_command = ("gearmand", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"log": ("no", "sqlite")}
     """``sqlite``: background jobs are kept in a database on disk."""
@@ -58,7 +58,7 @@ class Client:
             return None
         handle, _, value = words
         self._send(WORK_COMPLETE, handle, "")
-        self._send(ECHO_REQ, "done")  # WORK_COMPLETE has no reply: this one shows that the server has processed it
+        self._send(ECHO_REQ, "done")  # WORK_COMPLETE has no reply; the echo proves that the server has processed it
         self._receive(ECHO_RES)
         return value
 

@@ -1,7 +1,7 @@
 """Which hooks a system's class defines, and which of its names look like misspelt hooks.
 
-A file may be older than a hook and use its name for something else, such as a helper ``setup(node)`` that ``ready`` calls.
-To keep such a file working, a name that the class itself uses is treated as a hook only if it has the hook's signature.
+A system file may predate a hook and use the hook's name for something else, such as a helper ``setup(node)`` that ``ready``
+calls. To keep such files working, a method that the class itself uses is a hook only if it has the hook's signature.
 """
 
 from __future__ import annotations
@@ -40,12 +40,12 @@ SYNONYMS = {
     "refuses_root": ("non_root", "not_root", "no_root", "run_as", "user"),
 }
 OPPOSITES = {("add", "remove"), ("join", "leave"), ("promote", "demote"), ("enable", "disable"), ("resume", "suspend")}
-"""First words of the names of two actions, of which the first undoes the second."""
+"""Verb pairs: an action whose name starts with the first verb undoes the one that starts with the second."""
 SIMILARITY = 0.75
 SETUP = "setup()"
-"""The prefix of a node's state while ``setup`` has not returned."""
+"""The prefix of a node's startup status message until ``setup`` has returned."""
 SETUP_IS_WRONG = f"{SETUP} cannot work"
-"""The prefix of that state if calling ``setup`` again would not help."""
+"""The prefix of that status message if ``setup`` failed and a retry would not help."""
 CLIENT_IS_WRONG = "the client program cannot work"
 INSTEAD_OF = {"processes": "command", "client_command": "connect"}
 
@@ -78,7 +78,7 @@ def images_of(system: System) -> dict[str, Image]:
 
 
 def default_workload(system: System) -> str:
-    """The workload that the system names; empty if the methods of its clients decide."""
+    """The system's default workload, or "" if the workload should be chosen from the methods that its clients offer."""
     named: Any = system.workload
     if has_hook(system, "client_command"):
         return str(named or "plain-register")
@@ -90,7 +90,7 @@ def default_nodes(system: System) -> int:
 
 
 def node_roles(system: System, nodes: int) -> list[str]:
-    """Return the role of each node. The first role gets the nodes that the others leave. Raises UserError."""
+    """Return the role of each node. Other roles keep their counts; the first role gets the rest. Raises UserError."""
     roles = roles_of(system)
     if not roles:
         return [""] * nodes
@@ -106,7 +106,7 @@ def client_nodes(system: System, cluster: Cluster) -> tuple[Node, ...]:
 
 
 def malformed(system: System) -> Iterator[str]:
-    """Yield the mistakes in the hooks that the class clearly means to define."""
+    """Yield a message for each hook or attribute that the class evidently means to define but defines incorrectly."""
     class_ = type(system)
     unused = _own(class_).keys() - _used(class_)
     for name, parameters in PARAMETERS.items():
@@ -153,7 +153,7 @@ def _own(class_: type[System]) -> dict[str, Any]:
 
 
 def _used(class_: type[System]) -> set[str]:
-    """Attribute names that its methods mention, except for each method's own (a call of ``super()``)."""
+    """The attribute names that the class's methods refer to. A method's own name (a ``super()`` call) does not count."""
     functions = {
         name: getattr(value, "__func__", getattr(value, "fget", value)) for name, value in _own(class_).items()
     }
@@ -174,7 +174,7 @@ def _names(code: CodeType) -> Iterator[str]:
 
 
 def _takes(class_: type[System], name: str) -> bool:
-    """Whether it can be called with the hook's arguments."""
+    """Whether the method ``name`` can be called with the arguments of the hook of that name."""
     own_self = ("self",) if inspect.isfunction(inspect.getattr_static(class_, name)) else ()
     try:
         inspect.signature(getattr(class_, name)).bind(*own_self, *PARAMETERS[name])
@@ -184,7 +184,7 @@ def _takes(class_: type[System], name: str) -> bool:
 
 
 def undoing_actions(system: System) -> dict[str, str]:
-    """Action -> the action that it undoes: as declared, or else by names such as ``add_member`` and ``remove_member``."""
+    """Map each action to the action that it undoes: as declared, or guessed from names like ``add_x`` and ``remove_x``."""
     guessed = {
         undo: done
         for undo in system.actions

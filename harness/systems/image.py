@@ -11,25 +11,25 @@ HOSTNAME = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}\Z"
 
 
 class Image(msgspec.Struct, frozen=True):
-    """Use it instead of a plain name in ``System.image`` to override the image's own configuration."""
+    """Use this instead of a plain name in ``System.image`` to override the image's own configuration."""
 
     name: str
     """An archive, an OCI layout or a root directory, relative to the system file; or a name to fetch."""
     volumes: Sequence[str] | None = None
     """The directories that are on the simulated disk, instead of the image's ``Volumes``."""
     user: str | None = None
-    """Instead of ``User``: a name or number, optionally with ``:GROUP``."""
+    """Overrides the image's ``User``: a name or number, optionally with ``:GROUP``."""
     working_dir: str | None = None
-    """Instead of ``WorkingDir``."""
+    """Overrides the image's ``WorkingDir``."""
     entrypoint: Sequence[str] | None = None
-    """Instead of ``Entrypoint``. It also clears the image's ``Cmd``."""
+    """Overrides the image's ``Entrypoint``, and clears its ``Cmd``."""
     cmd: Sequence[str] | None = None
-    """Instead of ``Cmd``."""
+    """Overrides the image's ``Cmd``."""
     env: dict[str, str] = {}
     """Variables to add to ``Env``."""
     mounts: dict[str, str] = {}
     """Path in the image -> a file or directory, relative to the system file, that appears there read-only."""
     hostnames: Sequence[Annotated[str, msgspec.Meta(pattern=HOSTNAME)]] = ()
-    """Further names of the node, which resolve on all nodes and clients. The first is its host name, unless nodes share it."""
+    """Extra DNS names of the node, resolvable on all nodes and clients. The first is its host name, unless nodes share it."""
     more_volumes: Sequence[str] = ()
     """Directories that are on the simulated disk in addition to the image's ``Volumes``."""

@@ -1,4 +1,4 @@
-"""What a node runs in one incarnation, as its system describes it. Every backend starts its nodes from this."""
+"""What a node runs in one incarnation (from a start to the next exit). Every backend starts its nodes from this."""
 
 from __future__ import annotations
 
@@ -22,19 +22,19 @@ PROXIES = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
 NOBODY = 65534
 ON_TERMINAL = {"TERM": "dumb", "NO_COLOR": "1"}
 ON_PIPE = {"PYTHONUNBUFFERED": "1"}
-"""Unbuffered Python writes each argument of ``print`` separately, so the lines of two threads can mix."""
+"""For output to a pipe. Unbuffered Python writes each ``print`` argument separately, so lines of two threads can mix."""
 
 
 class Process(msgspec.Struct, frozen=True):
-    """A command with everything that it starts. It runs in the node's folder."""
+    """One command of a node, including any child processes. It runs in the node's folder."""
 
     name: str
-    """Empty for the only process of a system that has ``command``."""
+    """Empty if the system defines a single ``command`` instead of ``processes``."""
     command: tuple[str, ...]
     environment: dict[str, str]
     """The complete environment."""
     terminal: bool = True
-    """Its standard output is a terminal."""
+    """Whether its standard output is a terminal."""
 
 
 class Incarnation(msgspec.Struct, frozen=True):
@@ -45,7 +45,7 @@ class Incarnation(msgspec.Struct, frozen=True):
     group: int
     """The user and group that the processes, and the node's files, appear to have."""
     isolated: bool
-    """The node may change nothing on the host."""
+    """If true, the node cannot change anything on the host."""
     root: Root | None = None
 
 
@@ -66,8 +66,8 @@ def incarnation(
     inherited: Mapping[str, str] = os.environ,
     container: Container | None = None,
 ) -> Incarnation:
-    """Set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk``: at the first start, and after a wipe.
-    ``inherited``: the variables that it gets besides the system's own and its image's. Raises UserError."""
+    """Describe the node's next start; set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk`` is true at the first
+    start and after a wipe. ``inherited`` is the base environment, which the system and image extend. Raises UserError."""
     with blamed(system):
         commands = _commands(system, node, cluster)
         own = {name: str(value) for name, value in system.environment(node, cluster).items()}
@@ -103,18 +103,18 @@ def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]
 
 
 def client_command(system: System, node: Node, cluster: Cluster) -> tuple[str, ...]:
-    """Raises SystemMistake."""
+    """The command line of the system's client program for this node. Raises SystemMistake."""
     with blamed(system):
         return _words(system, "client_command()", system.client_command(node, cluster))
 
 
 def source_name(node: str, process: str) -> str:
-    """What logs and notes call a process: ``n1.etcd``, or ``n1`` if it has no name."""
+    """The name of a process in logs and notes: ``n1.etcd``, or ``n1`` if the process is unnamed."""
     return f"{node}.{process}" if process else node
 
 
 def _commands(system: System, node: Node, cluster: Cluster) -> dict[str, tuple[str, ...]]:
-    """An empty command stands for the image's own."""
+    """Map each process name to its command. An empty command means the image's default command."""
     if not has_hook(system, "processes"):
         words = [] if type(system).command is System.command else system.command(node, cluster)
         return {"": () if words == [] and node.role in images_of(system) else _words(system, "command()", words)}
@@ -132,7 +132,7 @@ def _is_process_name(name: object) -> bool:
 
 
 def _words(system: System, what: str, command: Any) -> tuple[str, ...]:
-    """Numbers and paths are accepted as words."""
+    """Validate a command and convert its words to strings. Numbers and paths are accepted as words."""
     words = () if isinstance(command, str | bytes) or not hasattr(command, "__iter__") else tuple(command)
     if not words or not all(isinstance(word, str | int | float | os.PathLike) for word in words):
         raise SystemMistake(

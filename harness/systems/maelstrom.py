@@ -17,12 +17,12 @@ from harness.systems.system import Cluster, Node, Refused, System
 
 ENVELOPE = {"type", "in_reply_to", "msg_id"}
 CERTAIN = {1, 10, 11, 12, 14, MISSING, 21, PRECONDITION, 30}
-"""Definite errors: the operation did not happen."""
+"""Maelstrom's definite error codes, which mean that the operation did not happen."""
 MOST_KEYS = 1_000_000
-"""How many keys can replace each other in one slot of a workload."""
+"""The most times that a workload's key slot can be rotated to a fresh key; see ``key_number``."""
 GOSSIPS = ("broadcast", "g-set", "g-counter", "pn-counter", "kafka")
 QUIET_S = 10.0
-"""How long Maelstrom waits before the final reads of these workloads."""
+"""How long Maelstrom waits before the final reads of the workloads in ``GOSSIPS``."""
 
 
 class Maelstrom(System):
@@ -64,7 +64,7 @@ class Client:
         self._socket.close()
 
     def _request(self, kind: str, *wanted: str, **fields: Any) -> Any:
-        """The reply's field ``wanted``. Raises Refused for a definite error, and BadAnswer for a malformed reply."""
+        """Send a request; return the reply's field ``wanted``. Raises Refused (definite error) or BadAnswer (malformed)."""
         number = next(self._numbers)
         self._write(json.dumps({"type": kind, "msg_id": number, **fields}).encode())
         while True:
@@ -106,7 +106,7 @@ def number(value: str) -> int:
 
 
 def value_of(answer: Any) -> Any:
-    """A number in the form that workloads use. Some languages print every number as a float."""
+    """Convert a number in a reply to a workload value (12 -> ``v12``). Some languages print every number as a float."""
     if isinstance(answer, float) and answer.is_integer():
         answer = int(answer)
     return f"v{answer}" if isinstance(answer, int) else answer

@@ -77,7 +77,7 @@ class Client:
         self._socket.close()
 
     def write(self, key: str, value: str) -> None:
-        """Returns when the stream has acknowledged it."""
+        """Return once the stream has acknowledged the write."""
         self._request(f"{STREAM}.{key}", value)
 
     def read(self, key: str) -> str | None:

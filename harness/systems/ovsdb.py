@@ -34,7 +34,7 @@ class Client:
     def read(self, key):
         return self.write(self._barrier, "", {"op": "select", "where": [["k", "==", key]]})
 
-    def write(self, key, value, *steps):  # in one transaction, after the steps; returns what they select
+    def write(self, key, value, *steps):  # runs the steps and the write in one transaction; returns the value selected
         put = [{"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}}]
         params = ["db", *({"table": "kv"} | step for step in (*steps, *(put if key else ())))]
         self._connection.sendall(json.dumps({"id": 1, "method": "transact", "params": params}).encode())

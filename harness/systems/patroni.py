@@ -1,4 +1,4 @@
-"""Patroni: PostgreSQL with automatic failover, and the etcd it needs, on every node. ``sync=off`` loses writes."""
+"""Patroni: PostgreSQL with automatic failover. Each node also runs an etcd member. ``sync=off`` loses writes."""
 
 import json
 import random

@@ -1,8 +1,8 @@
 """The PyPI package ``paxos`` 0.1, a demonstration of Paxos in Python. It keeps nothing on disk.
 
-By itself it runs its agents as processes of one program that talk through queues. Here each node runs a proposer, an acceptor
-and a learner of the package, unchanged, and a mailbox in this file carries their messages from node to node. An instance
-decides one value: a compare-and-set from None proposes one, and returns the decided value.
+The package normally runs its agents as processes of one program that talk through queues. Here each node runs the package's
+unmodified proposer, acceptor and learner, and ``Mailbox`` carries their messages between nodes. Each Paxos instance decides one
+value: a compare-and-set from None proposes a value and returns the decided one.
 """
 
 from __future__ import annotations

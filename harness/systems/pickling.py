@@ -20,7 +20,7 @@ _STANDARD_STATE = {"arguments", "chosen"}
 
 
 def stored(system: System | type[System]) -> SystemUsed:
-    """Raises UserError if the system cannot be stored."""
+    """Return the description of the system that a plan stores. Raises UserError if the system cannot be stored."""
     instance = _instance(system)
     kind = type(instance)
     arguments, settings = tuple(getattr(instance, "arguments", ())), dict(instance.chosen)
@@ -42,7 +42,7 @@ def _instance(system: System | type[System]) -> System:
 
 
 def _is_loadable(kind: type[System], file: Path) -> bool:
-    """Whether running the file alone yields the class. A script would start its runs, and a package module may not import."""
+    """Whether the class can be loaded by running its file. A script would start its tests; a package module may fail."""
     module = inspect.getmodule(kind)
     if (
         module is None
@@ -75,7 +75,7 @@ def _pickled(instance: System) -> str:
 
 
 def unpickled(used: SystemUsed) -> System:
-    """Raises UserError if it cannot be loaded here."""
+    """Load the pickled system of a plan. Raises UserError if it cannot be loaded in this process."""
     try:
         version, paths, data = pickle.loads(base64.b64decode(used.pickled))
         if version != sys.version_info[:2]:

@@ -18,7 +18,7 @@ STANDBY = """until [ -d "$1" ]; do
     mv "$1.new" "$1" || sleep 0.3
 done
 sync "$1/.."; shift 2; exec postgres "$@" """
-"""The copy gets its name only when it is complete and synced, so a crash cannot leave half of it in place."""
+"""The base backup is renamed into place only once it is complete and synced, so a crash cannot leave a partial copy."""
 POSTGRES = find_program("postgres", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin")
 FOLDER = str(Path(POSTGRES).resolve().parent) if "/" in POSTGRES else ""
 """The directory of PostgreSQL's programs, which distributions keep off the PATH."""
@@ -40,9 +40,9 @@ class PostgreSQL(System):
         "reads": ("primary", "standby", "fresh-standby"),
         "commit": ("on", "remote_apply", "off"),
     }
-    """``reads``: with ``standby`` each client reads at its own node, which may be the primary; with ``fresh-standby`` all read
-    at the last node, which serves them once it has replayed its log. ``commit``: ``synchronous_commit``; with
-    ``remote_apply`` it waits for all standbys."""
+    """``reads``: with ``standby`` each client reads at its own node, which may be the primary; with ``fresh-standby`` all
+    clients read at the last node, once it has replayed its log. ``commit`` sets ``synchronous_commit``; with ``remote_apply`` a
+    commit waits for all standbys."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         first, data = cluster.nodes[0], str(node.folder / "data")
@@ -68,7 +68,7 @@ class PostgreSQL(System):
         return Client(primary.address, read_from.address, fresh=self.setting("reads") == "fresh-standby")
 
     def ready(self, node: Node, cluster: Cluster) -> bool:
-        """A standby must have its copy too, although clients may use only the primary."""
+        """A standby is ready only once it runs from its base backup, even if the clients use only the primary."""
         _connected(node.address).close()
         return super().ready(node, cluster)
 
@@ -77,14 +77,14 @@ class PostgreSQL(System):
 
 
 class Client:
-    """Writes go to the primary. A standby shows old values while it replays its log; ``fresh`` refuses to use it until then."""
+    """Writes go to the primary. A standby serves old values until it has replayed its log; ``fresh`` rejects such a standby."""
 
     def __init__(self, primary: str, read_from: str, *, fresh: bool = False) -> None:
         self._connection = _connected(primary)
         self._connection.execute(TABLE)
         self._reads = self._connection if read_from == primary else _connected(read_from)
         if fresh and self._reads.execute("SELECT pg_last_wal_receive_lsn()").fetchone() == (None,):
-            self.close()  # it asks the primary for more only when it has replayed what it has
+            self.close()  # a standby starts streaming only after it has replayed its local log
             raise ConnectionError("the standby has not replayed its log yet")
 
     def close(self) -> None:

@@ -13,7 +13,7 @@ SERVER_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 
 def search_path() -> str:
     """The PATH of a node. Relative entries are made absolute, because a node runs in its own folder."""
-    folders = [os.path.abspath(folder) for folder in os.get_exec_path()]  # noqa: PTH100 (links must stay links)
+    folders = [os.path.abspath(folder) for folder in os.get_exec_path()]  # noqa: PTH100 (do not resolve symlinks)
     return os.pathsep.join(dict.fromkeys([*folders, *SERVER_FOLDERS]))
 
 

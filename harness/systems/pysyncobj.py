@@ -1,7 +1,7 @@
-"""PySyncObj, a Raft library in Python. Each node is a small server around it, which is also in this file.
+"""PySyncObj, a Raft library in Python. Each node runs a small server, defined in this file, that wraps the library.
 
-Reads go through the log like writes. The journal is on; ``--system "pysyncobj --memory"`` turns it off, which is the
-library's default.
+Reads go through the log like writes. The journal is enabled, although the library's default is off; ``--system "pysyncobj
+--memory"`` disables it.
 """
 
 from __future__ import annotations

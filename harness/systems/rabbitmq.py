@@ -10,13 +10,13 @@ from harness.systems.system import Cluster, Node, System
 
 PORT = 5672
 _CONSUMED: set[str] = set()
-"""Values that the clients of this run have taken. They all live in one process."""
+"""The values dequeued so far in this run. A global suffices, because all clients live in one process."""
 RUN = '"$0" "$@"; code=$?; epmd -kill >/dev/null 2>&1; exit $code'
 """Erlang leaves its port mapper running, which would make a broker that has exited look alive."""
 SYNC_CONFIG = """config="$RABBITMQ_MNESIA_BASE/$RABBITMQ_NODENAME/msg_stores/vhosts/628WB79CIFDYO9LJI6DKMI09L/.config"
 for _ in $(seq 600); do [ -s "$config" ] && sync "$config" && break; sleep 0.1; done &
 """
-"""The broker writes that file once, for the virtual host /, and does not sync it."""
+"""Syncs the ``.config`` file of the virtual host /, which the broker writes once and never syncs."""
 
 
 class RabbitMQ(System):
@@ -108,7 +108,7 @@ class Client:
             self._declared.add(queue)
 
     def enqueue(self, queue: str, value: str) -> None:
-        """Returns when the broker has confirmed it; raises UnroutableError or NackError if it refuses."""
+        """Return once the broker has confirmed the message. Raises UnroutableError or NackError if the broker refuses it."""
         import pika
 
         self.declare(queue)
@@ -116,8 +116,8 @@ class Client:
         self._channel.basic_publish("", queue, value.encode(), properties, mandatory=True)
 
     def dequeue(self, queue: str) -> str | None:
-        """AMQP does not confirm an acknowledgement, so after a crash the broker may deliver a message again. It marks it as
-        redelivered, and a consumer is expected to skip it."""
+        """AMQP does not confirm an acknowledgement, so after a crash the broker may deliver a message again. Such a message is
+        marked as redelivered, and is skipped here if it was already consumed."""
         self.declare(queue)
         while True:
             method, _, body = self._channel.basic_get(queue, auto_ack=True)

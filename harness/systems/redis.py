@@ -69,13 +69,13 @@ class Redis(System):
             f"sentinel monitor {MASTER} {first.address} {PORT} {len(cluster.nodes) // 2 + 1}",
             f"sentinel down-after-milliseconds {MASTER} 1000",
             f"sentinel failover-timeout {MASTER} 3000",
-            # Otherwise a Sentinel learns of them after ten seconds, and cannot fail over before.
+            # Otherwise a Sentinel takes ten seconds to discover the replicas, and cannot fail over until then.
             *(f"sentinel known-replica {MASTER} {one.address} {PORT}" for one in cluster.nodes[1:]),
         ]
         return {"redis.conf": "\n".join(server) + "\n", "sentinel.conf": "\n".join(sentinel) + "\n"}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
-        """A client of the master that this node's Sentinel knows; it may read from this node instead."""
+        """Connect to the master that this node's Sentinel reports. Depending on ``reads``, reads may go to a replica."""
         master = cluster.nodes[0].address if self.setting("failover") == "none" else _master(node)
         if self.setting("client") == "redis-py":
             return RepeatingClient(master)
@@ -83,7 +83,7 @@ class Redis(System):
         return Client(master, read_from[self.setting("reads")])
 
     def ready(self, node: Node, cluster: Cluster) -> bool:
-        """A replica answers before it has its first copy: it is ready only when it follows its master."""
+        """A replica answers before its initial sync, so it counts as ready only once its link to the master is up."""
         with closing(Connection(node.address, PORT)) as connection:
             return "master_link_status:down" not in connection.ask("info", "replication") and super().ready(
                 node, cluster

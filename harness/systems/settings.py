@@ -1,4 +1,4 @@
-"""Settings that vary between runs. Like a plain tuple of choices, each has its default first."""
+"""System settings that vary between runs. As in a plain tuple of choices, the first element is the default."""
 
 from __future__ import annotations
 

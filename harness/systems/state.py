@@ -12,7 +12,7 @@ from harness.systems.system import System
 
 
 class StateWatcher:
-    """Create it before ``setup`` is called."""
+    """Detects which attributes ``setup`` changes on a system. Create the watcher before ``setup`` is called."""
 
     def __init__(self, system: System) -> None:
         self._system = system
@@ -33,7 +33,7 @@ class StateWatcher:
 
 
 def restore(system: System, changes: bytes, *, classes: bool) -> None:
-    """``classes``: also change the system's classes. A process that outlives the run must not, or state would leak."""
+    """Apply ``changes``, with ``classes`` also to the classes. Pass False if the process outlives the run, or state leaks."""
     for (index, name), data in (pickle.loads(changes) if changes else {}).items():
         setattr(_owners(system)[index if classes else 0], name, pickle.loads(data))
 

@@ -49,9 +49,8 @@ class Node(msgspec.Struct, frozen=True, eq=False):
     incarnation: int = 1
     """1 at the first start, 2 after the first restart, and so on. Set only in the methods that start a node."""
     upgrades: int = 0
-    """How often the fault ``upgrade`` has restarted it; use it in ``command`` to choose the version. Set like
-    ``incarnation``.
-    """
+    """How often the fault ``upgrade`` has restarted this node; use it in ``command`` to choose the version. Set only in the
+    methods that start a node."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Node) and (self.name, self.address) == (other.name, other.address)
@@ -102,9 +101,8 @@ class System:
     ``plain-register`` with ``client_command``.
     """
     test_first_boot: ClassVar[bool] = True
-    """In one of three generated runs, power cuts can lose the files that a node has not synced since its first start. In the
-    others, and always if this is False, those files are durable before the faults begin.
-    """
+    """If True, then in one of three generated runs a power cut can lose the files that a node has never synced since its first
+    start. In all other runs, those files are made durable before the faults begin."""
     isolated: ClassVar[bool] = False
     """Full isolation: a node can change nothing on the host. Otherwise only /tmp, /var, /run and /dev/shm are private."""
     refuses_root: ClassVar[bool] = False
@@ -122,8 +120,8 @@ class System:
     failover_s: float = 45.0
     """Seconds that the default strategy waits for a new leader. Set it to 0 if the system never fails over."""
     excluded_faults: tuple[str, ...] = ()
-    """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` asks. With
-    ``power``, runs do not end with a power cut either."""
+    """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` names them.
+    Listing ``power`` also disables the power cut at the end of a run."""
     start_date: str = "2026-01-01"
     """The date on which a run in virtual time begins: an ISO 8601 date or time, or ``"today"`` for certificates that you have
     just made. The plan stores the date.
@@ -133,7 +131,7 @@ class System:
     disk_mb: int = 4096
     """The size of each node's disk in virtual time. Writes beyond it fail with ``ENOSPC``."""
     processors: tuple[int, ...] = (1, 2, 4)
-    """In virtual time, each run shows the nodes one of these numbers of processors."""
+    """In virtual time, each run picks one of these as the number of processors that the nodes see."""
     whole_messages: bool = False
     """In virtual time, never split a TCP message or shrink a socket buffer. Set it to look past a known framing bug."""
     read_only_after: tuple[str, ...] = ()
@@ -171,17 +169,17 @@ class System:
     checkers: ClassVar[Sequence[object]] = ()
     """Your own checks of each run: ``Checker`` classes or objects, or functions of the recorded run."""
     actions: tuple[str, ...] = ()
-    """Names of methods ``(self, node, cluster)`` that do what an operator does, such as compacting a node. The default strategy
-    calls them between and during faults. They may block, and may fail. If one of ``log_events`` has the name of an action,
-    the node is often crashed at that line."""
+    """Names of methods ``(self, node, cluster)`` that perform operator tasks, such as compacting a node. The default strategy
+    calls them between and during faults. They may block, and may fail. If an entry of ``log_events`` has the same name as an
+    action, the strategy often crashes the node when it logs that event."""
     include_code: ClassVar[str] = ""
-    """Regular expression for source paths, libraries and programs that count as the system's own code, besides the default
-    choice. Only own code has line coverage and `line:` triggers."""
+    """Regular expression for additional source paths, libraries and programs that count as the system's own code. Line coverage
+    and `line:` triggers apply only to the system's own code."""
     exclude_code: ClassVar[str] = ""
-    """Regular expression for source paths that do not count as its own code. ``include_code`` wins."""
+    """Regular expression for source paths that do not count as the system's own code. ``include_code`` takes precedence."""
     undoes: ClassVar[dict[str, str]] = {}
-    """Action -> the action that it undoes, such as ``{"rejoin": "decommission"}``. The default strategy calls it for the same
-    node within a few episodes. Pairs of names such as ``add_member`` and ``remove_member`` need no entry."""
+    """Action -> the action that it undoes, such as ``{"rejoin": "decommission"}``. The default strategy calls the undo on the
+    same node within a few fault episodes. Name pairs such as ``add_member`` and ``remove_member`` need no entry."""
     missing: ClassVar[str] = ""
     """The advice to print if the program is not installed, such as ``apt install etcd-server``."""
 
@@ -317,7 +315,7 @@ def offers(system: System) -> tuple[str, ...]:
 
 
 def serves_cluster(system: System) -> bool:
-    """Whether its clients choose their node themselves."""
+    """Whether the system's clients choose their own node, because it defines ``connect_cluster`` instead of ``connect``."""
     return getattr(system.connect, "__func__", None) is System.connect
 
 

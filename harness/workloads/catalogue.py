@@ -68,8 +68,8 @@ def find_workload(name: str) -> type[Workload]:
 def choose_workload(asked: str, offered: Collection[str], system: str, checks_itself: bool = False) -> str:
     """The full name of the workload for clients that offer these methods. Raises UserError.
 
-    If ``asked`` has no name before its ``@``, this is the first bundled workload that fits. One without a model fits only
-    if the system ``checks_itself`` by its logs or digests.
+    If ``asked`` has no name before its ``@``, the first bundled workload that fits is chosen. A workload without a model fits
+    only if ``checks_itself`` is true, meaning that the system can be checked through its logs or digests.
     """
     name, at, options = asked.partition("@")
     methods = ", ".join(sorted(offered)) or "no method"
@@ -125,7 +125,7 @@ def _level(workload: type[Workload], name: str) -> str:
 
 
 def _configured(found: type[Workload], words: list[str]) -> type[Workload]:
-    """The workload with another level, other settings or another mix."""
+    """Return a subclass of the workload with the options in ``words`` (level, settings, mix) applied."""
     changes: dict[str, Any] = {"settings": dict(found.settings)}
     mixable = list(found(lambda: 0.0, "", 1).weights)
     for word in words:

@@ -39,13 +39,13 @@ class Counting(Workload):
 
 
 class CountingOnes(Counting):
-    """Changes of equal size can be checked at any concurrency."""
+    """Always adds 1. With equal increments, the history can be checked at any level of concurrency."""
 
     amounts = (1,)
 
 
 class StaleCounting(Counting):
-    """For counters whose replicas merge late."""
+    """For eventually consistent counters."""
 
     name = "stale-counter"
     about = "a counter whose reads may be stale; the final sum must be right"

@@ -1,8 +1,8 @@
-"""Generate MultiOps of every shape for the built-in Paxos: any tests in the guard, any operations in both lists.
+"""Generate arbitrary MultiOps (etcd-style transactions: a guard, a then-list and an else-list) for the built-in Paxos.
 
-Transfers and transactions use only a few shapes. Here there are so few values and keys that tests hold about as often as
-they fail, and that the parts of one command often share a key. Each group of keys serves only a few commands, so its
-history is quick to search.
+The transfer and transaction workloads use only a few command shapes. This one uses so few keys and values that a guard's tests
+pass about half the time, and the parts of one command often share a key. Each group of keys is used by only a few commands, so
+its history is quick to check.
 """
 
 from typing import Any

@@ -23,7 +23,7 @@ class Locking(Workload):
     def next(self, client: int) -> Request:
         if client not in self._holds:
             return Request("acquire", KEY)
-        self._holds.discard(client)  # release only once: without a reply, nobody knows whether it still holds the lock
+        self._holds.discard(client)  # release only once: with no reply, the client may or may not hold the lock
         return Request("release", KEY)
 
     def answered(self, client: int, request: Request, answer: Any) -> None:

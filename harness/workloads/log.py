@@ -6,7 +6,7 @@ from harness.workloads.workload import Request, Workload
 
 
 class Logs(Workload):
-    """``keys``: logs in use at a time. ``writes``: per log before it is replaced; 0 means no limit."""
+    """Settings: ``keys`` is the number of logs in use at a time; a log is replaced after ``writes`` sends (0: never)."""
 
     name = "log"
     about = "sends to three logs, and polls them by offset (as with Kafka)"

@@ -1,4 +1,4 @@
-"""Transactions, transfers, counters and ids as MultiOps of the built-in Paxos (``paxos_impl/multi_op.py``)."""
+"""Encodes workload requests as MultiOps, the guarded transactions of the built-in Paxos (``paxos_impl/multi_op.py``)."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from harness.workloads.bank import ACCOUNTS
 from harness.workloads.workload import Request
 
 OVERDRAFT_LIMIT = 20
-"""A transfer's guard refuses to exceed this."""
+"""The guard of a transfer rejects it if it would overdraw the source account by more than this."""
 
 
 QUEUES = {"queue": "unordered-queue", "fifo-queue": "fifo-queue"}
@@ -44,7 +44,7 @@ def _name(account: int) -> str:
 
 
 def as_operation(asked: Any, answer: Any) -> tuple[str, str, Any, Any]:
-    """(model, function, argument, result or None) of such a command, in the workload models' terms."""
+    """Decode a MultiOp and its answer into (model, function, argument, result or None) for the workload's checker."""
     _, (then, otherwise) = asked
     answers = None if answer is None else answer[1]
     key = then[0][1]

@@ -6,9 +6,9 @@ from harness.workloads.workload import Request, Workload
 
 KEY = "queue"
 LAST_DEQUEUES = 1000
-"""Extra final dequeues, because values may be delivered twice. They stop when the queue is empty."""
+"""How many more final dequeues than enqueued values to allow, since values may be duplicated. They stop at an empty queue."""
 PHASE_REQUESTS = 200
-"""The queue is alternately filled and emptied for this many requests, so that a crash finds values to lose."""
+"""The length in requests of the alternating fill and drain phases. They ensure that the queue holds values at a crash."""
 SHARES = (0.75, 0.4)
 """The share of enqueues while filling and while emptying."""
 
@@ -46,7 +46,7 @@ class FirstInFirstOut(Queueing):
 
 
 class ShortQueueing(Queueing):
-    """For a system that returns the whole queue each time, so it must be kept short."""
+    """Keeps the queue short, for a system that returns the whole queue on every dequeue."""
 
     shares = (0.7, 0.2)
 

@@ -12,17 +12,17 @@ from harness.workloads.workload import Request, Workload
 KEYS = ("r0", "r1", "r2", "r3", "r4")
 """The first keys of a run."""
 WRITES_PER_KEY = (1, 2, 2, 3, 4, 4, 8, 24)
-"""Each key is written one of these numbers of times. Few writes preserve the evidence, and many cause contention."""
+"""Each key's number of writes is picked from these. Few writes keep a lost write visible; many cause contention."""
 KEYS_PER_GROWTH_STEP = 200
-"""The writes per key increase after every this many keys, which limits the final reads of a long run."""
+"""The writes per key grow each time this many keys have retired, which limits the number of final reads in a long run."""
 DELEGATED_READ_SHARE = 0.7
-"""The share of the reads that is left to readers that are pinned to one node."""
+"""The share of reads that is delegated to dedicated readers, each of which is pinned to one node."""
 MEAN_PROBE_AGE = 6
 """The mean age, in acknowledged writes, of the key that a pinned reader reads when it does not read the newest."""
 
 
 class Registers(Workload):
-    """``keys``: how many are in use at a time. ``writes``: how many a key gets before it retires; 0 means random."""
+    """Settings: ``keys`` is the number of keys in use at a time; a key retires after ``writes`` writes (0: a random number)."""
 
     name = "register"
     about = "reads, writes and compare-and-sets; each key is written only a few times"
@@ -44,7 +44,7 @@ class Registers(Workload):
         self._acknowledged: list[str] = []
         """The key of each acknowledged change, in order."""
         self._sampled_keys: list[str] = []
-        """The keys that were the newest at some probe. They sample the run's time evenly, even through a surge of writes."""
+        """The last written key at each ``probe`` call. These are spread evenly over time, even during a write surge."""
         self._values: dict[str, dict[Any, tuple[int, int]]] = {}
         """Key -> acknowledged value -> its serial number, and the number of values that existed when it was acknowledged."""
 
@@ -77,7 +77,7 @@ class Registers(Workload):
         return share
 
     def probe(self, node: int) -> Request:
-        """Read the key that changed last, which exposes a stale node; a recent one; or an old one that a node may have lost."""
+        """Read the last written key (to expose a stale node), a recent key, or an old key (to expose lost data)."""
         if not self._acknowledged:
             return Request("read", KEYS[0])
         if self._sampled_keys[-1:] != self._acknowledged[-1:]:

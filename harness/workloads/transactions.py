@@ -6,7 +6,7 @@ from harness.workloads.workload import Request, Workload
 
 
 class _Transactions(Workload):
-    """``keys``: how many are in use at a time. ``steps``: the most per transaction. ``writes``: per key; 0 means no limit."""
+    """Settings: ``keys`` in use at a time, the most ``steps`` per transaction, and ``writes`` per key (0: unlimited)."""
 
     needs = ("txn",)
     model = "multi-register"

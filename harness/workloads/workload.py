@@ -85,15 +85,15 @@ class Workload:
     level: ClassVar[str | None] = None
     """The isolation level of transactions, or the consistency level of registers and sets; None: the system's."""
     final_reads_agree: ClassVar[bool] = False
-    """Whether the system counts as converged only once all nodes give equal answers to ``last``."""
+    """Whether the system counts as converged only once all nodes give equal answers to the final requests (``last``)."""
     mix: ClassVar[dict[str, float]] = {}
-    """Method -> its share of the requests, for ``function``. ``--mix`` replaces it."""
+    """Method -> its share of the requests; ``function`` picks methods with these weights. ``--mix`` overrides it."""
     stateless_clients: ClassVar[bool] = False
-    """Whether a client holds nothing between requests, such as a lock or an offset. The harness may then add clients, with
-    numbers from ``clients`` on, and replace one that is still waiting for an answer."""
+    """True if a client holds no state, such as a lock or an offset, between requests. The harness may then add extra clients
+    (numbered from ``clients`` upwards) and replace a client that is still waiting for an answer."""
 
     def __init__(self, draw: Callable[[], float], writer: str = "", clients: int = 1) -> None:
-        """``draw``: floats in [0, 1). ``writer``: a prefix, unique in the run, that keeps values unique."""
+        """``draw`` returns random floats in [0, 1). ``writer`` is a prefix, unique in the run, for the values written."""
         self.draw = draw
         self.writer = writer
         self.clients = clients
@@ -117,7 +117,7 @@ class Workload:
         return self.stateless_clients
 
     def next_of(self, client: int, method: str) -> Request | None:
-        """Like ``next``, but with this method if it is part of the mix."""
+        """Like ``next``, but force the request to use ``method`` if that method is part of the mix."""
         weights = self.weights
         self.weights = {method: 1.0} if method in weights else weights
         try:
@@ -126,7 +126,7 @@ class Workload:
             self.weights = weights
 
     def delegate_reads(self) -> float:
-        """Leave some reads to readers that are pinned to nodes and call ``probe``. Returns their share of all requests."""
+        """Hand some reads over to per-node readers, which call ``probe``. Returns those reads' share of all requests."""
         return 0.0
 
     def probe(self, node: int) -> Request | None:
@@ -144,11 +144,11 @@ class Workload:
         return []
 
     def is_complete(self, answers: list[Any]) -> bool:
-        """Whether these answers to ``last`` are known to contain everything acknowledged, so that there is no need to wait."""
+        """Whether these answers to the final requests contain every acknowledged write, so that waiting longer is needless."""
         return False
 
     def is_behind(self, request: Request, answer: Any) -> bool:
-        """Whether this answer to one of ``last`` certainly lacks an acknowledged write.
+        """Whether this answer to a final request (see ``last``) certainly lacks an acknowledged write.
 
         The request is then repeated for a while, to distinguish a node that lags from one that lost the write.
         """

@@ -99,7 +99,7 @@ Family = TypeVar("Family", bound=Steps)
 
 
 def steps_as(kind: str, family: type[Family]) -> Family:
-    """The steps of ``kind``, which must belong to this family of primitives. Raises NotSupported otherwise."""
+    """The steps of ``kind``, which must be an instance of the ``Steps`` subclass ``family``. Raises NotSupported otherwise."""
     steps = KINDS[kind].steps if kind in KINDS else None
     if not isinstance(steps, family):
         raise NotSupported(f"this backend cannot inject the fault {kind!r}")
@@ -131,6 +131,6 @@ def target_class(fault: Fault) -> str:
 
 
 def ignores_target(fault: Fault) -> bool:
-    """Whether the fault hits the whole cluster, whatever its target says: most shapes of a partition."""
+    """Whether the fault affects the whole cluster regardless of its target, as most partition shapes do."""
     on_messages = KINDS[fault.kind].on_messages
     return on_messages is not None and on_messages.whole_cluster(fault_params(fault))

@@ -10,7 +10,7 @@ from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.port import Evidence, LinkRule, NotSupported
 
 RUNNING, DONE = "running", "done"
-"""Outcomes of an action; any other is the error that it raised. Its effect is then unknown, like that of a timed-out write."""
+"""Outcomes of an action. Any other outcome is the error that it raised; its effect is then unknown, as after a timeout."""
 MISTAKES = ("NameError", "ImportError", "ModuleNotFoundError")
 """Errors that show a mistake in the action's own code."""
 

@@ -18,10 +18,10 @@ class DiskSteps(Steps):
 
 
 class DiskCondition(DiskSteps):
-    """The disk misbehaves while the node runs. A node that a disk error stopped restarts when the disk works again.
+    """The disk misbehaves while the node runs. A node that exited on a disk error is restarted when the fault ends.
 
-    The disk's ``operation`` receives a sum over the active faults: each adds its parameter named ``amount``, or 1 if there
-    is none. ``counter`` names the disk's count of affected requests.
+    ``operation`` is the disk method to call. Its argument is a sum over the active faults: each adds its parameter named
+    ``amount``, or 1 if there is none. ``counter`` names the disk's counter of affected requests.
     """
 
     def __init__(self, operation: str, counter: str, amount: str = "") -> None:
@@ -33,8 +33,8 @@ class DiskCondition(DiskSteps):
         return int(params[self.amount]) if self.amount else 1
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        """The fault took effect only if it affected a disk call. The built-in simulator and earlier releases do not record
-        that."""
+        """The fault took effect only if it affected a disk call. The built-in simulator and earlier releases do not count
+        affected calls, so the default rule applies to them."""
         return (
             any(evidence[AFFECTED_CALLS].values())
             if AFFECTED_CALLS in evidence
@@ -73,7 +73,7 @@ class DiskDamage(DiskSteps):
 
 
 class Conditions:
-    """For backends: the conditions that are active on one disk."""
+    """The ``DiskCondition`` faults that are active on one disk. Backends use this to sum overlapping faults."""
 
     def __init__(self) -> None:
         self.faults: dict[int, tuple[str, int]] = {}

@@ -22,12 +22,11 @@ class Drop(OnMessages):
 
 class _Steps(OnLinks):
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
-        """If a link loses every message, one of its ends counts as unavailable. The others still have a quorum.
+        """If a link loses every message, one of its ends counts as unavailable. The remaining nodes still have a quorum.
 
-        That end is usually the peer. But a proposer can lead as long as it reaches acceptors, and a learner that it cannot
-        reach misses the commit index. So if the peer is a proposer, the other end counts, unless the proposer is cut off
-        from all acceptors.
-        """
+        That end is usually the peer. But a proposer can keep leading as long as it reaches acceptors, while a learner that it
+        cannot reach misses the commit index. So if the peer is a proposer, the target counts as unavailable instead, unless the
+        proposer is cut off from all acceptors."""
         agents = nodes.backend.agents()
         peer = next((view for view in agents if view.name == active.params["peer"]), None)
         if peer is None or active.params["probability"] != 1 or active.params["limit"] or active.targets == [peer.id]:

@@ -15,13 +15,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """One fault of a plan. Exactly one of ``at_ns`` and ``trigger`` is set."""
 
     kind: str
-    """The kind of fault."""
+    """The kind of fault, such as `kill` or `partition`."""
     target: str = "one"
-    """The nodes that it affects."""
+    """The nodes that the fault affects."""
     at_ns: int | None = None
-    """When it starts, counted from the start of the load. Give either this or `trigger`."""
+    """When the fault starts, counted from the start of the load. Give either this or `trigger`."""
     trigger: str | None = None
-    """The event that starts it."""
+    """The event that starts the fault."""
     after_ns: int = 0
     """The delay between the trigger and the start of the fault."""
     duration_ns: int = 0
@@ -33,25 +33,25 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     linger_ns: int = 0
     """How long it continues after the `until` event."""
     from_ns: int | None = None
-    """When its trigger starts counting events, and when `@leader`, `@follower1`, … are bound to nodes."""
+    """When the trigger is armed, and when the aliases `@leader`, `@follower1`, … are bound to nodes."""
     within_ns: int = 0
     """Skip the fault if its trigger has not fired this long after `from_ns`. 0: no limit."""
     scenario: str = ""
-    """The generated episode that it belongs to. If such a fault has no effect, the run can still pass."""
+    """The generated episode (fault scenario) that the fault belongs to. If such a fault has no effect, a run can still pass."""
     process: str = ""
     """Hit only this one of the system's `processes` on each target. For `kill`, `pause`, `terminate` and `upgrade`."""
     name: str = ""
-    """A word by which other faults can wait for this one to begin, with the event `fault:NAME`. Faults may share a name."""
+    """A label by which other faults can wait for this one to begin, with the event `fault:NAME`. Faults may share a name."""
     wait_ns: int = 0
-    """Its trigger ignores events for this long after `from_ns`."""
+    """The trigger ignores events for this long after `from_ns`."""
 
 
 class ParameterSpec(msgspec.Struct, frozen=True):
-    """A parameter of a kind. Its type is that of ``default`` (a whole number also counts as a float)."""
+    """A parameter of a fault kind. Its type is that of ``default``; an integer is also accepted for a float."""
 
     default: Parameter
     lowest: float | None = None
     highest: float | None = None
     choices: tuple[str, ...] = ()
-    """Allowed texts. Empty: any text."""
+    """The allowed strings. If empty, any string is allowed."""
     about: str = ""

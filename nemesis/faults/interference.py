@@ -1,5 +1,4 @@
-"""Faults that affect one connection or one thread. Only a backend that schedules threads and carries bytes itself can
-inject them."""
+"""Faults on one connection or one thread. They need a backend that schedules threads and simulates the network itself."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
@@ -16,7 +15,7 @@ class Interferes(Protocol):
     def interfere(
         self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
     ) -> Evidence:
-        """The evidence has an entry for each node on which it found something to interfere with."""
+        """Inject the fault. The evidence has an entry for each node on which a suitable connection or thread was found."""
 
     def stop_interfering(self, fault: int) -> Evidence: ...
 

@@ -20,15 +20,15 @@ class Kind(msgspec.Struct, frozen=True):
     """The template for reports. It may use {targets} and the parameters; times are formatted, such as 120 ms."""
     params: dict[str, ParameterSpec] = {}
     lasts: bool = True
-    """Whether a plan must give a duration, since without one the fault has no effect."""
+    """Whether a plan must give a duration, because a fault of this kind has no effect without one."""
     leaves: Literal["running", "stopped", "down"] = "running"
     """The state of the process while the fault is active."""
     on_messages: type[OnMessages] | None = None
-    """For a link fault: what it does to a message."""
+    """For a link fault: the class that decides what happens to each message."""
     steps: Steps = Steps()
-    """How it is injected and healed. A link fault needs none; any other kind without steps is never injected."""
+    """How the fault is injected and healed. Link faults get default steps; any other kind without steps is never injected."""
     on_process: Steps | None = None
-    """Its steps if the fault names one process of a node; None: it always hits whole nodes."""
+    """The steps to use if the fault names one process of a node. None if this kind always affects whole nodes."""
 
     def __post_init__(self) -> None:
         if self.on_messages is not None and type(self.steps) is Steps:

@@ -17,9 +17,9 @@ from nemesis.port import AgentView, Evidence, LinkRule, Parameter
 CLIENTS = -1
 """The id that represents all clients as one endpoint of a link."""
 ALL_CLIENTS = "clients"
-"""As the peer of a link fault: the links to and from all clients."""
+"""The value of a link fault's parameter ``peer`` that selects the links to and from all clients."""
 NOBODY_TALKS = "nobody_talks"
-"""In the evidence of a link fault: its nodes never send each other anything, by design."""
+"""The evidence key which says that the nodes on a link fault's links never send each other anything, by design."""
 Link = tuple[int, int]
 
 PROBABILITY = ParameterSpec(0.3, 0.0, 1.0, about="the fraction of messages that are affected")
@@ -41,7 +41,7 @@ WHICH_MESSAGES = {**WHICH_LINKS, "limit": LIMIT}
 
 
 class Tally:
-    """What one fault did, in messages, over all its links."""
+    """Message counts for one link fault, summed over all its links."""
 
     __slots__ = ("affected", "effects", "links", "met", "taken")
 
@@ -50,7 +50,7 @@ class Tally:
         self.met = 0
         """Messages sent on this fault's links while it was active, and not already dropped by another fault."""
         self.taken: dict[int, int] = {}
-        """Other fault -> messages that it dropped before they reached this one."""
+        """Index of another fault -> the number of messages that it dropped before they reached this fault."""
         self.affected = 0
         """Messages that this fault changed in any way."""
         self.effects: Counter[str] = Counter()
@@ -58,10 +58,10 @@ class Tally:
 
 
 class OnMessages:
-    """One fault on one directed link. ``apply`` maps the extra delays of a message's copies to new ones."""
+    """One fault on one directed link. ``apply`` takes the extra delay of each copy of a message, and returns new delays."""
 
     shows: ClassVar[str]
-    """The counter that shows the fault's intended effect."""
+    """The name of the counter for the fault's intended effect, such as ``dropped``."""
     stage: ClassVar[int]
     """Several faults on one link act in the order of their stages."""
     spares: ClassVar[str] = "by chance it affected none of the {count} messages on its links"
@@ -77,8 +77,8 @@ class OnMessages:
         self.configure(rule.params, key)
 
     def _draw_first(self) -> float:
-        """Created on first use, because that is slow and many links carry no message."""
-        if self.draw == self._draw_first:  # a caller may have kept this method
+        """Create the random stream on the first draw, because seeding is slow and many links carry no message."""
+        if self.draw == self._draw_first:  # a caller may still hold a reference to this method
             self.draw = stream(self._key)
         return self.draw()
 
@@ -144,7 +144,7 @@ class OnLinks(Steps):
         return bool(evidence.get(self._on_messages.shows) or evidence.get("dropped")) or NOBODY_TALKS in evidence
 
     def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
-        """A retry affects all links, with a high probability."""
+        """Retry the fault on all links, with a probability of at least 0.5."""
         kept = {name: value for name, value in fault.params.items() if name not in ("peer", "way")}
         if "probability" in params:
             kept["probability"] = max(float(params["probability"]), 0.5)

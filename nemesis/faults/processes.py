@@ -1,4 +1,4 @@
-"""Faults that need more than the primitives in ``port.py``: graceful stops, and faults of one named process of a node."""
+"""Graceful stops, and faults on one named process of a node. These need more than the primitives in ``port.py``."""
 
 from typing import Protocol, runtime_checkable
 
@@ -35,7 +35,7 @@ def _host(nodes: Nodes) -> ProcessHost:
 
 
 def _await_exit(active: Active, nodes: Nodes) -> Evidence:
-    """The grace period counts from the signal."""
+    """Wait for the targets to exit, for what is left of the grace period that began with SIGTERM."""
     left_ns = active.begun_ns + int(active.params["grace_ns"]) - nodes.backend.now_ns()
     return _host(nodes).await_exit(active.targets, max(0, left_ns), active.fault.process)
 

@@ -1,4 +1,4 @@
-"""One thread stops at the event that it triggered, while the node's other threads run."""
+"""The fault ``stall``: the thread that fired the trigger is held at that point, while the node's other threads run."""
 
 from nemesis.faults.interference import Interference
 from nemesis.faults.kind import Kind

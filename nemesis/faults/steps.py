@@ -1,4 +1,4 @@
-"""How faults are injected and healed. Each kind names its ``Steps``; those that several kinds share are here."""
+"""How faults are injected and healed. Each fault kind has a ``Steps`` object; this file has the shared ones."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Active(msgspec.Struct):
 
 
 class Nodes:
-    """What steps act on: the backend, and which faults keep which node down or paused.
+    """The state that fault steps work on: the backend, and which faults keep each node down or paused.
 
     Faults may overlap. A node restarts when the last fault that keeps it down ends, and resumes when the last pause ends, in
     whatever order they began. Taking a node down ends its pauses.
@@ -48,7 +48,7 @@ class Nodes:
         """Node -> the faults that keep it down."""
         self.paused: dict[int, set[int]] = {}
         self.processes: dict[tuple[int, str, bool], set[int]] = {}
-        """(node, process name, True for paused or False for down) -> the faults that keep it so."""
+        """(node, process name, True for paused or False for down) -> the faults that keep the process in that state."""
         self.damaged: set[int] = set()
         """Nodes whose disk was corrupted or wiped. They may never return, or return without their data."""
         self._restarting = restarting
@@ -58,13 +58,13 @@ class Nodes:
         return [view.name for view in self.backend.agents() if view.id in wanted]
 
     def running(self, active: Active) -> tuple[list[int], Evidence]:
-        """The fault's targets that are up, and evidence that names the others."""
+        """Return the fault's targets that are up, and evidence that names the targets that are already down."""
         up = {view.id for view in self.backend.agents() if view.up}
         away = set(active.targets) - up
         return [one for one in active.targets if one in up], {"already_down": self.names(away)} if away else {}
 
     def hold_down(self, active: Active) -> tuple[list[int], Evidence]:
-        """Note that the fault keeps its targets down; the caller takes them down. Returns what ``running`` does."""
+        """Record that the fault keeps its targets down; the caller must kill them. Returns the same as ``running``."""
         running = self.running(active)
         for one in active.targets:
             self.down.setdefault(one, set()).add(active.index)
@@ -96,7 +96,7 @@ class Steps:
     """What a kind of fault does. Stateless: one object serves all faults of its kind."""
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        """Raises NotSupported if the backend cannot do it; ``heal`` is still called."""
+        """Begin the fault. Raises NotSupported if the backend cannot inject it; ``heal`` is then still called."""
         raise NotSupported(f"the fault {active.fault.kind!r} has no inject step")
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
@@ -112,13 +112,12 @@ class Steps:
         return bool(targets) and not (isinstance(away, list) and set(targets) <= set(away))
 
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
-        """The nodes that stay unavailable if this fault remains when only a majority is healed. Empty if it cannot remain,
-        because a node that is merely slow may still lead and block all progress.
-        """
+        """The nodes that stay unavailable if this fault is left active under ``heal: majority``. Empty if it must always be
+        healed, because a node that is merely slow may still lead and block all progress."""
         return []
 
     def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
-        """A variant of an ineffective fault that almost certainly takes effect. ``params``: the fault's, with defaults."""
+        """A variant of an ineffective fault that almost certainly takes effect. ``params`` has the defaults filled in."""
         return fault
 
 
@@ -137,7 +136,7 @@ class Crash(Steps):
 
 
 class Slowdown(Steps):
-    """Takes processor time away. A simulated backend calls ``share``, and a real one ``begin`` and ``end``."""
+    """Takes CPU time away from a node. A simulated backend calls ``share``; a real one calls ``begin`` and ``end``."""
 
     def share(self, params: Mapping[str, Parameter]) -> float:
         """For simulated processes: the share of the processor that is left to them."""
@@ -160,7 +159,7 @@ class Slowdown(Steps):
 
 
 class OnClock(Steps):
-    """A backend reads the parameters ``offset_ns`` (a jump) and ``rate`` (a drift)."""
+    """The steps of clock faults. The backend reads the parameters ``offset_ns`` (a jump) and ``rate`` (a drift)."""
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         return nodes.backend.clock_fault(active.index, active.fault.kind, active.targets, active.params)

@@ -1,4 +1,4 @@
-"""Backgrounds: conditions that begin before the stimulus. They last until the episode is closed, unless they say otherwise."""
+"""Backgrounds: conditions that start before an episode's stimulus (its main event) and by default last until its end."""
 
 from collections.abc import Callable
 from typing import Any
@@ -18,7 +18,7 @@ DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "star
 
 
 def lagging_minority(episode: Episode) -> None:
-    """A minority misses what the stimulus causes, and perhaps earlier writes. It returns at the strike."""
+    """A minority is unavailable during the stimulus, and sometimes before. It returns when the targeted fault (strike) hits."""
     lead_ns = episode.beats(0.3, 1)
     if episode.stimulus not in (STEADY, QUIET) and episode.chance(0.7):
         lead_ns = 0
@@ -30,18 +30,18 @@ def lagging_minority(episode: Episode) -> None:
 
 
 def isolated_leader(episode: Episode) -> None:
-    """The leader is on the small side of a partition, or nobody hears it. Usually it does not know yet when the stimulus
-    begins."""
+    """The leader is on the minority side of a partition, or its outgoing messages are dropped. Usually it has not noticed yet
+    when the stimulus begins."""
     side = group([LEADER, *episode.minority[1:]] if episode.chance(0.5) else [LEADER])
     shape: Parameters = {"shape": "one_way", "direction": "mute"} if episode.chance(0.25) else {"shape": "isolate"}
-    if episode.chance(0.25):  # it has been replaced already
+    if episode.chance(0.25):  # isolate it early enough that a new leader is already elected
         episode.take_away(side, UNTIL_CLOSED, "partition", shape, at_ns=-episode.span(1, 1.3))
     else:
         episode.replace(side, episode.beats(0.3, 1), "partition", at_ns=-episode.instant(), shape=shape)
 
 
 def deaf_leader(episode: Episode) -> None:
-    """The leader's requests take effect, but the replies are lost or late. It may never be replaced, since it is heard."""
+    """Messages to the leader are lost or late. Its own messages still arrive, so it may never be replaced."""
     length_ns, at_ns = episode.span(0.4, 1), -episode.instant() // 8
     if episode.kind("partition", "delay") == "delay":
         late: Parameters = {"delay_ns": min(length_ns, LONGEST_NS), "way": "in"}
@@ -63,7 +63,7 @@ def cut_links(episode: Episode) -> None:
 
 
 def slow_links(episode: Episode) -> None:
-    """Widens the windows between the steps of a protocol."""
+    """Delay all messages slightly, which widens the windows between the steps of a protocol."""
     hop_ns = min(episode.beats(0.02, 0.2), 100 * MILLISECOND)
     episode.add("delay", "all", UNTIL_CLOSED, at_ns=-3 * hop_ns, params={"delay_ns": hop_ns, "way": "in"})
 
@@ -78,14 +78,14 @@ def late_links(episode: Episode) -> None:
 
 
 def slow_disks(episode: Episode) -> None:
-    """Makes a node's background work overlap with its requests."""
+    """Slow down syncs, so that a node's background work overlaps with its requests."""
     delay_ns = min(episode.beats(0.01, 0.1), 100 * MILLISECOND)
     target = "all" if episode.chance(0.5) else episode.subject or episode.node()
     episode.add("slow_sync", target, UNTIL_CLOSED, at_ns=-2 * delay_ns, params={"delay_ns": delay_ns})
 
 
 def wrong_clock(episode: Episode) -> None:
-    """One node's wall clock jumps, or that of each node by another amount."""
+    """The wall clock jumps on one node, or on every node by a different amount."""
     for node in episode.nodes if episode.chance(0.5) else [episode.subject or episode.node()]:
         episode.add("clock_jump", node, UNTIL_CLOSED, at_ns=-episode.beats(0.005, 0.2))
 
@@ -101,7 +101,7 @@ def degraded(episode: Episode) -> None:
 
 
 def busy_clients(episode: Episode) -> None:
-    """Requests queue up at every node around the strike."""
+    """Add a load surge, so that requests queue up at every node around the time of the strike."""
     load: Parameters = {"clients": 8, "per_second": 80}
     episode.surge("all", episode.beats(0.3, 0.6), at_ns=episode.open_ns - episode.beat_ns // 10, params=load)
 
@@ -124,11 +124,11 @@ BACKGROUNDS = {
     "failing disk": Background(failing_disk, 1.0, ERRORS, nodes=1),
     "degraded": Background(degraded, 0.5, DEGRADING, nodes=1),
 }
-"""They may cause elections or errors by themselves, so an episode has one, and rarely a second."""
+"""These backgrounds can cause elections or errors by themselves, so an episode gets one, and only rarely a second."""
 CONDITIONS = {
     "slow links": Background(slow_links, 0.2, ("delay",)),
     "slow disks": Background(slow_disks, 0.2, ("slow_sync",), nodes=1),
     "wrong clock": Background(wrong_clock, 0.35, ("clock_jump",), nodes=1),
     "busy clients": Background(busy_clients, 0.08, ("surge",), nodes=1),
 }
-"""They rarely keep the rest of an episode from working, so each is added independently. The weight is its share of episodes."""
+"""Mild backgrounds that rarely disrupt an episode, so each is added independently. Its weight is its share of the episodes."""

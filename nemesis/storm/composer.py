@@ -1,5 +1,5 @@
-"""Chooses the parts of the next episode. Each choice depends on the earlier ones, and takes the option that has been tried
-least for its weight, so a campaign covers the combinations evenly instead of by chance."""
+"""Composes the next episode from a stimulus, a strike (a targeted fault), a follow-up and backgrounds. Each choice takes the
+option tried least often relative to its weight, given the earlier choices, so a campaign covers the combinations evenly."""
 
 import math
 
@@ -15,22 +15,22 @@ from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE,
 from nemesis.storm.strikes import STALL, STALL_AND_CRASH, class_of, stall_at_lines, strike
 
 ENUMERATING = 0.3
-"""The largest share of episodes that cut the power at an untried file site."""
+"""The maximum share of episodes that cut the power right after a file operation that has not been tested yet."""
 AT_LINES = 0.14
-"""The largest share that stall threads at untried source lines, and then crash their nodes."""
+"""The maximum share of episodes that stall threads at untested source lines, and then crash their nodes."""
 USUAL_COST = 100
-"""Of an episode, in client operations."""
+"""The assumed cost of an episode before any is measured, in client operations."""
 NEVER_STRUCK = 4.0
-"""Factor for a fault kind that the campaign has not used as a strike."""
+"""Weight multiplier for a fault kind that the campaign has not used as a strike yet."""
 UNDOING_NOTHING = 0.1
-"""Factor for an action that undoes another, when there is nothing to undo."""
+"""Weight multiplier for an undo action when there is nothing to undo."""
 SECOND_BACKGROUND = 0.15
 WITH_LINES = 5.0
-"""Factor for stalls if the program's source lines are known."""
+"""Weight multiplier for stalls if the program's source lines are known."""
 
 
 def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
-    """Write an episode, and return the name of its follow-up. ``action``: the stimulus must be this action, on this node."""
+    """Fill in the episode's faults, and return the name of its follow-up. ``action`` forces the stimulus: (action, node)."""
     at_lines = not action and _crashes_at_lines(episode)
     name = episode.stimulus = f"{ACTION} {action[0]}" if action else STEADY if at_lines else _choose_stimulus(episode)
     stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.6)
@@ -77,15 +77,15 @@ def _possible(episode: Episode, needs: tuple[str, ...], nodes: int) -> bool:
 
 def _choose_stimulus(episode: Episode) -> str:
     weights = {name: one.weight for name, one in STIMULI.items() if _possible(episode, one.needs, one.nodes)}
-    if LONG_OUTAGE in weights:  # it matters most if shorter outages have made no difference
+    if LONG_OUTAGE in weights:  # a long outage matters most if shorter ones never caused a failover
         weights[LONG_OUTAGE] *= 0 if not episode.offer.failover_ns else 1 if episode.knowledge.failover_ns else 10
     actions = episode.offer.actions if episode.has(ACTION) else ()
     shares = {name: UNDOING_NOTHING if name in episode.offer.undoes else 1.0 for name in actions}
     weights |= {f"{ACTION} {name}": ACTIONS_WEIGHT * share / sum(shares.values()) for name, share in shares.items()}
-    if QUIET in weights and SURGE not in weights:  # only time makes writes pile up then
+    if QUIET in weights and SURGE not in weights:  # without surges, writes accumulate only by waiting
         weights[QUIET] *= 6
     weights = {name: weight * _cheapness(episode, name) for name, weight in weights.items()}
-    # A power cut after each file operation is the most productive test, so it is finished first.
+    # Cutting the power after each file operation is the most productive test, so untested file sites get priority.
     gains = {name: sum(episode.knowledge.crash_points(name).values()) for name in weights if episode.has("power")}
     if episode.chance(min(ENUMERATING, max(gains.values(), default=0) / 6)):
         name = weighted(episode.draw, {name: gain * _cheapness(episode, name) ** 4 for name, gain in gains.items()})
@@ -95,18 +95,18 @@ def _choose_stimulus(episode: Episode) -> str:
 
 
 def _cheapness(episode: Episode, stimulus: str) -> float:
-    """What is expensive for this system is done less often."""
+    """A weight multiplier that falls with the stimulus's average cost, so that expensive stimuli are chosen less often."""
     count = episode.knowledge.count
     return math.sqrt((count(PLAYED + stimulus) + 1) / (count(f"cost: {stimulus}") + USUAL_COST))
 
 
 def _knows_lines(episode: Episode) -> bool:
-    """With one processor, runtimes such as Go's run nothing else while a thread is stalled."""
+    """Whether stalls at source lines are usable. With one processor, runtimes such as Go's run nothing else during a stall."""
     return episode.knowledge.count(LINES_KNOWN) > 0 and episode.offer.processors > 1
 
 
 def _crashes_at_lines(episode: Episode) -> bool:
-    """Source lines are crash points like file operations, but far more numerous. They get a share until most are tried."""
+    """Decide whether this episode crashes nodes at source lines. The chance falls as more of the many lines are tested."""
     if not (_knows_lines(episode) and episode.has(STALL) and episode.has(*CRASHES)):
         return False
     memory = episode.knowledge.known
@@ -147,10 +147,10 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
     }
     if episode.stimulus == ELECTION:
         weights.pop(ISOLATED, None)
-    elif episode.stimulus.startswith(ACTION):  # an action is hardest when its requests or their replies are lost
+    elif episode.stimulus.startswith(ACTION):  # actions break most when their requests or replies are lost
         factors = {ISOLATED: 4.0, DEAF: 7.0, LAGGING: 1.0 if episode.strike else 2.5}
         weights = {name: weight * factors.get(name, 1.0) for name, weight in weights.items()}
-    if episode.enumerating:  # the site must be reached
+    if episode.enumerating:  # other backgrounds could keep the node from reaching the file site
         weights = {name: weight for name, weight in weights.items() if name in (CALM, LAGGING)}
     if LAGGING in weights:
         weights[LAGGING] *= FOLLOW_UPS[follow_up].lagging
@@ -173,7 +173,7 @@ def _choose_conditions(episode: Episode) -> list[str]:
 
 
 def _choose_subject(episode: Episode, backgrounds: list[str]) -> str:
-    """The node that an action is called for. A background may have taken the last follower away."""
+    """Choose the node on which an action is called. Prefer the last follower if the background makes it lag."""
     nodes = dict.fromkeys([LEADER, *episode.followers[:1], *episode.followers[-1:]], 1.0)
     nodes |= dict.fromkeys(episode.followers[-1:] if episode.lagging else (), 2.0)
     return episode.choose(

@@ -1,4 +1,4 @@
-"""The vocabulary of episodes: what the system and the backend offer, and random choices sized by the failover time."""
+"""The builder for an episode (one fault scenario): helpers that add faults, with random times scaled to the failover time."""
 
 import math
 import re
@@ -20,16 +20,16 @@ BACKGROUND, STIMULUS, STRIKE, FOLLOW_UP, LOAD = "background", "stimulus", "strik
 """The ``name`` of a fault says which part of its episode it belongs to."""
 STRUCK = FAULT + STRIKE
 UNTIL_CLOSED = -1
-"""The duration of a background. The scheduler replaces it when the rest of the episode is over."""
+"""Placeholder duration of a background fault. The scheduler sets the real one when the rest of the episode is over."""
 USUAL_UNIT_NS = 500 * MILLISECOND
-"""Stands for the failover time until one is measured."""
+"""The assumed failover time until one is measured."""
 SHORTEST_UNIT_NS = 250 * MILLISECOND
 LONGEST_SPAN_NS = 4 * SECOND
-"""Limit on a drawn length, unless that is less than two failovers."""
+"""Upper limit on a random duration from ``span``. The limit is twice the failover time if that is longer."""
 LONGEST_SURGE_NS = SECOND
 CRASHES = ("kill", "power", "terminate")
 OUTAGES = ("partition", "pause", *CRASHES)
-"""Kinds that take a node away from the others."""
+"""Fault kinds that make a node unavailable to the other nodes."""
 _ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
 
 
@@ -37,9 +37,9 @@ class Offer(msgspec.Struct, frozen=True):
     """What the backend and the system offer to a strategy."""
 
     kinds: tuple[str, ...]
-    """Fault kinds that the backend can inject and that mean something for this system."""
+    """Fault kinds that the backend can inject and that apply to this system."""
     moments: tuple[str, ...] = ()
-    """Trigger events that need not be learned, such as ``sent``."""
+    """Trigger events that the backend always provides, such as ``sent``, unlike sites, which are discovered during runs."""
     log_events: tuple[str, ...] = ()
     actions: tuple[str, ...] = ()
     names_leader: bool = False
@@ -58,44 +58,44 @@ class Episode:
     """Collects the faults of one episode. Times count from the start of the stimulus, so a background has negative ones."""
 
     def __init__(self, offer: Offer, kinds: Mapping[str, float], nodes: int, knowledge: Knowledge, draw: Draw) -> None:
-        """``kinds``: those of this run, with their weights."""
+        """``kinds``: the fault kinds enabled in this run, with their weights."""
         self.offer = offer
         self.kinds = kinds
         self.knowledge = knowledge
         self.draw = draw
         self.unit_ns = max(SHORTEST_UNIT_NS, knowledge.failover_ns or USUAL_UNIT_NS)
-        """The time of a failover."""
+        """The failover time, which is the unit of ``span``."""
         self.beat_ns = int(math.sqrt(self.unit_ns * SHORTEST_UNIT_NS))
-        """The scale of waits that need not outlast a timeout. It grows more slowly, since waiting is most of the cost."""
+        """The unit of waits that need not outlast a timeout. It grows only as the root of ``unit_ns``, as waiting is costly."""
         self.fails_over = offer.names_leader and knowledge.failover_ns is not None
         self.followers = follower_aliases(nodes)
         self.nodes = [LEADER, *self.followers]
         spare = max(1, len(self.followers) // 2)
         self.minority, self.witnesses = self.followers[-spare:], self.followers[:-spare]
-        """As many followers as the others can do without, and the remaining followers."""
+        """``minority``: as many followers as can fail without losing the quorum. ``witnesses``: the remaining followers."""
         self.faults: list[Fault] = []
         self.part = STIMULUS
-        """The part that is being written."""
+        """The part of the episode (background, stimulus, strike, …) to which new faults are added."""
         self.label = ""
         self.stimulus = ""
         self.context = ""
-        """The name under which its sites are remembered: the stimulus, with the background if that causes sites of its own."""
+        """The key under which reached sites are remembered: the stimulus, plus the background if there is one."""
         self.subject = ""
         """The node that the stimulus acts on, if there is one."""
         self.lagging = False
-        """The background keeps the minority away, so the cluster has no node to spare."""
+        """Whether the background keeps the minority unavailable, so that one more failure loses the quorum."""
         self.open_ns = 0
-        """When the strike begins to wait for its site."""
+        """When the trigger of the strike (the episode's targeted fault) is armed."""
         self.window_ns = self.beat_ns // 2
-        """For how long after that a strike without a site may fall."""
+        """A strike without a trigger starts at a random time within this long after ``open_ns``."""
         self.patience_ns = self.beat_ns // 2
         """How long triggers are still awaited after the last fault has ended."""
         self.strike = ""
         """The kind of the strike; empty if there is none."""
         self.enumerating = False
-        """The strike is a power cut right after a file operation that has had few."""
+        """Whether the strike is a power cut right after a file operation that has rarely been tested this way."""
         self.strike_label = ""
-        """How the memory counts it, if not by its kind."""
+        """The name under which the search memory counts the strike, if that differs from its kind."""
         self.struck: list[str] = []
         """The nodes that are struck, where that is known in advance."""
 
@@ -111,7 +111,7 @@ class Episode:
         return self.knowledge.choose(decision, weights, self.draw)
 
     def span(self, lowest: float, highest: float) -> int:
-        """A time between these multiples of the failover time. Each order of magnitude is equally likely."""
+        """A log-uniform random time between these multiples of the failover time."""
         highest_ns = min(highest * self.unit_ns, max(LONGEST_SPAN_NS, 2 * self.unit_ns))
         return int(log_uniform(self.draw, min(lowest * self.unit_ns, highest_ns), highest_ns)) // 1000 * 1000
 
@@ -120,18 +120,18 @@ class Episode:
         return int(log_uniform(self.draw, lowest, highest) * self.beat_ns) // 1000 * 1000
 
     def instant(self) -> int:
-        """The delay between an event and the fault that it triggers: none, or about as long as a few messages take."""
+        """A random delay between an event and the fault that it triggers: zero, or about a few message latencies."""
         return 0 if self.chance(0.6) else int(log_uniform(self.draw, 0.2 * MILLISECOND, 0.1 * self.beat_ns))
 
     def downtime(self) -> int:
         return 0 if self.chance(0.5) else self.beats(0.02, 0.8)
 
     def node(self) -> str:
-        """Any node, the leader about half of the time."""
+        """A random node, which is the leader about half of the time."""
         return LEADER if self.chance(0.3) else self.pick(self.nodes)
 
     def kind(self, *among: str) -> str | None:
-        """One of these kinds; None if the run has none of them."""
+        """A weighted random choice among these fault kinds; None if none of them is enabled in this run."""
         weights = {kind: weight for kind, weight in self.kinds.items() if kind in among}
         return weighted(self.draw, weights) if weights else None
 
@@ -139,7 +139,7 @@ class Episode:
         return not self.kinds.keys().isdisjoint(kinds)
 
     def election_events(self) -> list[str]:
-        """Events that mark a new leader: the system's own, or else learned ones. Both come sooner than ``failover``."""
+        """Log events that mark a new leader, as declared by the system or else learned. They fire sooner than ``failover``."""
         names = [name for name in self.offer.log_events if _ELECTION.search(name) and name not in self.offer.actions]
         return [SAID + name for name in names] or self.knowledge.election_sites()
 
@@ -172,7 +172,7 @@ class Episode:
         self.faults.append(Fault(kind, target, duration_ns=length_ns, params=drawn, name=name, **fields))
 
     def crash_kind(self) -> str | None:
-        """A power cut shows most of what a kill shows, and more."""
+        """Choose a kind of crash. Power cuts are preferred, because they expose most bugs that kills do, and others too."""
         return "power" if "power" in self.kinds and self.chance(0.4) else self.kind(*CRASHES)
 
     def crash(self, target: str, length_ns: int | None = None, **when: Any) -> None:
@@ -186,36 +186,36 @@ class Episode:
         shape: Mapping[str, Parameter] | None = None,
         **when: Any,
     ) -> None:
-        """Make the target useless to the others, by any kind that can. ``shape``: the parameters, if it is a partition."""
+        """Make the target unavailable, by ``kind`` or a random outage kind. ``shape``: the parameters for a partition."""
         kind = kind or self.kind(*OUTAGES)
         if shape is None:
             shape = {"shape": "one_way", "direction": "mute"} if self.chance(0.15) else {"shape": "isolate"}
         self.add(kind, target, length_ns, params=shape if kind == "partition" else None, **when)
 
     def replace(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
-        """Take the leader away until another node has led for ``linger_ns``."""
+        """Make the leader unavailable until another node has led for ``linger_ns``."""
         if election := self.election():
             self.take_away(target, 3 * self.unit_ns + linger_ns, kind, until=election, linger_ns=linger_ns, **when)
         else:
             self.do_without(target, linger_ns + self.unit_ns, kind, **when)
 
     def do_without(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
-        """Take any nodes away until the others have served writes for ``linger_ns``."""
+        """Make the target unavailable until the other nodes have served writes for ``linger_ns``."""
         bound_ns = 3 * self.unit_ns + self.knowledge.recovery_ns // 2 + linger_ns
         self.take_away(target, bound_ns, kind, until=SERVED, linger_ns=linger_ns, **when)
 
     def surge(self, target: str, length_ns: int, **when: Any) -> None:
-        """More writes for a while. They are the most expensive part of a run, so it is a short while."""
+        """Add extra write load. Its duration is capped, because writes are the most expensive part of a run."""
         self.add("surge", target, min(length_ns, LONGEST_SURGE_NS), **when)
 
     def trickle(self, target: str, length_ns: int, **when: Any) -> None:
-        """Enough writes that a short time holds several."""
+        """Add a light write load, so that even a short interval contains several writes."""
         self.surge(target, length_ns, params={"clients": 2, "per_second": 30}, **when)
 
     def pile_up(self, target: str, *, early: bool) -> None:
-        """Leave a node that is cut off with unfinished writes, perhaps more than fit into one of its batches.
+        """Give a node that is being cut off many uncommitted writes, possibly more than fit into one batch.
 
-        ``early``: they begin just before, while it hears no replies, so the others hold some that are not committed."""
+        With ``early``, the writes start just before the cut while replies are delayed, so peers hold uncommitted ones too."""
         clients, at_ns = self.pick((16, 24, 24, 32, 80)), -40 * MILLISECOND * early
         self.add(
             "surge", target, 100 * MILLISECOND, at_ns=at_ns, params={"clients": clients, "per_second": 25 * clients}
@@ -224,8 +224,8 @@ class Episode:
             self.add("delay", target, -at_ns, at_ns=at_ns, params={"delay_ns": -at_ns, "jitter_ns": 0, "way": "in"})
 
     def burst(self, length_ns: int, **when: Any) -> None:
-        """Every node gets reads and writes, so that a short window holds some although the usual load is light. A fresh
-        client takes over whenever the earlier ones are blocked."""
+        """Send reads and writes to every node, so that a short window contains some even though the usual load is light. A
+        fresh client takes over whenever the earlier ones are blocked."""
         rate = max(30, 20 * SECOND // self.beat_ns)  # a fast system has short windows
         self.add("surge", "all", length_ns, params={"clients": 12, "per_second": rate, "reads": 0.5}, **when)
 

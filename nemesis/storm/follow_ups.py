@@ -1,4 +1,4 @@
-"""Follow-ups: a strike rarely breaks a promise by itself. These make the damage matter before the cluster can repair it."""
+"""Follow-ups: faults that expose the damage of a strike (an episode's targeted fault) before the cluster can repair it."""
 
 from collections.abc import Callable
 from typing import Any
@@ -13,7 +13,7 @@ AGAIN, RELY_LATER = "strike again", "rely on it later"
 
 
 def _others(episode: Episode) -> str:
-    """The nodes that know what the struck node knows."""
+    """The target for all up-to-date nodes except the struck one."""
     return f"others:{group(episode.minority)}" if episode.lagging else "others"
 
 
@@ -21,14 +21,14 @@ def restart_it(episode: Episode) -> None:
     """The struck node crashes while it is stalled, or soon after another strike, and recovers from its disk."""
     kind, after_ns = episode.crash_kind(), episode.beats(0.25, 0.9)
     if episode.strike == STALL and episode.has("kill") and episode.chance(0.5):
-        kind = "kill"  # keeps what the other threads have written meanwhile
+        kind = "kill"  # unlike a power cut, a kill keeps what other threads wrote during the stall
     after_ns += episode.beat_ns // 5 if episode.struck else 0  # the stalls begin one after the other
     for event in [f"agent {node} {STRUCK}" for node in episode.struck] or [STRUCK]:
         episode.add(kind, "it", episode.downtime() // 4, on=event, after_ns=after_ns)
 
 
 def rely_on_it(episode: Episode) -> None:
-    """The other up-to-date nodes go away. The struck node and the lagging minority must continue from what it has kept."""
+    """Make the other up-to-date nodes unavailable, so that the cluster depends on the data that the struck node has kept."""
     after_ns = episode.beats(0.1, 0.4) if class_of(episode.strike) == ERROR else 0
     if class_of(episode.strike) != CRASH and episode.chance(0.7):
         episode.crash("it", 0, on=STRUCK, after_ns=after_ns)
@@ -36,7 +36,7 @@ def rely_on_it(episode: Episode) -> None:
 
 
 def go_on_without_it(episode: Episode) -> None:
-    """The struck node stays away until the others serve again. They may restart first, and keep only what is on their disks."""
+    """Keep the struck node unavailable until the others serve again. Sometimes restart the others first, from their disks."""
     kind = episode.strike if episode.strike in OUTAGES else episode.kind("partition") or episode.kind(*OUTAGES)
     episode.do_without("it", episode.beats(0.1, 1), kind, on=STRUCK)
     if episode.chance(0.9 if episode.lagging else 0.4):
@@ -44,7 +44,7 @@ def go_on_without_it(episode: Episode) -> None:
 
 
 def strike_again(episode: Episode, node: str) -> None:
-    """The node is struck once more while it deals with the first strike."""
+    """Hit the node with a second fault while it recovers from the first."""
     kind = episode.crash_kind() if episode.chance(0.7) else episode.kind(*OUTAGES, "io_error", STALL)
     if kind is not None and (trigger := trigger_for(episode, kind, aftermath(episode.strike), node)):
         episode.add(kind, "it", episode.beats(0.02, 0.4), on=trigger)
@@ -52,8 +52,8 @@ def strike_again(episode: Episode, node: str) -> None:
 
 
 def rely_on_it_later(episode: Episode, node: str) -> None:
-    """After its recovery, the node acknowledges writes that a minority misses. Then it restarts and is their only source.
-    What a recovery leaves on the disk shows only in the next one."""
+    """After recovering, the node acknowledges writes that a minority misses. It then restarts and is the only source of those
+    writes. This exposes bad state that one recovery leaves on disk and only the next recovery reads."""
     others = [one for one in episode.nodes if one != node]
     lagging, leaving = others[-len(episode.minority) :], others[: -len(episode.minority)]
     when: dict[str, Any] = {"at_ns": episode.beats(0.5, 1.2)}
@@ -66,7 +66,7 @@ def rely_on_it_later(episode: Episode, node: str) -> None:
 class FollowUp(msgspec.Struct, frozen=True):
     write: Callable[[Episode], None] | None
     weights: dict[str, float]
-    """By the class of the strike."""
+    """The follow-up's weight for each class of strike (crash, outage, …)."""
     needs: tuple[str, ...] = ()
     nodes: int = 1
     lagging: float = 1.0
@@ -81,4 +81,4 @@ FOLLOW_UPS = {
     AGAIN: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.3, ERROR: 0.7}, CRASHES),
     RELY_LATER: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.7, ERROR: 1.0, DISTURBANCE: 0.5}, CRASHES, 3),
 }
-"""The last two need to know the struck node, so the scheduler adds them during the episode."""
+"""``AGAIN`` and ``RELY_LATER`` need to know which node was struck, so the scheduler adds their faults during the episode."""

@@ -1,6 +1,6 @@
 """A scheduler whose plan grows while it runs.
 
-It changes only what is still to come: it appends faults, ends them sooner, and moves the end of the plan. The finished plan
+It changes only the future: it appends faults, ends them early, and extends the plan's duration. Replaying the finished plan
 therefore repeats the run on a deterministic backend.
 """
 
@@ -16,7 +16,7 @@ from nemesis.faults import Fault
 from nemesis.scheduler import BEGIN, END
 
 SOON_NS = 1000
-"""A change takes effect this long after it is made, so that a replay has it in the same place."""
+"""A change takes effect this long after it is made, so that a replay applies it at the same point in the event order."""
 
 
 class LivePlan(ChainedScheduler):
@@ -38,7 +38,7 @@ class LivePlan(ChainedScheduler):
         return list(range(first, len(self.plan.faults)))
 
     def cut_off(self, indexes: Iterable[int]) -> None:
-        """End those of these faults that have no duration, and stop waiting for their triggers."""
+        """Among these faults, end the active ones that have no fixed duration, and disarm the triggers that have not fired."""
         time_ns, faults, waiting = self.backend.now_ns() + SOON_NS, list(self.plan.faults), self.waiting()
         for index in indexes:
             fault = faults[index]
@@ -51,7 +51,7 @@ class LivePlan(ChainedScheduler):
         self.plan = replace(self.plan, faults=tuple(faults))
 
     def waiting(self) -> set[int]:
-        """The faults whose triggers are counting."""
+        """The faults whose triggers are armed but have not fired."""
         return set(self._triggers.waiting())
 
     def busy(self) -> set[int]:
@@ -60,6 +60,6 @@ class LivePlan(ChainedScheduler):
         return {*self._active, *due, *(index for _, edge, index in self._windows if edge != EXPIRE)}
 
     def names_at(self, from_ns: int) -> dict[str, str]:
-        """Alias -> node. For a time that is still to come, it assumes that the leader stays."""
+        """Alias -> node name at ``from_ns``. For a future time, this assumes that the leader does not change."""
         draw = stream(f"{self.plan.seed}/aliases/{from_ns}")
         return self._aliases_at.get(from_ns) or aliases.assign(self.backend.agents(), self.backend.leader(), draw)

@@ -1,4 +1,4 @@
-"""What the search has seen and tried. All of it is counts, so the memories of runs can be added in any order."""
+"""What the fault search has seen and tried. It is stored as counts, so the memories of runs can be merged in any order."""
 
 from __future__ import annotations
 
@@ -14,27 +14,28 @@ WITHOUT_FAULTS = STEADY, SURGE, QUIET = "steady load", "surge", "quiet period"
 SUBJECT, LEADING, SUCCESSOR, OTHER = "subject", "leader", "successor", "other"
 """The role of a node in an episode: the one that the stimulus acts on, the leader before it or after it, or any other."""
 LINES_KNOWN = "lines known"
-"""In ``Memory.tried`` once source lines have been observed."""
+"""The key that is added to ``Memory.tried`` once source lines have been observed."""
 PLAYED = "stimulus: "
-"""Followed by a stimulus, the key in ``Memory.tried`` that counts its episodes."""
+"""The prefix of the keys in ``Memory.tried`` that count the episodes of each stimulus."""
 TIMES_KEPT = 15
 MOST_SITES = 30_000
 
 
 class Memory(msgspec.Struct, omit_defaults=True):
-    """The content of ``sites.json``. A *context* is a stimulus, a stimulus with a background, or the aftermath of a strike."""
+    """The content of ``sites.json``. A *site* is a file operation, log line or source line at which a fault can strike. A
+    *context* is the situation in which sites are recorded: a stimulus, one with a background, or the aftermath of a strike."""
 
     episodes: int = 0
     observed: dict[str, int] = {}
-    """Context -> how often its sites were surveyed."""
+    """Context -> the number of times that its sites were recorded."""
     sites: dict[str, dict[str, dict[str, tuple[int, int]]]] = {}
-    """Context -> site -> role -> how many nodes reached it, and how often in all."""
+    """Context -> site -> role -> (number of nodes that reached the site, total number of hits)."""
     strikes: dict[str, dict[str, int]] = {}
     """Site -> fault kind -> how often it struck there."""
     tried: dict[str, int] = {}
-    """A choice of the composer -> how often it was made."""
+    """A choice made when composing episodes -> how often it was made."""
     election_votes: dict[str, int] = {}
-    """Log site -> evidence that only a new leader prints it."""
+    """Log site -> a score for how reliably only a new leader prints that line."""
     failovers_ns: list[int] = []
     recoveries_ns: list[int] = []
     """How long recent verifications took."""
@@ -94,19 +95,19 @@ class Knowledge:
         self.add(Memory(tried={choice: 1}))
 
     def choose(self, decision: str, weights: Mapping[str, float], draw: Draw) -> str:
-        """The option that is furthest behind its share. Unlike a random choice, this leaves no option out for long."""
+        """Pick the option chosen least often relative to its weight. Unlike a random choice, this starves no option."""
         options = (option for option, weight in weights.items() if weight > 0)
         chosen = min(options, key=lambda one: (self.count(f"{decision}: {one}") + 0.2 + 0.8 * draw()) / weights[one])
         self.note(f"{decision}: {chosen}")
         return chosen
 
     def reach(self, context: str, site: str) -> float:
-        """Roughly how likely that context reaches the site. Strikes cut most surveys short, so the counts are too low."""
+        """Estimate the chance that the context reaches the site. Counts are scaled up, as strikes cut most recordings short."""
         nodes = max(nodes for nodes, _ in self.known.sites[context][site].values())
         return min(1.0, 2 * nodes / self.known.observed[context]) ** 2
 
     def crash_points(self, context: str) -> dict[str, float]:
-        """The file sites of this context, each with how much a power cut there would add."""
+        """The file sites of this context, each with a score for the expected value of testing a power cut there."""
         return {
             site: self.reach(context, site)
             / 5.0 ** min(9, self.known.strikes.get(site, {}).get("power", 0))
@@ -123,25 +124,25 @@ class Knowledge:
         self.add(Memory(observed={context: 1}, sites={context: sites}))
 
     def observe_election(self, observations: list[Observation]) -> None:
-        """A line marks a new leader if every successor prints it once or twice, and no other node prints it."""
+        """Update ``election_votes``. A log line marks an election if only the new leader prints it, and at most twice."""
         marks = {site for site, role, times in observations if role == SUCCESSOR and times <= 2}
         marks -= {site for site, role, _ in observations if role != SUCCESSOR}
         candidates = {*self.known.election_votes, *(one.site for one in observations)}
         self.add(Memory(election_votes={site: 1 if site in marks else -3 for site in sorted(candidates)}))
 
     def election_sites(self) -> list[str]:
-        """The best signs of a new leader so far."""
+        """The log sites that have marked a new leader most reliably so far."""
         best = max(self.known.election_votes.values(), default=0)
         return sorted(site for site, votes in self.known.election_votes.items() if votes == best > 0)
 
     @property
     def failover_ns(self) -> int | None:
-        """The time of a quick one. The others include split votes and retries."""
+        """The lower quartile of the measured failover times. Slower failovers include split votes and retries."""
         times_ns = sorted(self.known.failovers_ns)
         return times_ns[len(times_ns) // 4] if times_ns else None
 
     @property
     def recovery_ns(self) -> int:
-        """How long the system needs after most episodes."""
+        """The upper quartile of the times that the system took to recover after an episode."""
         times_ns = sorted(self.known.recoveries_ns)
         return times_ns[len(times_ns) * 3 // 4] if times_ns else 0

@@ -1,4 +1,4 @@
-"""Draws the parameters of a fault. A kind that is not listed here gets its defaults."""
+"""Generates random parameters for a fault. A kind that is not listed here gets its defaults."""
 
 from collections.abc import Callable, Sequence
 
@@ -23,7 +23,7 @@ def _share(draw: Draw, lowest: float, highest: float) -> float:
 
 
 _DRAWN: dict[str, Callable[[Draw, int], Parameters]] = {
-    # Sound programs may take the other modes for damage and refuse to start.
+    # Correct programs may treat the other ``unsynced`` modes as corruption and refuse to start.
     "power": lambda draw, unit: {"unsynced": choice(draw, ("lost", "lost", "lost", "torn"))},
     "partition": lambda draw, unit: {
         "shape": choice(draw, ("isolate", "halves", "majority", "ring", "bridge", "one_way", "holes")),
@@ -40,7 +40,7 @@ _DRAWN: dict[str, Callable[[Draw, int], Parameters]] = {
         "jitter_ns": _time(draw, unit / 100, 2 * unit),
     },
     "throttle": lambda draw, unit: {"per_second": int(log_uniform(draw, 20, 400))},
-    # The scheduler waits for the exit, and other faults would last longer meanwhile.
+    # Keep the grace period short: the scheduler blocks until the exit, which prolongs other active faults.
     "terminate": lambda draw, unit: {"grace_ns": 2 * SECOND},
     "slow_sync": lambda draw, unit: {"delay_ns": _time(draw, 5 * MILLISECOND, min(2 * unit, SECOND))},
     "io_error": lambda draw, unit: {"operations": choice(draw, (1, 1, 3, 0))},
@@ -52,7 +52,7 @@ _DRAWN: dict[str, Callable[[Draw, int], Parameters]] = {
 
 
 def parameters(kind: str, draw: Draw, unit_ns: int, actions: Sequence[str]) -> Parameters:
-    """``unit_ns``: the time of a failover. Numbers stay within the bounds of the kind."""
+    """Random parameters for a fault of this kind, within the kind's bounds. ``unit_ns`` is the failover time."""
     if kind == "action":
         return {"name": choice(draw, actions)}
     drawn = _DRAWN[kind](draw, unit_ns) if kind in _DRAWN else {}

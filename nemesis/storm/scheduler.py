@@ -1,12 +1,12 @@
-"""Generates the episodes of a plan with ``storm`` while it runs.
+"""The scheduler for plans with ``storm``: it generates episodes (fault scenarios) while the run is in progress.
 
-* Unless the campaign knows it already, the run opens by measuring the failover time, which sizes all later faults. A leader
-  is cut off until another node takes over. If the system names no leader, one node after the other is taken away until writes
-  succeed without it.
-* An episode is closed when its faults are over and its triggers have had their chance. A verification follows, and the next
+* The run starts by measuring the failover time, unless the campaign already knows it; all later faults are scaled to it. The
+  leader is cut off until another node takes over. If the system does not report its leader, each node in turn is made
+  unavailable until writes succeed without it.
+* An episode ends when its faults are over and its remaining triggers have timed out. A verification follows, and the next
   episode starts when that has passed.
 * The run is extended until the measurement is done, each requested kind has been used, and ``storm.scenarios`` episodes have
-  run; and by a few more while no operation has succeeded during a fault.
+  run. A few more episodes are added while no operation has succeeded during a fault.
 """
 
 from collections.abc import Callable, Iterator
@@ -38,11 +38,11 @@ from nemesis.verification import PASSED
 
 WARM_UP_NS = 400 * MILLISECOND
 OUTAGE_NS = REPORT_DELAY_NS + 4 * GRID_NS
-"""A longer pause in the service of a system that names no leader is taken for a failover."""
+"""If a system does not report its leader, a service interruption longer than this counts as a failover."""
 LONGEST_EXTENSION_NS = 180 * SECOND
-"""A run is extended by at most this and the waits for the first failover."""
+"""A run is extended by at most this long, plus twice the system's longest failover time."""
 ONLY_ON_REQUEST = frozenset({"corrupt", "wipe", "upgrade"})
-"""The first two destroy acknowledged data, which few systems claim to survive."""
+"""Kinds used only if requested. ``corrupt`` and ``wipe`` destroy acknowledged data, which few systems claim to survive."""
 WEIGHTS = {
     "power": 6.0,
     "partition": 5.0,
@@ -57,12 +57,12 @@ WEIGHTS = {
     "clock_jump": 0.7,
     "terminate": 0.4,
 }
-"""How often each kind is the strike; all others have ``OTHER_WEIGHT``."""
+"""The relative frequency of each kind as an episode's strike (its targeted fault). Other kinds have ``OTHER_WEIGHT``."""
 OTHER_WEIGHT = 0.12
 IDLE_NS = 30 * MILLISECOND
 """Simulating this much idle time costs about as much as one operation."""
 RESTART_COST = 40
-"""In operations."""
+"""The cost of simulating one node restart, in client operations."""
 EXTRA_EPISODES = 8
 TRIES = 3
 """Attempts to make a requested kind take effect, or to undo an action."""
@@ -70,7 +70,7 @@ MEASURED, MEASUREMENTS = "failover measured", 2
 """A campaign measures the failover time in this many runs."""
 
 Steps = Iterator[Callable[[], bool]]
-"""Yields the conditions that it waits for."""
+"""A coroutine that yields predicates. It is resumed when the last one that it yielded becomes true."""
 
 
 @dataclass
@@ -96,8 +96,8 @@ class StormScheduler(LivePlan):
         known: Memory | None = None,
         on_end: Callable[[Memory], None] = lambda _: None,
     ) -> None:
-        """``served``: whether an operation has succeeded during a fault. ``known``: the campaign's memory. ``on_end`` gets what
-        this run has added to it."""
+        """``served()``: whether an operation has succeeded during a fault. ``known``: what the campaign's earlier runs learned.
+        ``on_end`` is called with what this run has learned."""
         assert plan.storm is not None
         super().__init__(replace(plan, storm=None), backend, record)
         self._storm, self._offer, self._served, self._on_end = plan.storm, offer, served, on_end
@@ -113,11 +113,11 @@ class StormScheduler(LivePlan):
         self._to_undo: dict[tuple[str, str], int] = {}
         """(action, node) that would undo an earlier action -> attempts so far."""
         self._undo_haste = choice(stream(f"{plan.seed}/storm/undo"), (0.8, 0.6, 0.15))
-        """The chance that the next episode undoes an action. In some runs the changes pile up."""
+        """The chance that the next episode undoes an earlier action. It is low in some runs, so that changes accumulate."""
         self._kinds = {
             kind: WEIGHTS.get(kind, OTHER_WEIGHT) for kind in (self._requested if self._storm.kinds else usual)
         }
-        if self._storm.kinds:  # each is wanted for its own sake
+        if self._storm.kinds:  # the user asked for each of these kinds, so none may be rare
             self._kinds = {kind: max(1.0, weight) for kind, weight in self._kinds.items()}
         self._took_effect: set[str] = set()
         self._running: _Running | None = None
@@ -160,13 +160,13 @@ class StormScheduler(LivePlan):
         running.restarts += len(targets) * (fault.kind in CRASHES)
         if fault.name == STRIKE and running.struck is None:
             running.struck = trigger_node if trigger_node in targets or not targets else targets[0]
-            if not site.startswith(CODE):  # the other sites were alternatives
+            if not site.startswith(CODE):  # the triggers at the other sites were only alternatives to this one
                 self.cut_off(one for one in sorted(self.waiting()) if self.plan.faults[one].name == STRIKE)
         if fault.name in (STRIKE, FOLLOW_UP) and site and not site.startswith(FAULT):
             label = running.episode.strike_label if site.startswith(CODE) else fault.kind
             self._knowledge.add(Memory(strikes={site: {label: 1}}))
         elif fault.name == FOLLOW_UP and fault.kind in CRASHES and trigger_node is not None:
-            # Further stalls would only delay its recovery.
+            # Cancel the pending stalls on the crashed node, which would only delay its recovery.
             stalls = (one for one in self.waiting() if self.plan.faults[one].name == STRIKE)
             self.cut_off(
                 one for one in sorted(stalls) if f"agent {self._names[trigger_node]} " in str(self._fault(one).trigger)
@@ -183,18 +183,18 @@ class StormScheduler(LivePlan):
             name = str(active.params["name"])
             if outcome == DONE:
                 self._to_undo.pop((name, node), None)
-            tried = 0 if outcome == DONE else TRIES - 1  # it may have taken effect although it failed
+            tried = 0 if outcome == DONE else TRIES - 1  # a failed action may still have taken effect, so undo it once
             self._to_undo |= {(undo, node): tried for undo, done in self._offer.undoes.items() if done == name}
 
     def _end_verification(self, evidence: Evidence) -> None:
-        """If a node keeps exiting, no verification can pass, and further episodes would only wait for it."""
+        """Stop extending the run after two verifications in a row did not pass, as happens when a node keeps exiting."""
         super()._end_verification(evidence)
         passed = evidence["outcome"] == PASSED
         self._extending &= passed or self._verified or bool(self._to_upgrade)
         self._verified = passed
         self._knowledge.add(Memory(recoveries_ns=[evidence["took_ns"]] if passed else []))
 
-    # The course of a run.
+    # The sequence of episodes in a run.
 
     def _generate(self) -> Steps:
         self._survey.begin(STEADY)
@@ -221,12 +221,12 @@ class StormScheduler(LivePlan):
         self._extending = False
 
     def _least_episodes(self) -> int:
-        """A run is inconclusive unless a fault takes effect, and a cluster serves somebody during one."""
+        """The minimum episode count. It is higher until an operation succeeds during a fault (one node: a fault has effect)."""
         conclusive = self._served() if len(self._names) > 1 else bool(self._took_effect)
         return self._storm.scenarios + (0 if conclusive else EXTRA_EPISODES)
 
     def _undoing(self, episode: Episode) -> tuple[str, str] | None:
-        """The action and node that should be the next stimulus, if any. Some episodes run in the changed cluster first."""
+        """The undo action and node to use as the next stimulus, or None. The undo is sometimes postponed by a few episodes."""
         if not self._to_undo or not episode.chance(self._undo_haste):
             return None
         name, node = key = next(iter(self._to_undo))
@@ -246,8 +246,8 @@ class StormScheduler(LivePlan):
         yield from self._play(episode)
 
     def _measure_failover(self) -> Steps:
-        """A partition comes first, since it also shows what the old leader acknowledges meanwhile. Some systems notice only
-        a crash."""
+        """Measure the failover time. Try a partition first, which also shows what the old leader acknowledges while isolated.
+        Then try a crash, because some systems detect only those."""
         episode, bound_ns = self._episode(), self._offer.failover_ns
         episode.label, episode.context, episode.subject = "first failover", ELECTION, LEADER
         kind = "partition" if "partition" in self._kinds else episode.kind(*OUTAGES)
@@ -267,7 +267,7 @@ class StormScheduler(LivePlan):
         yield from self._finish(running)
 
     def _measure_outages(self) -> Steps:
-        """The slowest node to be replaced sets the pace."""
+        """Estimate the failover time without a known leader, as the longest service interruption caused by losing one node."""
         longest_ns = 0
         for name in sample(stream(f"{self.plan.seed}/storm"), self._names, 3):
             episode, index = self._episode(), len(self.plan.faults)
@@ -298,7 +298,7 @@ class StormScheduler(LivePlan):
         return running
 
     def _extend(self, running: _Running) -> None:
-        """Add the faults that have been written since. Their times count from now."""
+        """Schedule the faults added to the episode since it was last scheduled. Their times count from now."""
         episode = running.episode
         running.indexes += self.append(episode.faults, running.from_ns, self.backend.now_ns() + SOON_NS, episode.label)
         episode.faults.clear()
@@ -311,7 +311,7 @@ class StormScheduler(LivePlan):
         yield lambda: running.struck is not None or self._settled(running)
         names, first = self.names_at(running.from_ns), running.indexes[:1]
         replaced = episode.context in (ELECTION, CHURN) and first[0] in self.waited_ns
-        if replaced and self.plan.faults[first[0]].until == SERVED:  # it may not have been the leader
+        if replaced and self.plan.faults[first[0]].until == SERVED:  # the target may not have been the leader
             replaced = self.waited_ns[first[0]] > OUTAGE_NS
         plain = replaced and episode.label == ELECTION
         self._survey.end(self._roles(names, episode.subject), election=plain)
@@ -341,7 +341,7 @@ class StormScheduler(LivePlan):
         return self._now_ns >= time_ns
 
     def _settled(self, running: _Running) -> bool:
-        """Only backgrounds are still active, and the sites have had time to appear."""
+        """Whether only the episode's background faults are still active, and its triggers have had enough time to fire."""
         faults, busy = self.plan.faults, self.busy()
         if any(
             index in busy and (faults[index].duration_ns >= 0 or index not in self._active) for index in running.indexes
@@ -352,7 +352,7 @@ class StormScheduler(LivePlan):
         return self._now_ns >= running.active_ns + (running.episode.patience_ns if patient else 0)
 
     def _finish(self, running: _Running) -> Steps:
-        """Close the episode, and verify that the system works. A further fault could cure a node that is stuck."""
+        """End the episode, and verify that the system works before another fault can accidentally unstick a node."""
         episode = running.episode
         for index in self.waiting().intersection(running.indexes):
             if (fault := self.plan.faults[index]).name == STRIKE:

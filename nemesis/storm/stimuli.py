@@ -1,4 +1,4 @@
-"""Stimuli: what makes a system run code other than its steady state. Each says when and for how long a strike may come."""
+"""Stimuli: events that push a system out of its steady state. Each sets the time window for the strike (the targeted fault)."""
 
 from collections.abc import Callable
 from typing import Any
@@ -20,12 +20,12 @@ ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "lo
 
 def steady_load(episode: Episode) -> None:
     episode.window_ns = episode.patience_ns = min(episode.beat_ns, 500 * MILLISECOND)
-    if episode.strike and episode.strike != STALL:  # stalls bring their own load
+    if episode.strike and episode.strike != STALL:  # episodes with stalls add their own load
         episode.trickle(LEADER, episode.window_ns, until=STRUCK)
 
 
 def quiet_period(episode: Episode) -> None:
-    """Long enough for work that is done on a timer, or after many requests."""
+    """Inject nothing, for long enough that work triggered by a timer or a request count can run."""
     episode.window_ns = episode.patience_ns = int(log_uniform(episode.draw, 3 if episode.strike else 1.5, 8) * SECOND)
 
 
@@ -35,9 +35,9 @@ def surge(episode: Episode) -> None:
 
 
 def election(episode: Episode) -> None:
-    """The leader is away until another node has taken over, and returns with writes that nobody else has."""
+    """Make the leader unavailable until another node has taken over. It may return with writes that no other node has."""
     episode.subject, episode.window_ns = LEADER, 3 * episode.unit_ns // 2
-    if episode.lagging or (episode.chance(0.1) and episode.has(*CRASHES)):  # the election needs its vote
+    if episode.lagging or (episode.chance(0.1) and episode.has(*CRASHES)):  # the election needs the old leader's vote
         if episode.has(*CRASHES):
             episode.crash(LEADER, episode.beats(0.01, 0.3))
         else:
@@ -45,7 +45,7 @@ def election(episode: Episode) -> None:
         episode.patience_ns = 3 * episode.unit_ns // 2
         return
     kind, linger_ns = episode.kind(*OUTAGES), episode.beats(0.25, 1.2)
-    if episode.chance(0.2) and episode.has("pause"):  # it wakes with stale timers and waiting requests, still cut off
+    if episode.chance(0.2) and episode.has("pause"):  # it resumes still partitioned, with stale timers and requests
         episode.replace(LEADER, linger_ns, "pause")
         kind, linger_ns = episode.kind("partition"), linger_ns + episode.beats(0.2, 0.5)
     episode.replace(LEADER, linger_ns, kind)
@@ -56,9 +56,9 @@ def election(episode: Episode) -> None:
 
 
 def leader_churn(episode: Episode) -> None:
-    """Each new leader is cut off within its first few round trips, and its predecessor returns. Logs diverge over several
-    terms, and the voters may restart after each. A known latency lets the cuts fall between the steps of the
-    protocol."""
+    """Cut off each new leader within its first few round trips, and let its predecessor return. Logs diverge over several
+    terms, and the voters may restart after each term. A fixed message delay is added so that the cuts can be timed to fall
+    between protocol steps."""
     event, unit_ns = episode.election(), episode.unit_ns
     episode.subject, episode.window_ns = LEADER, 3 * unit_ns
     if event is None:
@@ -87,8 +87,8 @@ def leader_churn(episode: Episode) -> None:
 
 
 def congestion(episode: Episode) -> None:
-    """Links clog and clear in random order, each for about a timeout. Nodes suspect each other although all are up, and
-    requests and replies arrive in later rounds."""
+    """Delay random links, each by about a timeout. Nodes suspect each other although all are up, and requests and replies
+    arrive in later rounds."""
     episode.window_ns = between(episode.draw, 2, 4) * episode.unit_ns
     restarts = episode.chance(0.3)
     for number in range(len(episode.nodes) * episode.window_ns // episode.unit_ns // 2):
@@ -139,8 +139,8 @@ def catch_up(episode: Episode) -> None:
 
 
 def late_delivery(episode: Episode) -> None:
-    """What the leader sends a follower is stuck for longer than a connection is trusted, and arrives after newer messages. The
-    follower sleeps meanwhile, so that no election makes those messages obsolete."""
+    """Delay the leader's messages to a follower past the connection timeout, so that they arrive after newer messages. The
+    follower is paused meanwhile, so that no election makes the delayed messages obsolete."""
     node, silent_ns, at_ns = episode.followers[0], episode.beats(3.5, 9), episode.beats(0.1, 0.4)
     stuck_ns = min(silent_ns + episode.beats(0.5, 2), LONGEST_NS)
     if episode.has("hold") and (episode.chance(0.15) or not episode.has("delay")):
@@ -157,17 +157,17 @@ def late_delivery(episode: Episode) -> None:
 
 
 def action(episode: Episode, name: str) -> None:
-    """An operator acts on the subject. Another action may overlap it, on a node of its own."""
+    """Run an operator action on ``episode.subject``. Sometimes a second action overlaps it, on a random node."""
     episode.add("action", episode.subject, episode.beats(0.6, 1.2), params={"name": name})
     episode.window_ns = episode.patience_ns = episode.beat_ns // 8
-    lead_ns = episode.beats(0.1, 0.25) if episode.chance(0.7) else 0  # usually it meets a system that is at work
+    lead_ns = episode.beats(0.1, 0.25) if episode.chance(0.7) else 0  # usually the action starts under load
     episode.burst(lead_ns + episode.beats(0.4, 0.8), at_ns=-lead_ns)
     if episode.chance(0.25):
         episode.add("action", episode.pick(episode.nodes), episode.beats(0.6, 1.2), at_ns=episode.beats(0.003, 0.5))
 
 
 def long_outage(episode: Episode) -> None:
-    """A node is away for as long as a failure detector may need."""
+    """Make a node unavailable for as long as a slow failure detector may need to notice."""
     episode.subject = episode.node()
     episode.open_ns = int(episode.offer.failover_ns * (0.25 + 0.75 * episode.draw()))
     episode.take_away(episode.subject, episode.open_ns)
@@ -178,13 +178,13 @@ class Stimulus(msgspec.Struct, frozen=True):
     write: Callable[[Episode], None]
     weight: float
     needs: tuple[str, ...] = ()
-    """The run must have one of these kinds."""
+    """The stimulus is possible only if at least one of these fault kinds is enabled."""
     nodes: int = 2
-    """The smallest cluster."""
+    """The minimum cluster size."""
     alone: float = 0.15
     """The share of its episodes that have no strike."""
     takes_minority: bool = False
-    """It takes nodes away itself, so that no background can."""
+    """Whether the stimulus itself makes nodes unavailable, which rules out backgrounds that do so too."""
 
 
 STIMULI = {
@@ -202,4 +202,4 @@ STIMULI = {
     LONG_OUTAGE: Stimulus(long_outage, 0.04, OUTAGES, alone=0.7, takes_minority=True),
 }
 ACTIONS_WEIGHT = 6.5
-"""Shared by all actions of a system."""
+"""The total weight of a system's operator actions as stimuli, which is divided among them."""

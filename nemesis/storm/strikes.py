@@ -1,7 +1,7 @@
-"""Strikes: one fault, aimed at a site that the episode's stimulus is known to reach.
+"""Strikes: one fault, aimed at a site (file operation, log line or source line) that the episode's stimulus is known to reach.
 
 Sites are chosen uniformly rather than by how often they occur, so the one rename of a snapshot gets as much attention as
-ten thousand appends. Untried pairs of a site and a kind come first, and sites that need the stimulus come before steady ones.
+ten thousand appends. Untried pairs of a site and a fault kind are preferred, and so are sites that a steady load never reaches.
 """
 
 import math
@@ -20,21 +20,21 @@ from nemesis.triggers import FAULT, SAID, event_of, ordinal
 
 STALL, STALL_AND_CRASH = "stall", "stall and crash"
 CRASH, OUTAGE, ERROR, DISTURBANCE = "crash", "outage", "I/O error", "disturbance"
-"""The classes of strike, with ``STALL``."""
+"""The classes of strike. ``STALL`` is a class too."""
 ERRORS = ("io_error", "sync_error", "disk_full")
 AFFINITY = {CRASH: (3.0, 1.0), ERROR: (3.0, 0.3), OUTAGE: (0.5, 1.0), STALL: (1.0, 1.0), DISTURBANCE: (0.5, 1.0)}
 """Class of strike -> the weight of a file site and of a log site."""
 UNTRIED, USUAL, FREQUENT = 12.0, 0.1, 0.3
-"""Factors for a site that this kind has never struck; one that needs no fault, in an episode that has some; and a line that is
-printed all the time."""
+"""Weight multipliers. ``UNTRIED``: this fault kind has never struck the site. ``USUAL``: the stimulus has faults, but the site
+is also reached without any. ``FREQUENT``: the site is a log line that is printed all the time."""
 LANDMARKS = 0.4
-"""The share of strikes that go to the system's ``log_events`` or to the sign of a new leader, if the context reaches one."""
+"""The share of strikes aimed at the system's ``log_events`` or at a log line that marks a new leader, if one is reachable."""
 LATEST_OCCURRENCE = 30
 ALTERNATIVES = 5
 """A strike at a site that is rarely reached may wait for this many sites at once."""
 LINES_SAMPLED = 12
 LINES_BEFORE_CRASH, LINES_ALONE = 4, 12
-"""Stalls in one episode: on each node that then crashes, or in all. Most lines are harmless, and a stall costs little."""
+"""Stalls per episode: per node if a crash follows, otherwise in total. Most lines are harmless, and a stall costs little."""
 
 _WRITES = f"{FILE}write "
 
@@ -48,7 +48,7 @@ def class_of(kind: str) -> str:
 
 
 def aftermath(kind: str) -> str:
-    """The context of the sites that follow a strike of this kind."""
+    """The name of the context under which the sites reached after a strike of this kind are remembered."""
     return f"after {class_of(kind)}"
 
 
@@ -58,7 +58,7 @@ def trigger_for(episode: Episode, kind: str, context: str, node: str = "") -> st
 
 
 def _triggers(episode: Episode, kind: str, context: str, node: str = "", most: int = 1) -> list[str]:
-    """Alternatives, of which the first to occur wins. Another is added only while all so far may well be missed."""
+    """Up to ``most`` alternative triggers; the first to fire wins. More are added only while all chosen sites are rare."""
     known = episode.knowledge.known.sites.get(context, {})
     sites: dict[str, Roles] = {
         site: roles for site, roles in known.items() if not site.startswith(CODE) and (not node or SUBJECT in roles)
@@ -113,7 +113,7 @@ def _weights(episode: Episode, kind: str, context: str, sites: Mapping[str, Role
 
 
 def _node_in(episode: Episode, role: str, roles: Roles) -> str:
-    """Empty if nobody can say in advance which node will reach the site."""
+    """The alias of the node that is expected to reach the site, or "" if that cannot be predicted."""
     if SUCCESSOR in roles and role != SUBJECT:
         return ""
     if role in (SUBJECT, LEADING):
@@ -123,7 +123,7 @@ def _node_in(episode: Episode, role: str, roles: Roles) -> str:
 
 
 def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
-    """Returns False if no lines are known."""
+    """Add stalls at several source lines. Returns False if no source lines are known."""
     episode.strike_label = STALL_AND_CRASH if before_crash else STALL
     groups = (episode.followers, episode.followers, episode.nodes, [episode.subject or episode.node()])
     nodes = episode.pick([group for group in groups if group and (not episode.subject or episode.subject in group)])
@@ -131,11 +131,11 @@ def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
     for node in nodes:
         leads = node == LEADER and episode.offer.names_leader
         role = SUBJECT if node == episode.subject else LEADING if leads else OTHER
-        # Work must be under way already. A stalled leader leaves the followers without any, so theirs comes first.
+        # Wait until requests are in flight. Stall the followers first, because a stalled leader sends them no work.
         at_ns = episode.open_ns + steady * episode.beat_ns * (2 if leads and len(nodes) > 1 else 1) // 3
         lines = _lines(episode, LINES_BEFORE_CRASH if before_crash else LINES_ALONE // len(nodes) or 1, role)
         for number, line in enumerate(lines):
-            # One after the other: a stall early in a pipeline would keep the work from all later lines.
+            # Stagger the stalls: a stall early in a pipeline would keep requests from reaching the later lines.
             armed_ns = at_ns + steady * number * episode.beat_ns // 12
             until: dict[str, Any] = {"until": f"agent {node} {FAULT}{FOLLOW_UP}"} if before_crash else {}
             length_ns = 3 * episode.beat_ns // 2 if before_crash else episode.beats(0.02, 1)
@@ -147,8 +147,8 @@ def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
 
 
 def _lines(episode: Episode, count: int, role: str) -> list[str]:
-    """Source lines that a node in that role reaches. They are remembered in the order in which they first ran, and neighbours
-    have much the same effect, so each is chosen far from those that have been tried."""
+    """Choose source lines that a node in this role reaches. Lines are stored in order of first execution. Neighbouring lines
+    have much the same effect, so each line is chosen far from those already tried."""
     memory, count_of = episode.knowledge.known, episode.knowledge.count
     for context in (episode.stimulus if episode.chance(0.7) else STEADY, STEADY):
         lines = [
@@ -175,7 +175,7 @@ def _lines(episode: Episode, count: int, role: str) -> list[str]:
 
 
 def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
-    """``brief``: a follow-up takes over, so the strike must hit a single node and leave it available."""
+    """Add the episode's strike. With ``brief``, a follow-up comes next, so it must hit one node and leave it available."""
     kind = episode.strike
     free = not episode.enumerating
     combined = free and episode.context in episode.knowledge.known.sites and episode.chance(0.3)
@@ -183,7 +183,7 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
     context = episode.context if combined else episode.stimulus
     triggers = _triggers(episode, kind, context, most=ALTERNATIVES) if at_site else []
     trigger = next(iter(triggers), None)
-    if trigger is None and kind == STALL:  # it needs a thread, which only an event has
+    if trigger is None and kind == STALL:  # a stall needs a trigger to identify the thread
         trigger = episode.pick(episode.offer.moments) if episode.offer.moments else None
     target = "it" if trigger else episode.subject if episode.subject and episode.chance(0.6) else episode.node()
     at_new_leader = event_of(trigger) in episode.election_events()
@@ -209,7 +209,7 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
     length_ns = _length(episode, kind, brief)
     for one in (trigger, *triggers[1:]):
         params = when.get("params")
-        if kind == "power" and (site := event_of(one)).startswith(_WRITES):  # only then is there much to tear
+        if kind == "power" and (site := event_of(one)).startswith(_WRITES):  # tearing needs a recent write
             params = {"unsynced": episode.choose(f"unsynced at {site}", {"lost": 1.0, "torn": 1.0})}
         episode.add(kind, target, length_ns, **when | {"on": one, "params": params})
     if class_of(kind) in (ERROR, STALL, DISTURBANCE) and at_site and episode.chance(0.8):
@@ -229,6 +229,6 @@ def _length(episode: Episode, kind: str, brief: bool) -> int:
         return episode.beats(0.005, 0.1) if brief else episode.downtime()
     if kind in ERRORS:
         return episode.beats(0.3, 0.8)
-    if KINDS[kind].device == "clients":  # a lease may have to run out
+    if KINDS[kind].device == "clients":  # long enough for a client's lease to expire
         return episode.beats(0.5, 1) if kind in ("action", "surge") else episode.span(2, 14)
     return episode.beats(0.05, 0.4) if brief and kind in OUTAGES else episode.span(0.2, 2)

@@ -1,4 +1,4 @@
-"""Learns which sites each context reaches, and on which nodes."""
+"""Records which nodes reach which sites (file operations, log lines, source lines) in each context, such as an election."""
 
 from collections.abc import Collection, Mapping
 from typing import Protocol, runtime_checkable
@@ -23,7 +23,7 @@ class Survey:
         self._with_lines = False
 
     def begin(self, context: str, *, lines: bool = True) -> None:
-        """Forget what was seen so far. Each line costs a breakpoint, so lines are surveyed ever more rarely."""
+        """Start recording for a context. Each source line costs a breakpoint, so lines are recorded less and less often."""
         backend, memory = self._backend, self._knowledge.known
         if isinstance(backend, SiteHost):
             backend.sites_seen()
@@ -37,7 +37,7 @@ class Survey:
             self._with_lines = True
 
     def end(self, roles: Mapping[int, str], *, election: bool = False) -> None:
-        """``roles``: of the nodes that have one. ``election``: exactly one leader has replaced another, undisturbed."""
+        """Store the recorded sites. ``roles``: node -> role. ``election``: exactly one undisturbed leader change happened."""
         backend, seen = self._backend, []
         if not self._context:
             return

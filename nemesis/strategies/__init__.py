@@ -1,7 +1,7 @@
 """Strategies: ways to make a plan from a seed. No single one finds all bugs, so a portfolio mixes them.
 
-Each strategy is one file with a function ``generate(seed, frame) -> Plan`` and one row, here or in a plug-in's table. Its
-module is imported when first used. Equal seeds and frames give equal plans, on every machine and Python version.
+Each strategy is a file with a function ``generate(seed, frame) -> Plan``, plus an entry in the table here or in a plug-in. Its
+module is imported on first use. Equal seeds and frames (fixed settings) give equal plans on every machine and Python version.
 """
 
 from importlib import import_module
@@ -26,7 +26,7 @@ class Strategy(msgspec.Struct, frozen=True):
 
 
 def _module_of(name: str, package: str) -> str:
-    """A strategy's file has its descriptive name, and is in this package or in the plug-in's."""
+    """A strategy's module. The file is named after the strategy's descriptive name, in this package or in the plug-in's."""
     file = descriptive(name).replace("-", "_")
     return f"{__name__ if Path(__file__).with_name(f'{file}.py').exists() else package}.{file}"
 
@@ -50,7 +50,7 @@ STRATEGIES: dict[str, Strategy] = {
     for name, about in _FOR_ANY_SYSTEM.items()
 }
 WITH_OWN_LOAD = frozenset({"sizes", "heavy", "malformed", "epochs", "multi_ops"})
-"""Strategies whose point is their workload, which a default workload must not replace."""
+"""Strategies that test a specific workload, which a default workload must not replace."""
 
 
 class UnknownStrategy(ValueError):

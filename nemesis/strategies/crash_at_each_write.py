@@ -1,9 +1,9 @@
 """Cut the power once at each write and each sync that follows a node's start.
 
-Each incarnation ends at the next boundary that has not been tried: the first write, then the first sync, the second write,
-and so on. Incarnations therefore grow longer, from recovery into serving clients. At writes (with odd seeds, at syncs) all
-nodes lose power; at the other boundaries only the counted node does. A write is cut before its sync, and a sync before it
-returns. The seed chooses the counted node.
+One node, chosen by the seed, has its writes and syncs counted from each start. Each incarnation loses power at the next untried
+point: the first write, then the first sync, the second write, and so on. The cuts thus move from recovery into serving clients.
+At writes all nodes lose power, and at syncs only the counted node does; odd seeds swap the two. A cut at a write comes before
+its sync, and a cut at a sync comes before the sync returns.
 """
 
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ from nemesis.triggers import ordinal
 MOMENTS = ("appended", "synced")
 ALL_NS = 300 * MILLISECOND
 ALONE_NS = 2 * SECOND
-"""How long the other nodes serve without the counted one."""
+"""How long the counted node stays down when it alone loses power."""
 PAIR_NS = 5 * SECOND
 """The time allowed for each pair of power cuts."""
 

@@ -1,6 +1,6 @@
 """Fast-uniform: a fault about every election timeout, of any kind, length and target.
 
-At this pace a fault starts about whenever a new leader is elected, so faults hit every step of a failover.
+At this pace faults are about as frequent as elections, so they hit every step of a failover.
 """
 
 from msgspec.structs import replace

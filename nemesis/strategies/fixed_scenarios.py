@@ -25,12 +25,12 @@ QUIET_NS = 2 * SECOND
 """The quiet period after each scenario, in which the system can elect a leader and serve again."""
 EARLY_NS = 30 * SECOND
 LATER_QUIET = 4
-"""After the first ``EARLY_NS``, the quiet period is the settle time divided by this. A system that has not served since the
-last fault has nothing to lose."""
+"""After the first ``EARLY_NS``, the quiet period is the settle time divided by this. Longer pauses let the system acknowledge
+new writes, which the next fault could then lose."""
 WARM_UP_NS = SECOND
 LATEST_WRITE = 300
-"""A triggered power cut waits for a node's write up to this number, and each write until then must be reported. Writes are
-counted from the start of the run, so later cuts use a time instead."""
+"""A triggered power cut waits for a node's Nth write, with N at most this, because every earlier write must be reported too.
+Writes are counted from the start of the run, so cuts late in the run start at a fixed time instead."""
 LAGGING_NODES = 3
 LAG_NS = 700 * MILLISECOND
 """How long each node lags."""
@@ -81,7 +81,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _within(fault: Fault, duration_ns: int) -> Fault:
-    """Move the only scenario of a short run into the load."""
+    """Move a fault that would start after the load to the middle of it. This happens only in very short runs."""
     if fault.at_ns is None or fault.at_ns < duration_ns:
         return fault
     return replace(fault, at_ns=duration_ns // 2)
@@ -126,7 +126,7 @@ def isolate_and_kill_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 
 def kill_all(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """Loses state that is kept only in memory."""
+    """Kill all nodes, which loses state that is kept only in memory."""
     return [Fault("kill", "all", at_ns=at_ns, duration_ns=_ms(draw, 0, 500))]
 
 

@@ -34,10 +34,10 @@ _RATES = (15, 15, 30, 30, 30, 60, 60, 60, 60, 120, 120, 400)
 
 _DURATIONS_MS = (800, 2400)
 _SETTLES_MS = (1200, 1200, 2000)
-"""Usually just above the time for leaders to settle, since little breaks after the heal. Some are longer, for late bugs."""
+"""Settle times. Most are just long enough for a stable leader, since little breaks after healing; some allow for late bugs."""
 
 VALUES_PER_PAGE = 4
-"""A page holds at least this many values, unless that exceeds the largest message."""
+"""A page (one catch-up message) holds at least this many values, unless that exceeds the maximum message size."""
 
 _SETTLE_RATE = 12.5
 """The lowest rate after the heal, in operations per second. Every client must send a request in time to show progress."""

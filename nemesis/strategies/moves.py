@@ -51,7 +51,7 @@ def timeout_ns(plan: Plan) -> int:
 
 
 def hop(plan: Plan) -> int:
-    """About the time that one message and one sync take."""
+    """One "hop": roughly the time of one message plus one sync."""
     return plan.network.latency_ns + plan.network.jitter_ns // 2 + plan.disk.sync_ns
 
 
@@ -66,12 +66,12 @@ def hops(plan: Plan, draw: Draw, fewest: float, most: float) -> int:
 
 
 def before_end(plan: Plan, at_ns: int) -> int:
-    """``at_ns``, or the last moment at which a fault may start."""
+    """Clamp ``at_ns`` to the last moment at which a fault may start."""
     return min(at_ns, plan.duration_ns - 1)
 
 
 def nth(draw: Draw, *limits: int) -> str:
-    """A random ordinal for a trigger, such as "3rd", up to one of the limits."""
+    """A random ordinal for a trigger, such as "3rd". Its upper bound is chosen at random from ``limits``."""
     return ordinal(between(draw, 1, choice(draw, limits)))
 
 
@@ -93,8 +93,8 @@ def client_timing(plan: Plan, retry_ns: int, patience_ns: int) -> Timing:
 
 
 def with_contended_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
-    """Use either few commands, so that several ballots compete for one slot, or many open one-command slots, so that a
-    deposed leader leaves gaps."""
+    """Choose a load that makes slots contended: either few commands, so that several ballots compete for one slot, or many
+    one-command slots in flight, so that a deposed leader leaves gaps in the log."""
     light, clients, rate = draw() < 0.4, choice(draw, (1, 2, 3)), choice(draw, (30.0, 60.0, 100.0))
     if light:
         return frame.with_load(plan, clients=clients, rate=rate)
@@ -103,8 +103,8 @@ def with_contended_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 
 
 def with_few_open_slots(plan: Plan, draw: Draw, frame: Frame, snapshots: tuple[int, ...]) -> Plan:
-    """Use a few open slots with one command each, which is enough for a gap. Messages are fast compared with the election
-    timeout, so that the intended candidate wins. ``snapshots``: the choices for ``snapshot_every``."""
+    """Keep a few one-command slots in flight, which is enough for a gap in the log. Messages are fast compared with the
+    election timeout, so that the strategy's chosen candidate wins. ``snapshots``: the choices for ``snapshot_every``."""
     plan = frame.with_load(plan, clients=choice(draw, (4, 6, 8)), rate=choice(draw, (200.0, 400.0)), settle_rate=0.1)
     every, window = choice(draw, snapshots), choice(draw, (2, 2, 3, 4))
     plan = frame.with_limits(plan, window=window, batch_commands=1, snapshot_every=every, keep_slots=0)

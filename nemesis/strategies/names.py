@@ -1,4 +1,4 @@
-"""Descriptive names for strategies. Plans and records keep the released names, and both are accepted everywhere."""
+"""Descriptive aliases for strategies. Plans and records store the names from earlier releases; both are accepted everywhere."""
 
 DESCRIPTIVE = {
     "aimed": "critical-steps",
@@ -33,7 +33,7 @@ DESCRIPTIVE = {
     "untimely": "late-messages",
     "usurp": "replace-live-leader",
 }
-"""Released name -> descriptive name."""
+"""Name in earlier releases -> descriptive name."""
 _RELEASED = {new: old for old, new in DESCRIPTIVE.items()}
 
 FOR_ANY_SYSTEM = ("storm", "outside", "boundaries", "lost_disks", "rolling_upgrade")

@@ -8,7 +8,7 @@ from nemesis.strategies.frame import Frame, framed
 
 _EAGER_NS = 400 * MILLISECOND
 _EAGER_SETTLE_NS = 1200 * MILLISECOND
-"""Clients that never wait soon reach every limit. A longer run would cost as much as twenty other plans."""
+"""Runs without think time are short: they soon reach every limit, and a longer one would cost as much as twenty other plans."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:

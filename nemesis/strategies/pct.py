@@ -39,7 +39,7 @@ def _is_used(source: str, target: str) -> bool:
 
 
 def _link_delays(plan: Plan, draw: Draw, link: tuple[str, str], rank: int, ranks: int, changes: int) -> list[Fault]:
-    """The delays of one link: first according to ``rank``, then to a new random rank after each change."""
+    """The delay faults of one link. The first delay follows from ``rank``; each priority change picks a new random rank."""
     moments = sorted({0, *(stepped(int(draw() * plan.duration_ns)) for _ in range(changes)), plan.duration_ns})
     faults: list[Fault] = []
     for begin_ns, end_ns in pairwise(moments):

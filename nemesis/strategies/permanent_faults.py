@@ -1,4 +1,4 @@
-"""The last fault of a plan that heals only a majority: a minority stays down or isolated."""
+"""For plans with ``heal: majority``: a final fault that is not healed, so that a minority stays down or isolated."""
 
 from msgspec.structs import replace
 
@@ -10,9 +10,9 @@ from nemesis.strategies.moves import DOWN_NS, agents, before_end, hops, timeout_
 _ONLY_A_LINK = 0.12
 """The share of these plans in which only a link stays broken."""
 _CANDIDATE = 0.3
-"""The share in which the node that stays broken is a candidate."""
+"""The share of these plans in which the node that stays broken is a candidate for leadership."""
 _RESTART = 0.4
-"""The share of the latter in which the other nodes then restart."""
+"""The share of the plans with a broken candidate in which the other nodes then restart."""
 
 
 def permanent_fault(plan: Plan, draw: Draw) -> list[Fault]:
@@ -36,8 +36,8 @@ def permanent_fault(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _last_candidate(plan: Plan, draw: Draw) -> list[Fault]:
-    """A node is made a candidate, and fails for good during or just after its phase 1. The others must then exceed its
-    ballot. If they restart, they know that ballot only from their disks."""
+    """Clock jumps make a node start an election, and it fails for good during or just after its phase 1. The other nodes must
+    then use a higher ballot. If they restart, they know the candidate's ballot only from their disks."""
     candidate = choice(draw, playing(plan.cluster, "proposer"))
     target, others = f"agent:{candidate}", agents(name for name, _ in members(plan.cluster) if name != candidate)
     at_ns = max(0, plan.duration_ns - timeouts(plan, draw, 0.2, 1.5))

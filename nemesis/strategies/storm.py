@@ -10,9 +10,9 @@ from nemesis.strategies.frame import Frame
 
 RATES = (60.0, 100.0, 200.0, 200.0, 400.0)
 VIRTUAL_RATES, LIGHT_RATES = (30.0, 50.0, 50.0, 80.0, 150.0), (4.0, 6.0, 10.0, 16.0, 30.0)
-"""In virtual time, a run's cost depends on its operations. The load can be light if bursts are added at critical moments."""
+"""Operations per second in virtual time, where operations dominate the cost. Light rates suit runs that add load surges."""
 CLIENTS, FEW_CLIENTS = (4, 8, 8, 16), (2, 3, 4, 8)
-"""Many clients leave many requests unfinished on a node that is cut off, but each of them retries during an outage."""
+"""Client counts. More clients leave more requests in flight on a partitioned node, but also retry more during an outage."""
 
 
 def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:

@@ -1,9 +1,7 @@
-"""Torture: the plan of ``torture run``, for real processes. About a minute of episodes: some overlapping faults, then
-quiet.
+"""The strategy of ``torture run`` for real processes: about a minute of episodes, each with overlapping faults and a pause.
 
 Every kind of process and link fault occurs at least once, partitions in every shape, and every class of target. Faults
-last 0.3 to 3 s; the quiet after each episode lets the report measure recovery. Times are real, so nothing is scaled
-afterwards.
+last 0.3 to 3 s; the pause after each episode lets the report measure recovery. The times are real time, and are not scaled.
 """
 
 from msgspec.structs import replace
@@ -24,14 +22,14 @@ TIMING = Timing(
     client_retry_ns=200 * MILLISECOND,
     operation_timeout_ns=2 * SECOND,
 )
-"""On a busy machine a process may be late by 10 ms and more. Ten times that causes no unwanted elections."""
+"""A busy machine can delay a process by 10 ms or more. Timeouts of ten times that avoid spurious elections."""
 
 _EPISODE_NS = 4_500 * MILLISECOND
 _SHORTEST_NS, _LONGEST_NS = 300 * MILLISECOND, 3 * SECOND
 _SHORTEST_LINK_NS = 600 * MILLISECOND
-"""Two election timeouts: even without a leader some message is sent meanwhile."""
+"""The shortest link fault: two election timeouts, so that some message is sent during it even without a leader."""
 _APART_NS = 200 * MILLISECOND
-"""The gap between the starts of two faults in an episode: a few heartbeats, so that each affects a message first."""
+"""The gap between fault starts in an episode: a few heartbeats, so that each fault affects a message before the next begins."""
 _QUIET = 0.35
 """Share of an episode without faults, at its end."""
 _TAKE_DOWN = ("kill", "power")
@@ -103,7 +101,7 @@ def _order_in_episode(item: _Item) -> int:
 
 
 def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
-    """The faults, ordered to spread over the episodes: each kind and target once, each shape, then random ones."""
+    """List the faults to deal out to the episodes: each kind and target once, each partition shape, then random extras."""
     classic = plan.cluster.deployment == "classic"
     roles = [f"role:{role}" for role in (("proposer", "acceptor", "learner") if classic else ("replica",))]
     narrow = sample(draw, ["one", "leader", "minority", *roles], 9)
