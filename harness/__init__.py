@@ -63,7 +63,7 @@ _EXPORTS = {
 
 
 class _Package(ModuleType):
-    """``run``, ``replay`` and ``shrink`` were released as modules, so these names are both function and module."""
+    """``run``, ``replay`` and ``shrink`` were modules in earlier releases, so each name acts as both function and module."""
 
     def __getattr__(self, name: str) -> object:
         module = next((module for module, names in _EXPORTS.items() if name in names), None)

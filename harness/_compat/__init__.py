@@ -1,11 +1,11 @@
-"""Keeps released Python names working, so that no other file needs an alias or a re-export.
+"""Keeps the Python names of earlier releases working, so that no other file needs an alias or a re-export.
 
 ``table.py`` lists the old names, and an import hook applies it:
 
-* An old module is the current module itself, not a copy, so patching either affects both. ``python -m`` works too.
+* An old module name refers to the current module itself, not a copy, so patching either affects both. ``python -m`` works too.
 * An old name in a module is imported on first use.
 * An old class member forwards to the new one, and a subclass that overrides the old method overrides the new one. This
-  includes members that have moved into a part of the object, as those of ``Proposer`` and ``Learner`` have.
+  includes members that have moved into a component of the object, as in ``Proposer`` and ``Learner``.
 
 The other files here hold code that only old callers need. Nothing imports them until such a caller does.
 """
@@ -31,7 +31,7 @@ _packages: dict[str, ModuleType] = {}
 def install(package: str) -> None:
     """Apply the table to this top-level package. Another project's package of the same name is left alone."""
     if not _packages:
-        # First, because the path finder would load a second copy of a module whose whole package has moved.
+        # Insert it first: the path finder would load a second copy of a module whose whole package has moved.
         sys.meta_path.insert(0, _Finder())
     _packages[package] = sys.modules[package]
 
@@ -74,7 +74,7 @@ class _AliasLoader:
         sys.modules[module.__name__] = import_module(self._current.name)
 
     def get_code(self, name: str) -> CodeType | None:
-        """For ``python -m``."""
+        """Lets ``python -m`` run the module under its old name."""
         code: CodeType | None = self._current.loader.get_code(self._current.name)
         return code
 
@@ -154,13 +154,13 @@ def _forward_overrides_to_parts(owner: type, subclass: type[Any]) -> None:
 
 
 def overridden_old_members(owner: type, subclass: type) -> dict[str, object]:
-    """The members that ``subclass`` overrides although they have left ``owner``, each with its stand-in there."""
+    """Name -> forwarding descriptor, for each member that has moved out of ``owner`` and that ``subclass`` overrides."""
     names = (name for base in subclass.__mro__[: subclass.__mro__.index(owner)] for name in vars(base))
     return {name: vars(owner)[name] for name in names if isinstance(vars(owner).get(name), MovedMember | _OldMethod)}
 
 
 class MovedMember:
-    """Stands in for a member that is now in the object which ``field`` holds."""
+    """Forwards an old member to the attribute ``name`` of the component that is stored in ``field``."""
 
     def __init__(self, field: str, name: str) -> None:
         self.field, self.name = field, name
@@ -212,7 +212,7 @@ class _RenamedMember:
 
 
 class FunctionAndModule:
-    """A public function, such as ``harness.run``, that has the name of a released module. Its attributes are the module's."""
+    """A public function, such as ``harness.run``, whose name used to be a module. Attribute access goes to that module."""
 
     def __init__(self, function: Callable[..., Any], module: str) -> None:
         copied = {name: getattr(function, name) for name in ("__name__", "__qualname__", "__doc__", "__module__")}

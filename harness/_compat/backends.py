@@ -1,4 +1,4 @@
-"""The released black-box backends inherited these members from a mixin. Their part ``clients`` now has them."""
+"""Compatibility members that black-box backends used to inherit from a mixin. They now forward to ``self.clients``."""
 
 from pathlib import Path
 from typing import Any

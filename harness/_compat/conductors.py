@@ -1,4 +1,4 @@
-"""The schedulers under their released names, which called the backend ``world``."""
+"""The schedulers under their old class names. In earlier releases, their backend parameter was called ``world``."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""The released interface of the import hook."""
+"""The import hook's old interface, kept for compatibility with earlier releases."""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,7 @@
-"""Runs planted bugs that were written when ``Proposer`` and ``Learner`` each were a chain of base classes.
+"""Runs planted bugs that were written when ``Proposer`` and ``Learner`` (the *roles*) were each a chain of base classes.
 
-Such a bug overrides a method of the role that now belongs to one of its parts; ``table.py`` says which. The role then makes
-that part from a subclass whose method calls the override. This module also stands in for the modules of the old base classes.
+Such a bug overrides a method that has since moved from the role to one of its components (*parts*), as listed in ``table.py``.
+The role then builds that part from a subclass that calls the override. This module also replaces the old base classes' modules.
 """
 
 import functools
@@ -22,7 +22,7 @@ from paxos_impl.tally import Tally
 
 
 def make(role: Any, part: type, *args: Any, **kwargs: Any) -> Any:
-    """``Agent.make`` for a role with overrides of old methods."""
+    """Replaces ``Agent.make`` in a role that overrides moved methods: builds a part that calls those overrides."""
     base = getattr(role, "planted_parts", {}).get(part) or role.context.planted.get(part, part)
     made: Any = object.__new__(_hooked(role.__class__, base))
     made.old_role = role
@@ -58,8 +58,8 @@ def unbound(member: MovedMember) -> Any:
     return functools.wraps(method)(lambda role, *args, **kwargs: member.__get__(role, type(role))(*args, **kwargs))
 
 
-# The size of a quorum was an attribute of the role, set before each count. The other two methods were called only if the
-# members could change.
+# In the old interface, the quorum size was an attribute of the role, set before votes were counted. ``counts_vote`` and
+# ``knows_members_of`` were called only if the membership could change.
 
 
 def is_quorum(self: Any, members: Collection[int]) -> bool:
@@ -81,14 +81,14 @@ def _is_ready_for(quorums: Any, slot: int) -> Any:
 
 
 def bundled_bug(id_: str) -> type:
-    """A bundled bug that now replaces a part, as the subclass of its role that it used to be."""
+    """Return a bundled planted bug in its old form, a subclass of the role. Its current form is a replacement for one part."""
     place, bug = all_mutants()[id_].classes[-1]
     part = getattr(CORRECT, place)
     role = Proposer if part.__module__.startswith("paxos_impl.proposing.") else Learner
     return type(bug.__name__, (role,), {"planted_parts": {part: bug}, "make": make})
 
 
-# The old base classes. Each is now the whole role.
+# The old base classes. Each name now refers to a subclass of the complete role.
 
 
 class _OnlyTheElectionsTimes:

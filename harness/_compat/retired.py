@@ -1,4 +1,4 @@
-"""Released constants, functions and methods that the harness itself no longer uses."""
+"""Constants, functions and methods kept for compatibility with earlier releases. The harness itself no longer uses them."""
 
 import inspect
 from collections import namedtuple
@@ -39,15 +39,15 @@ MEMBERS = "members that are added and removed by decree"
 AT_ONCE = "members that count before their decree is chosen"
 Waiting = namedtuple("Waiting", "id about source waits_for")
 WAITING: tuple[Waiting, ...] = ()
-"""Bugs that wait for a feature of the built-in Paxos. No more features are planned."""
+"""Planted bugs that need a feature which the built-in Paxos lacks. Empty, because no more features are planned."""
 T = TypeVar("T")
 MOST_SHAPES = 8
 NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")
-"""For system files that were written before ``refuses_root``."""
+"""A command prefix that runs a program as an ordinary user, for system files written before ``refuses_root`` existed."""
 STAGES = tuple(sorted(_ON_MESSAGES, key=lambda name: _ON_MESSAGES[name].stage))
 """Kinds of link fault, in the order in which they act on one link."""
 STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})
-"""Kinds that always disable their targets; see ``Steps.disables``."""
+"""Fault kinds that always disable their target nodes; see ``Steps.disables``."""
 RULE_METHODS = {
     place: tuple(
         name for name, method in inspect.getmembers(part, inspect.isfunction) if method.__doc__ and name[0] != "_"
@@ -75,7 +75,7 @@ def has_legal_order(found: Dependencies, kinds: int) -> bool:
 
 
 def deployment_for(reads: str | None, deployment: str | None) -> str | None:
-    """The deployment that was asked for, or the one that such reads need."""
+    """Return the requested deployment, or the one that the read mode ``reads`` requires."""
     if reads in (None, "log"):
         return deployment
     if deployment == "classic":
@@ -114,7 +114,7 @@ def want(self: Operator, wish: ChangeRequest, now_ns: int) -> None:
 
 
 def have_own_scratch(scratch: Path, folder: Path) -> None:
-    """The released form of ``make_private``. Raises OSError."""
+    """The old signature of ``make_private``. Raises OSError."""
     make_private(scratch, [folder], boot_id(0, scratch.name, 0), isolated=False)
 
 

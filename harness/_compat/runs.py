@@ -1,4 +1,4 @@
-"""Released ways to start a run; current code calls ``record_run``."""
+"""Entry points for starting a run, kept for compatibility with earlier releases. Current code calls ``record_run``."""
 
 from collections.abc import Callable
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The released interface for shrinking in real time, kept as an adapter over ``Shrinker``."""
+"""The old interface for shrinking in real time, kept for compatibility as an adapter over ``Shrinker``."""
 
 import shutil
 import tempfile
@@ -17,7 +17,7 @@ from nemesis.plan import Plan
 
 
 class Shrunk(msgspec.Struct, frozen=True):
-    """A ``ShrinkResult`` under its released field names. ``kind`` is empty if the plan breaks no rule."""
+    """A ``ShrinkResult`` under its old field names. ``kind`` is empty if no checker reports a violation for the plan."""
 
     plan: Plan
     kind: str
@@ -33,8 +33,8 @@ class Shrunk(msgspec.Struct, frozen=True):
 
 
 class TryingShrinker:
-    """``budget``: most runs. ``keep``: where the smallest plan's failed run goes. ``tries``: runs of each candidate.
-    ``wanted`` keeps a program with two bugs from being shrunk to the easier one."""
+    """``budget``: the maximum number of runs. ``keep``: where to save the smallest plan's failing run. ``tries``: runs per
+    candidate plan. ``wanted``: the failure to preserve, so that a program with two bugs is not shrunk to the easier one."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""The released simulator was one object, built by inheritance. These adapters find its members in the current parts."""
+"""Compatibility adapters for the old simulator, which was a single object. They forward its members to today's components."""
 
 from typing import Any, Unpack
 
@@ -12,7 +12,7 @@ RENAMED = {"conductor": "scheduler", "rehearsals": "trial_restarts"}
 
 
 def in_parts(whole: object, name: str) -> Any:
-    """The ``__getattr__`` of the classes that hold the cluster."""
+    """A ``__getattr__`` that looks up an old member in the object's simulation, nemesis, cluster or observer."""
     fields = vars(whole)
     parts = [fields[part] for part in ("simulation", "nemesis", "cluster", "observer") if part in fields]
     for part in parts:
@@ -41,7 +41,7 @@ _FAULT_METHODS = {
 
 
 class SimulatedWorld(Simulation):
-    """The nemesis calls a subclass's overrides of the fault methods."""
+    """The old simulator class. If a subclass overrides a fault method, the nemesis calls the override."""
 
     vars().update(_FAULT_METHODS)
 

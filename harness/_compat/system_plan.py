@@ -1,4 +1,4 @@
-"""Released functions that `torture run` no longer uses; it calls ``harness.api``."""
+"""Functions kept for compatibility with earlier releases. `torture run` now calls ``harness.api`` instead."""
 
 from typing import Any
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Listener:
-    """Receives progress. This one prints notes and warnings to standard error and ignores the rest."""
+    """Receives progress reports. This base class prints notes and warnings to standard error and ignores the rest."""
 
     def note(self, text: str) -> None:
         print(f"note: {text}", file=sys.stderr)
@@ -27,7 +27,7 @@ class Listener:
         """Report the current step in one line."""
 
     def frozen(self, processes: str) -> None:
-        """The cluster stays frozen until this returns: after Enter, or after Ctrl-C if there is no input."""
+        """Show the processes, which stay frozen until this returns. Waits for Enter, or for Ctrl-C if stdin is closed."""
         print(f"{processes}\nPress Enter or Ctrl-C to end the run.", file=sys.stderr, flush=True)
         if sys.stdin is None or not sys.stdin.readline():
             signal.pause()

@@ -57,7 +57,7 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
     def task(seed: int | None) -> Task:
         with loading(system_used(asked).name):
             plan = plan_for(replace(asked, seed=seed))
-        # A plan that the scheduler has adapted would not replay exactly.
+        # Generated plans are adapted by the scheduler during the run. Avoid that in virtual time, where replays must be exact.
         return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=not virtual)
 
     return task
@@ -96,7 +96,7 @@ def _plan_of_faults(given: dict[str, Any], named: object) -> dict[str, Any]:
 
 
 def _explicit_fields(plan: Plan, named: object) -> dict[str, Any]:
-    """Return the plan's fields. If it is to run on a system that it does not name, omit its defaults, so the system's apply."""
+    """Return the plan's fields. If only the caller names a system, omit default values, so that the system's defaults apply."""
     fields: dict[str, Any] = msgspec.to_builtins(plan)
     return _without(fields, msgspec.to_builtins(Plan())) if named and not fields.get("system") else fields
 

@@ -159,7 +159,7 @@ def _resolve(
 
 
 def _must_be_runnable(plan: Plan, run: Path | None, runner: Runner) -> None:
-    """In-memory candidates run in this process, which must not hang or die with one of them."""
+    """Reject a plan that hangs or kills its process, because the in-memory simulator runs candidates in this process."""
     if run is not None:
         facts = read_environment(run)
         must_be_runnable(str(facts.get("rule", "")), str(facts.get("sentence", "")))
@@ -179,7 +179,7 @@ def _output_directory(directory: Path) -> Path:
 
 
 def _recorded(run: Path | None, runner: Runner, other_backend: bool) -> Attempt | None:
-    """In real time the recorded failure may be the only one in many runs, so shrinking starts from it."""
+    """Return the recorded run as the starting point for shrinking in real time, where a failure may be hard to reproduce."""
     if run is None or other_backend or runner.deterministic or not isinstance(runner, RecordedRunner):
         return None
     return runner.read(read_results(run), run) if (run / "results.json").is_file() else None
@@ -219,7 +219,7 @@ def _confirm(result: ShrinkResult, runs: int, run: Path, listener: Listener) -> 
 
 
 def _with_reports(result: ShrinkResult, directory: Path, run: Path | None, listener: Listener) -> ShrinkResult:
-    """The original run's report links to the shrunk one, so it is written again."""
+    """Write the shrunk run's report, and rewrite the original run's report so that it links to the new one."""
     pages = [Path(result.run)] if result.run else []
     if pages and run == directory and (directory / "results.json").is_file():
         pages.append(directory)

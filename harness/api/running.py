@@ -31,9 +31,9 @@ from harness.search.tasks import Task
 from nemesis.plan import Plan, scaled
 
 RUNS, IN_MEMORY_RUNS = 100, 1000
-"""The size of a simulated campaign that has no other limit."""
+"""The default number of runs in a simulated campaign: for real programs, and for the in-memory simulator."""
 REPORTS_AT_MOST = 10
-"""The number of kept runs whose report is written at once. `torture report` writes the others."""
+"""A campaign writes reports for at most this many of its saved runs. `torture report` writes the others on demand."""
 
 
 @overload
@@ -154,7 +154,7 @@ def simulate(
 def _with_memory(
     resume: PathLike | None, system: SystemLike, options: Mapping[str, Any]
 ) -> tuple[SystemLike, dict[str, Any], CampaignMemory]:
-    """Return the system, the normalized options and the search memory, completed from the campaign that is continued."""
+    """Return the system, the normalized options and the search state. With ``resume``, that campaign supplies the defaults."""
     memory = CampaignMemory() if resume is None else CampaignMemory.load(Path(resume))
     search, options = memory.search, {name: value for name, value in options.items() if value is not None}
     if resume is not None:

@@ -1,6 +1,6 @@
 """The harness's side of the processes that run a black-box system's client code (``harness/clients/processes.py``).
 
-The *load* process runs the workload. The *probe* calls ``setup``, and then keeps polling for readiness and leadership.
+The *load* process runs the workload. The *probe* process calls the system's ``setup``, then polls for readiness and leadership.
 """
 
 import queue
@@ -54,7 +54,7 @@ class ClientProcesses:
     def __init__(
         self, system: System, cluster: Cluster, directory: Path, wait: Callable[[Callable[[], bool], float], bool]
     ) -> None:
-        """``wait(done, timeout_s)`` lets the backend's time pass."""
+        """``wait(done, timeout_s)`` advances the backend's clock until ``done()`` is true or the timeout expires."""
         self._system, self._cluster, self._logs, self._wait = system, cluster, directory / "logs", wait
         self.load: Helper | None = None
         self.probe: Helper | None = None
@@ -63,7 +63,7 @@ class ClientProcesses:
         self.leaders: list[int] = []
         """The current leaders, the oldest first. A sharded system has several."""
         self.report: dict[str, Any] = {}
-        """The latest report of the load, even if it predates the last command."""
+        """The latest report from the load process, even if it predates the last command."""
         self._commands = 0
         self._state = b""
         """The attributes that the system's ``setup`` has stored."""
@@ -90,7 +90,7 @@ class ClientProcesses:
             yield from new
 
     def describe(self, views: list[AgentView]) -> list[AgentView]:
-        """Add what only the system knows: each node's role, and whether it leads."""
+        """Add each node's system-defined role, and whether it is a leader, to the views."""
         return [
             replace(view, system_role=self._cluster.nodes[view.id].role, leads=view.up and view.id in self.leaders)
             for view in views

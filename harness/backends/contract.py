@@ -4,11 +4,11 @@ A backend is one class that satisfies ``Backend`` (``BlackBoxBackend`` to run us
 ``tests/harness/backends/test_contract.py`` runs against every registered backend.
 
 Rules
-* The run reads no clock but the backend's, so it is a deterministic function of what the backend answers.
+* The run reads only the backend's clock, so its behaviour is a deterministic function of the backend's responses.
 * Queries (``now_ns``, ``agents``, ``leader``, ``client_totals``, ...) do not change the run. How often they are called
   depends on whether progress is displayed.
-* A fault that the backend cannot inject raises ``NotSupported``. A program that it cannot run raises ``CannotRun``. A
-  failure of its own raises ``BackendError``. None of them is ever reported as a failure of the system under test.
+* The backend raises ``NotSupported`` for a fault that it cannot inject, ``CannotRun`` for a program that it cannot run, and
+  ``BackendError`` if it fails itself. None of these is ever reported as a failure of the system under test.
 """
 
 from collections import deque
@@ -24,7 +24,7 @@ from nemesis.plan import Plan
 from nemesis.port import EndsTheRun, Evidence, FaultHost
 
 Note = Callable[[str, tuple[str, ...], Evidence], None]
-"""Records something that the plan did not ask for: (kind, node names, evidence). The row is stamped with ``record_ns()``."""
+"""Records an unplanned event, such as a crash: (kind, node names, evidence). Its timestamp is ``record_ns()``."""
 
 
 class BackendError(HarnessFault):
@@ -78,27 +78,27 @@ class Backend(FaultHost, Protocol):
     def facts(self) -> Mapping[str, Any]:
         """What to add to env.json, such as ``digest`` or the hashes of programs. Called after ``close``."""
 
-    # The watchdog's view. These two are used from its thread.
+    # For the watchdog. These two members are used from the watchdog's thread.
 
     @property
     def heartbeats(self) -> int:
-        """A counter that grows while a long call makes progress or waits for the system under test. A call that neither returns
-        nor raises this counter for ``watchdog.STALL_S`` seconds is a stall of the harness."""
+        """A counter that increases while a long call makes progress or waits for the system under test. If a call neither
+        returns nor increments it for ``watchdog.STALL_S`` seconds, the harness is considered stalled."""
 
     def abort(self) -> None:
         """Kill the backend's processes without waiting, so that a blocked call fails. Only ``close`` and ``facts`` follow."""
 
-    # Clock. ``now_ns()`` is the time of the plan.
+    # Clock. ``now_ns()`` is the clock on which the plan's faults are scheduled.
 
     def start_clock(self) -> None:
-        """The load begins: ``now_ns()`` is 0 from here."""
+        """Mark the start of the workload: ``now_ns()`` counts from 0 at this point."""
 
     @property
     def started_ns(self) -> int:
         """``record_ns()`` at ``start_clock``."""
 
     def record_ns(self) -> int:
-        """The monotonic clock that stamps every row of the record, the clients' history included."""
+        """The monotonic clock for all timestamps in the run's files, including the clients' history."""
 
     def step(self, longest_ns: int) -> None:
         """Let time pass, at most ``longest_ns``. The backend chooses how much; it returns early for a watched event."""
@@ -122,8 +122,8 @@ class Backend(FaultHost, Protocol):
         ``read_back`` the final state, or ``finish`` (returns when the history is written)."""
 
     def client_totals(self) -> dict[str, int] | None:
-        """Counts of the load: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since ``mark``). None
-        until the clients have reported after the last command."""
+        """The workload's counters: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since ``mark``).
+        None until the clients have reported after the last command."""
 
 
 @runtime_checkable
@@ -140,7 +140,7 @@ class HasDisks(Protocol):
 @runtime_checkable
 class MeasuresCoverage(Protocol):
     def fault_begins(self) -> None:
-        """Count the lines that first run from now on as reached only under faults."""
+        """Start attributing newly covered source lines to faults: they count as reached only under faults."""
 
 
 class ClientStatus(Protocol):
@@ -152,13 +152,13 @@ class ClientStatus(Protocol):
 
     @property
     def offered(self) -> tuple[str, ...]:
-        """The methods of the system's clients. Empty until one has connected."""
+        """The operations that the system's clients implement. Empty until a client has connected."""
 
     def has_reported(self) -> bool:
         """Whether the clients have reported since ``start_clients``."""
 
     def final_reads(self) -> dict[str, str]:
-        """After ``read_back``: node -> "answered", "answers" (some), "refuses", "asked", or why its reader got no answer."""
+        """After ``read_back``: node -> "answered", "answers" (only partly), "refuses", "asked", or why it did not answer."""
 
     def nothing_is_missing(self) -> bool:
         """Whether the final reads found every acknowledged value on every node."""

@@ -16,11 +16,11 @@ class BackendEntry(msgspec.Struct, frozen=True):
     name: str
     about: str
     code: str | Callable[[], type[Backend]]
-    """The class of the backend, as ``module:Class`` or as a function that imports it. Empty with ``own_loop``."""
+    """The backend's class, as ``module:Class`` or as a function that imports it. Empty if ``own_loop`` is set."""
     deployments: tuple[str, ...]
     """The values of ``plan.cluster.deployment`` that it runs."""
     deterministic: bool = False
-    """The same plan gives the same run, and ``digest`` in env.json proves it."""
+    """Whether the same plan always gives the same run. Runs are compared by the ``digest`` in env.json."""
     own_loop: Callable[[Plan, Path], object] | None = None
     """Runs a plan in the backend's own event loop instead of in a ``Run``, and records it in the directory."""
     wraps: str = ""
@@ -31,7 +31,7 @@ class BackendEntry(msgspec.Struct, frozen=True):
 
     @property
     def world(self) -> str:
-        """The value of ``world`` in env.json and results.json."""
+        """The backend's name in the ``world`` field of env.json and results.json, which keeps the old name if there is one."""
         return self.old_name or self.name
 
     def load(self) -> type[Backend]:

@@ -1,4 +1,4 @@
-"""The rules for when a program counts as exited, and what the run records about that. Boxes and virtual time share them.
+"""When a program counts as exited, and what is recorded about the exit. Shared by the backends ``boxes`` and ``virtual``.
 
 A program whose first process exits with code 0 has gone into the background and lives as long as any of its processes. If
 the first process fails, or a process in the background crashes, the backend kills the others, as an init system would.
@@ -12,7 +12,7 @@ from nemesis.port import Evidence
 SAID_LINES = 5
 """How many of a program's last lines are recorded with its exit."""
 BUG_LINES = 100
-"""How many are searched for the system's ``bug_line``, which a stack trace may follow."""
+"""How many final output lines are searched for the system's ``bug_line`` pattern. A stack trace may follow the match."""
 CRASHES = frozenset(-one for one in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE))
 
 

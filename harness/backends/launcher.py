@@ -1,4 +1,4 @@
-"""What the launchers of the real-time backends share. A launcher is a small process that forks and reaps a run's processes.
+"""Shared code for the real-time backends' launchers. A launcher is a small process that forks and reaps a run's processes.
 
 It is separate from the harness because the kernel's parent-death signal is tied to the forking *thread*, and because forking
 the large harness would be slow. The two exchange requests and notices over one SOCK_SEQPACKET pair. The kernel attaches the
@@ -21,13 +21,13 @@ from harness.ipc.children import wait_or_kill
 
 MESSAGE_BYTES_MAX = 1 << 16
 LONG = b"long"
-"""Stands in for a longer request, which is in the file that the last descriptor refers to."""
+"""Sent in place of an oversized request. The request itself is then in a file, which is passed as the last descriptor."""
 FDS_MAX = 250
 """The number of descriptors that one request can carry. The kernel's limit is 253."""
 
 
 class LauncherHandle(ABC):
-    """The harness's side. The launcher is started as ``python -m MODULE CONTROL_FD FDS... PARENT_PID``."""
+    """The harness's handle on a launcher, which is started as ``python -m MODULE CONTROL_FD FDS... PARENT_PID``."""
 
     exit_s: float
     """How long the launcher may take to exit."""

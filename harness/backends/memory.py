@@ -1,4 +1,4 @@
-"""In-memory directories for logs that need not outlive their run. They are removed when it ends, or when the next one starts.
+"""In-memory directories for temporary logs. Each is removed when its run ends or, after a kill, when the next run starts.
 
 A run holds a lock on its directory, which the kernel releases when its last process exits. That identifies the leftovers of
 killed runs reliably, even across containers, where process ids mean nothing.
@@ -15,7 +15,7 @@ from pathlib import Path
 MEMORY = Path("/dev/shm")
 PREFIX = "paxos-torture-"
 LOCKED = f"{PREFIX}locked-"
-"""Directories with this name are locked while in use. The first release removed unlocked ones with other names."""
+"""The prefix of directories that are locked while in use. Others are not swept, since the first release did not lock them."""
 
 
 @contextmanager

@@ -1,7 +1,6 @@
 """Capture a tested program's output line by line, with timestamps, in a file of bounded size.
 
-``harness/record/log_lines.py`` defines the format. If a program prints too much, its first and newest lines are kept, and a
-marker shows the gap.
+``harness/record/log_lines.py`` defines the format. If a log grows too large, its middle is replaced by a marker.
 
 Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last block.
 Standard error is a pipe: programs do not buffer it, and logging libraries that write there change their format for a terminal.
@@ -29,8 +28,8 @@ _COLOUR = re.compile(COLOUR.pattern.encode())
 
 
 def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
-    """Return the descriptors from which to read a program's output, and its three standard streams. Its standard input is
-    an empty pipe that stays open."""
+    """Return the descriptors from which the harness reads a program's output, and the program's three standard streams. The
+    program's standard input is an empty pipe that stays open."""
     ends = os.pipe()
     silent = os.open(f"/proc/self/fd/{ends[0]}", os.O_RDWR)
     for end in ends:

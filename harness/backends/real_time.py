@@ -33,7 +33,7 @@ STEP_S = 0.05
 STOPPED_NS = 2 * SECOND
 """A gap this long between two steps means that the harness was suspended, by Ctrl-Z for instance."""
 PROBE_NS = SECOND
-"""How often the backend's own processes must answer, so that a frozen one stalls the run instead of failing the system."""
+"""The interval between health checks of the backend's own processes, so that their hangs are not blamed on the system."""
 SILENT_PROBES_MAX = 10
 
 
@@ -83,7 +83,7 @@ class RealTimeBackend(Generic[AnyMember]):
         self._proxy: ProxyConnection | None = None
         self.heartbeats = 0
         self.silent_probes = 0
-        """The number of probes since the clients' last report. They report ten times a second."""
+        """The number of health checks since the clients' last report. Clients normally report ten times a second."""
         self._clock_runs = False
         self._suspended_ns = 0
         self._awake_ns = self._probed_ns = time.monotonic_ns()
@@ -115,7 +115,7 @@ class RealTimeBackend(Generic[AnyMember]):
         """Send ``started_ns`` to the processes that put times into logs."""
 
     def _unblocked(self, members: Iterable[AnyMember]) -> AbstractContextManager[None]:
-        """Within this context, no trigger holds these nodes, so they can exit."""
+        """Within this context, triggers do not block these nodes, so they can exit."""
         return nullcontext()
 
     def _heal_devices(self, step: Step) -> None:
@@ -248,7 +248,8 @@ class RealTimeBackend(Generic[AnyMember]):
         return [victim for one in agents if (victim := self._members[one].victim) is not None]
 
     def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
-        """Process reports until ``done()``. Under load, a long wait counts as a harness stall unless it is ``for_system``."""
+        """Process reports until ``done()`` or the timeout. Set ``for_system`` when waiting for the system under test;
+        otherwise, once the workload has started, the watchdog treats a long wait as a stall of the harness."""
         until = time.monotonic() + timeout_s
         while not done():
             left = until - time.monotonic()

@@ -58,7 +58,7 @@ def backends_for(plan: Plan) -> list[BackendEntry]:
 
 
 def find_backend(plan: Plan, name: str | None = None) -> BackendEntry:
-    """The backend with this name or old name; None: the plan's default. Raises UserError if it cannot run the plan."""
+    """Return the backend with this name or old name (None: the default). Raises UserError if it cannot run the plan."""
     fitting = backends_for(plan)
     for entry in fitting:
         if name in (None, entry.name, entry.world):

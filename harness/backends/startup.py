@@ -1,7 +1,7 @@
 """Diagnose why a program does not serve its clients.
 
 The usual causes are a program that is not installed, exits at once, daemonizes, listens on localhost or ignores its data
-folder. Each has a message that names it and says what to do.
+folder. For each cause, the error message names the problem and the fix.
 """
 
 import math
@@ -41,7 +41,7 @@ ERROR_LINES = 200
 """How much of the end of a log is searched for an error."""
 REPORT_S = 5.0
 PERMANENT_FAILURES = (SETUP_IS_WRONG, CLIENT_IS_WRONG, NotImplementedError.__name__)
-"""Prefixes of the states of a node that waiting will not change."""
+"""A node whose state starts with one of these prefixes will never become ready, so there is no point in waiting."""
 
 
 class SetUp:
@@ -71,7 +71,7 @@ class SetUp:
         return f"; install it: {self.system.missing}" if self.system.missing and NOT_THERE.search(output) else ""
 
     def all_listen(self) -> bool:
-        """Whether every node listens on a TCP port that others can reach, or one has ended."""
+        """Whether every node listens on a TCP port that others can reach, or some node has exited."""
         return bool(self.ended) or all(
             any(address in (node.address, *ANYWHERE) for address, _ in self.backend.listening(node.name))
             for node in self.backend.cluster.nodes
@@ -181,7 +181,7 @@ class SetUp:
         return f"\n  its program listens on port {ports}; check that your client uses that port, and see {self.logs}"
 
     def disks(self) -> dict[str, Any]:
-        """Node -> how much its program wrote into its folder; and files that it holds open for writing elsewhere."""
+        """Node -> its write and sync counts and, if its data folder had no writes, the files that it writes elsewhere."""
         found: dict[str, Any] = {}
         for node in self.backend.cluster.nodes:
             counts = self.backend.disk_counts(node.name)

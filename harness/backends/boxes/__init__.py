@@ -1,5 +1,4 @@
-"""The backend that runs unmodified Linux programs. Each node runs in its own *box*, whose network and disk the harness
-controls.
+"""The backend that runs unmodified Linux programs, each node in a *box* whose network and disk the harness controls.
 
     harness                  backend.py     the operations that the nemesis uses
     └ supervisor             supervisor.py  owns the namespaces; it and its children die with the harness
@@ -8,6 +7,6 @@ controls.
       ├ init of each node    node.py        the program's parent, with its own pids, mounts and host name
       └ helpers                             the Python clients, in their own box
 
-A box is a network namespace with a veth link to a hub (``network.py``). It outlives the programs that are killed in it, as a
-machine does, and is recreated after a power cut. ``machine.py`` probes what this machine allows.
+A box is a network namespace with a veth link to a hub (``network.py``). Like a machine, it survives when its programs are
+killed, and is recreated after a power cut. ``machine.py`` probes which kernel features the host allows.
 """

@@ -1,4 +1,4 @@
-"""Gives every process that opens its node's assertion file a file of its own, so that it cannot truncate another's.
+"""Gives each process that opens its node's assertion file a separate file, so that it cannot truncate another process's output.
 
 The supervisor holds a read lease (``F_SETLEASE``) on an empty file. The kernel then suspends a process that opens the file for
 writing and sends SIGIO. The supervisor moves the file aside, puts a new one in its place and lets the process continue. A named
@@ -15,7 +15,7 @@ from harness.record import assertions
 
 
 class AssertionFiles:
-    """The process must have a wake-up descriptor for signals. Call ``serve`` whenever that becomes readable."""
+    """The calling process must use ``signal.set_wakeup_fd``, and call ``serve`` whenever that descriptor becomes readable."""
 
     def __init__(self) -> None:
         self._leases: dict[Path, tuple[int, int]] = {}

@@ -1,12 +1,12 @@
 """The ``boxes`` backend: it runs unmodified programs, and injects faults into them.
 
 * A node is *up* when its program runs. A probe in the clients' box finds out whether it is ready.
-* Kill: the program dies with all its descendants. Its machine stays, so connections are closed and new ones refused.
+* Kill: the program dies with all its descendants. Its machine stays up, so connections are closed and new ones refused.
 * Power cut: the machine sends nothing more, and its disk loses what was not synced. The next incarnation boots a new machine
   with the same address and disk.
-* No wait depends on a disk that is held for a trigger: a starting node touches no other node's disk, and every wait for a
-  node releases its own (``Disks.released``). As a last resort a hold expires (``disk/server.py``).
-* The evidence of a fault is observed: process states from /proc, and counters from the switch and from the disks.
+* A trigger can block (*hold*) a disk. To avoid deadlock, a starting node touches no other node's disk, and every wait for a
+  node first releases that node's disk (``Disks.released``). As a last resort, a hold times out (``disk/server.py``).
+* The evidence that a fault took effect is measured: process states from /proc, and counters from the switch and the disks.
 * Faults that this machine cannot inject are listed in ``unsupported``, and raise NotSupported.
 """
 
@@ -66,7 +66,7 @@ STOP_S = 2.0
 REPLACE_S = 10.0
 """How long the system's ``replace`` hook is retried."""
 END_S = 5.0
-"""How much longer the process that calls the hook may take to exit."""
+"""The extra time, after ``REPLACE_S``, that the process which calls the hook may take to exit."""
 
 
 class BoxesBackend(RealTimeBackend[BoxedNode]):
@@ -243,7 +243,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     # -- triggers -----------------------------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """A disk holds a watched file operation until ``go_on``."""
+        """Report these kinds of event. A disk blocks a watched file operation until ``go_on`` is called."""
         if self._watched == (watched := frozenset(kinds)):
             return
         self._watched = watched
@@ -269,8 +269,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return self.disks.released(member.id for member in members)
 
     def restart(self, agents: list[int]) -> Evidence:
-        """Return when the programs run, perhaps before they are ready. On a live node, restart the named processes that have
-        exited."""
+        """Start the nodes that are down, without waiting for readiness. On a live node, restart its exited named processes."""
         chosen = self._select(agents)
         self.kill([member.id for member in chosen if member.alive and member.expected_to_die])
         down = [member for member in chosen if not member.alive]
@@ -419,7 +418,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return self._faults.pause(victims) if on else self._faults.resume(victims)
 
     def _parts(self, agents: list[int], process: str) -> list[tuple[BoxedNode, Member]]:
-        """Return each node that has the named process, with that process. Without a name, the part is the whole node."""
+        """Return (node, process) for each node that has the named process. With an empty name, return (node, node)."""
         self.listen()
         return [(one, one.part(process)) for one in self._select(agents) if not process or process in one.processes]
 
@@ -486,7 +485,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
 
 def must_protect_host(system: System) -> None:
-    """Raises UserError if this machine cannot keep the system's nodes away from its own files."""
+    """Raises UserError if this host cannot protect its files from being overwritten by the nodes."""
     found = abilities()
     if found.boxes:
         raise BackendError(f"this machine cannot run boxes: {found.boxes}")

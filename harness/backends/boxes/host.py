@@ -1,5 +1,5 @@
-"""The harness's view of the processes in the boxes. It sends requests to the supervisor, and applies the supervisor's
-notices to the state of the nodes and helpers."""
+"""The harness's view of the boxed processes: sends requests to the supervisor, and updates nodes and helpers from its
+notices."""
 
 import pickle
 from collections.abc import Callable
@@ -28,7 +28,7 @@ class BoxHost:
         self._nodes, self._logs, self._bug_line, self._note, self._on_event = nodes, logs, bug_line, note, on_event
         self.supervisor = Supervisor(logs / "supervisor.log")
         self.ready = False
-        """The network and the disks are set up."""
+        """Whether the network and the disks have been set up."""
         self.sightings: list[Sighting] | None = None
         """The answer to the last ``ListSites``."""
         self._helpers: list[Helper] = []
@@ -90,7 +90,7 @@ class BoxHost:
             self._on_event(node.id, "started", node.incarnation)
 
     def _on_ended(self, node: BoxedNode, notice: messages.Ended) -> None:
-        """The program's first process has exited. Others may live on (see ``exits.py``)."""
+        """Handle the exit of a program's initial process. Its other processes may still be running (see ``exits.py``)."""
         part = node.part(notice.process)
         part.exit_code = notice.code
         unexpected = not part.expected_to_die and not node.expected_to_die

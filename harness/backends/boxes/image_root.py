@@ -27,12 +27,12 @@ from harness.record import assertions
 ASSERTIONS = Path("/run/torture", assertions.FOLDER)
 """Where a node sees the run's folder of assertions."""
 NOT_DATA = ("etc", "tmp", "run", "dev", "var/log", "var/run", "var/tmp", "var/cache")
-"""Files that a node creates here do not suggest that it keeps its data outside the disk."""
+"""Directories without persistent data. Files written here are not reported as data kept outside the node's disk."""
 _MOVE = 8192
 
 
 def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: str, hosts: str) -> None:
-    """Make the image the root of the caller's mount namespace, which must be its own. Raises OSError.
+    """Make the image the root of the caller's mount namespace, which must be private. Raises OSError.
 
     ``shared``: path in the image -> writable directory of the host. ``hosts``: the text of /etc/hosts.
     """
@@ -93,8 +93,8 @@ def _mount_point(path: Path, like: Path) -> Path:
 
 
 def written_to_image(pid: int | None, scratch: Path) -> list[str]:
-    """Return some of the files that a node has written outside its disk and its temporary directories. Power cuts do not
-    affect them. ``pid`` is a process that can see ``scratch``."""
+    """Return up to ten files that a node has written outside its disk and its temporary directories. Power cuts do not affect
+    such files. ``pid`` is a process that can see ``scratch``."""
     changes, found = Path(f"/proc/{pid}/root{scratch}/layer/written"), list[str]()
     for directory, below, names in os.walk(changes):
         here = Path(directory).relative_to(changes)

@@ -30,7 +30,7 @@ DEBIAN = Path("/proc/sys/kernel/unprivileged_userns_clone")
 
 
 class Abilities(msgspec.Struct, frozen=True):
-    """Each field describes a missing feature and how to enable it. It is empty if the feature works."""
+    """Each field is empty if its kernel feature works. Otherwise it says what is missing and how to enable it."""
 
     boxes: str = ""
     """Namespaces: without them there are no boxes at all."""

@@ -22,12 +22,12 @@ from nemesis.port import Evidence
 
 
 class NamedProcess(Member):
-    """One of a node's named processes. ``incarnation`` counts its starts over all incarnations of the node."""
+    """One process of a node that runs several. ``incarnation`` counts the starts of this process, across node restarts."""
 
     def __init__(self, node: int, name: str) -> None:
         super().__init__(node, name, "process")
         self.kept_down = False
-        """An active fault has stopped it."""
+        """Whether an active fault has stopped this process and prevents its restart."""
 
 
 class BoxedNode(Member):
@@ -39,11 +39,11 @@ class BoxedNode(Member):
         """Empty if the system has a single ``command``."""
         self.container: Container | None = None
         self.failure = ""
-        """Why its program could not be started."""
+        """Why the node's program could not be started."""
         self.wiped = False
-        """Its disk is empty: the system's files are written again before the next start."""
+        """Whether the node's disk was wiped. If so, the system's initial files are written again before the next start."""
         self.boots = 0
-        """How often its machine was restarted."""
+        """How many times the node's machine has rebooted."""
 
     def part(self, process: str) -> Member:
         """Return the named process, or the whole node if the name is empty."""
@@ -57,7 +57,7 @@ class BoxedNode(Member):
         return self._directory / "logs" / f"{source_name(self.name, process)}.{self.part(process).incarnation}.log"
 
     def stop_if_empty(self) -> None:
-        """A node whose named processes have all exited is down, unless a fault is going to restart one."""
+        """Kill the node if all its named processes have exited, unless an active fault is going to restart one of them."""
         expected = (one.alive or (one.kept_down and not self.expected_to_die) for one in self.processes.values())
         if self.victim is not None and self.processes and not any(expected):
             self.expected_to_die = True
@@ -74,7 +74,7 @@ class BoxedNode(Member):
         return {**seen, "pid": self.victim.process.pid}
 
     def describe(self, empty_disk: bool) -> Incarnation:
-        """Raises CannotRun, which ends the run as a user error even in the middle of a fault."""
+        """Return how to start this incarnation. Raises CannotRun, which ends the run as a user error even during a fault."""
         try:
             inherited = {} if self.container else os.environ
             return incarnation(
@@ -89,8 +89,8 @@ class BoxedNode(Member):
             raise CannotRun(str(error)) from error
 
     def start_request(self, seed: int) -> Start:
-        """Begin the next incarnation. The first one's files are already on the disk, so they do not count as the program's
-        writes."""
+        """Begin the next incarnation and return its request. For the first incarnation, the system's files are already on the
+        disk, so that they are not counted as writes by the program."""
         self.begin_incarnation()
         self.node = replace(self.node, incarnation=self.incarnation)
         described = self.describe(empty_disk=self.wiped or self.incarnation == 1)

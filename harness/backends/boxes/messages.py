@@ -30,11 +30,11 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     directory: str
     nodes: tuple[NodeSetup, ...]
     scratch: str
-    """An empty folder, for a file system in memory that holds the scratch folders of all nodes."""
+    """The mount point for the tmpfs that holds the scratch folders of all nodes."""
     network: bool
-    """Each box has its own network namespace. Otherwise all share one, and links cannot be faulted."""
+    """If true, each box has its own network namespace. Otherwise all share one, and link faults are impossible."""
     disks: bool
-    """Each data folder is a simulated disk. Otherwise it is a plain directory."""
+    """If true, each data folder is a simulated disk. Otherwise it is a plain directory."""
     log_events: dict[str, str]
     started_ns: int
     paths: tuple[str, ...]
@@ -43,9 +43,9 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     group: int = 0
     """Unused: each ``Start`` names the node's user."""
     sync_calls: bool = False
-    """sync(2) and syncfs(2) can be passed on to the disks."""
+    """Whether sync(2) and syncfs(2) can be forwarded to the simulated disks."""
     shared: tuple[str, ...] = ()
-    """Directories that all nodes may really write to."""
+    """Host directories that all nodes write to directly, without an overlay."""
 
 
 class Program(msgspec.Struct, frozen=True):
@@ -72,7 +72,7 @@ class Start(msgspec.Struct, frozen=True, tag=True):
     isolated: bool
     root: Root | None = None
     wiped: bool = False
-    """Its disk has been emptied since the last start."""
+    """Whether the node's disk has been wiped since its last start."""
 
     @property
     def command(self) -> tuple[str, ...]:
@@ -112,7 +112,7 @@ class StartHelper(msgspec.Struct, frozen=True, tag=True):
 
 
 class Watch(msgspec.Struct, frozen=True, tag=True):
-    """Report the log lines that match these sites, and no others."""
+    """Report the log lines that match these sites (``log:`` trigger patterns, see ``nemesis.sites``), and no others."""
 
     sites: list[str]
 
@@ -148,8 +148,8 @@ class Started(msgspec.Struct, frozen=True, tag=True):
 
 
 class Ended(msgspec.Struct, frozen=True, tag=True):
-    """A program's first process has exited, or a background process that crashed or was the last. ``left`` is the number of
-    processes that remain."""
+    """Reports the exit of a program's initial process or, if the program has daemonized, a crash or the exit of its last
+    process. ``left`` is the number of processes that remain."""
 
     number: int
     incarnation: int
@@ -159,7 +159,7 @@ class Ended(msgspec.Struct, frozen=True, tag=True):
 
 
 class Exited(msgspec.Struct, frozen=True, tag=True):
-    """A child and all its descendants have exited. ``code`` is its exit code, or minus the signal that killed it."""
+    """A child and all its descendants have exited. ``code`` is its exit code, or the negated number of the fatal signal."""
 
     role: Role
     number: int
@@ -169,7 +169,7 @@ class Exited(msgspec.Struct, frozen=True, tag=True):
 
 
 class LogEvent(msgspec.Struct, frozen=True, tag=True):
-    """A line of a node's output was one of the system's ``log_events``."""
+    """A line of a node's output matched one of the system's ``log_events``."""
 
     number: int
     incarnation: int

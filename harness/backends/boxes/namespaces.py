@@ -49,12 +49,12 @@ def unshare(spaces: Space) -> None:
 
 
 def enter(fd: int, space: Space) -> None:
-    """Enter the namespace that a descriptor of /proc/PID/ns/… refers to, like ``unshare``. Raises OSError."""
+    """Enter the namespace that ``fd``, an open /proc/PID/ns/… file, refers to. Raises OSError."""
     _check(_libc.setns(fd, int(space)), f"cannot enter the namespace for {_names(space)}")
 
 
 def mount(source: str, target: Path, kind: str = "", flags: int = 0, options: str = "") -> None:
-    """Raises OSError."""
+    """Call mount(2) with the file system type ``kind``. Raises OSError."""
     result = _libc.mount(os.fsencode(source), os.fsencode(target), kind.encode(), flags, options.encode() or None)
     _check(result, f"mount {kind or source} on {target}")
 
@@ -84,7 +84,7 @@ def adopt_orphans() -> None:
 
 
 def die_with_parent() -> None:
-    """Have this process killed when the thread that started it ends. The caller must check that it has not ended yet."""
+    """Have this process killed when its parent thread exits. The caller must then check that the parent is still alive."""
     _check(_libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL), "set the parent-death signal")
 
 
@@ -108,7 +108,7 @@ def unshare_all() -> None:
 def enter_user_namespace() -> None:
     """Enter a new user namespace as its root. On the host, the process keeps its user id.
 
-    An ordinary user is the only user in that namespace. For root, all users keep their ids. Raises OSError.
+    If the caller is an ordinary user, only that user is mapped. If it is root, all users keep their ids. Raises OSError.
     """
     user, group = os.getuid(), os.getgid()
     maps = {"uid": f"0 {user} 1", "gid": f"0 {group} 1"}

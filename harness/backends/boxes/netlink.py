@@ -20,8 +20,7 @@ _STATIC, _LINK_SCOPE, _TO_TABLE = 4, 253, 1
 
 
 def make_veth_pair(name: str, far_name: str, far_namespace: int, mac: bytes, mtu_bytes: int) -> None:
-    """Create a veth pair with one end in the namespace ``far_namespace``. Both ends have the same MAC address, so no ARP is
-    needed."""
+    """Create a veth pair with one end in ``far_namespace``. Both ends share one MAC address, so no ARP is needed."""
     common = _attribute(_LINK_ADDRESS, mac) + _attribute(_LINK_MTU, struct.pack("I", mtu_bytes))
     far = _LINK + _text(_LINK_NAME, far_name) + common + _attribute(_LINK_NAMESPACE, struct.pack("i", far_namespace))
     info = _text(_INFO_KIND, "veth") + _attribute(_INFO_DATA, _attribute(_PEER, far))
@@ -66,7 +65,7 @@ def _rule(priority: int, table: int, from_device: str) -> bytes:
 
 
 _LINK = struct.pack("BxHiII", socket.AF_UNSPEC, 0, 0, 0, 0)
-"""The fixed part of a message about a device that is named by an attribute."""
+"""The ``ifinfomsg`` header of a link message. Its index is zero, because an attribute identifies the device by name."""
 
 
 def _attribute(kind: int, value: bytes) -> bytes:

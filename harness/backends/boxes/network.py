@@ -1,5 +1,4 @@
-"""Creates the boxes' network. Each box is connected by a veth pair (its *cable*) to a *hub* namespace, which routes
-packets.
+"""Creates the boxes' network. Each box is connected by a veth pair (its *cable*) to a *hub* namespace that routes packets.
 
     box n1 (net0) ──veth── hub ──veth── n2, n3, clients
                             └─ detour: a TUN device that the switch reads and writes
@@ -52,19 +51,19 @@ def make_hub() -> int:
     detour = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
     fcntl.ioctl(detour, _TUNSETIFF, struct.pack("16sH22x", DETOUR.encode(), _IFF_TUN | _IFF_NO_PI))
     for name in ("all", DETOUR):
-        # Packets return from the detour with other hosts' addresses.
+        # Packets that the switch writes back have other hosts' source addresses, so disable reverse-path filtering.
         (settings / "conf" / name / "rp_filter").write_text("0")
     _set(_SET_MTU, DETOUR, struct.pack("i", MTU_BYTES))
     netlink.set_queue_length(DETOUR, QUEUE_PACKETS)
     _set_up(DETOUR)
-    netlink.add_route(NETWORK + ".0", NETWORK_BITS, device="")  # a machine without power sends no ICMP error
+    netlink.add_route(NETWORK + ".0", NETWORK_BITS, device="")  # blackhole: a powered-off machine causes no ICMP error
     netlink.add_route("0.0.0.0", 0, DETOUR, _DETOUR_TABLE)
     netlink.add_rule(_BACK_PRIORITY, netlink.MAIN_TABLE, from_device=DETOUR)
     return detour
 
 
 def take_detour(on: bool) -> None:
-    """Route all packets through the switch, or none. Raises OSError."""
+    """Turn the routing of all packets through the switch on or off. Raises OSError."""
     if on:
         netlink.add_rule(_DETOUR_PRIORITY, _DETOUR_TABLE)
     else:

@@ -1,11 +1,10 @@
 """A node's init: process 1 of its process namespace, and the parent of its program.
 
-It ensures that a program and all its descendants die together, and that orphans are reaped. The program itself is an
-ordinary process: as process 1 it would ignore signals. If a node has named programs, each gets its own parent that does the
-same for it, so that it can be killed and started again alone.
+The init ensures that a program and all its descendants die together, and that orphans are reaped. The program is not process 1
+itself, because process 1 ignores signals. If a node runs several named programs, each gets an intermediate parent with the same
+duties, so that it can be killed and restarted separately.
 
-The scheduler waits for a node's start, so nothing here may touch another node's disk: the scheduler may be holding that
-disk.
+Nothing here may access another node's disk: the fault scheduler may have blocked that disk while it waits for this node.
 """
 
 import errno
@@ -157,7 +156,7 @@ def mount_processes() -> None:
 
 
 def close_all_but(keep: Collection[int]) -> None:
-    """Close the inherited descriptors. Otherwise their peers would never see end of file."""
+    """Close all inherited descriptors except ``keep``. Otherwise their peers would never see end of file."""
     for name in os.listdir("/proc/self/fd"):  # noqa: PTH208 (names, not paths)
         fd = int(name)
         if fd > 2 and fd not in keep:

@@ -1,11 +1,11 @@
-"""The file system that one node sees. It needs a user and a mount namespace, and nothing else.
+"""Builds the private view of the file system that one node sees. This needs only a user and a mount namespace.
 
     mount_scratch(scratch)                                  once for each run
     make_private(scratch / "n1", [folder], boot_id, True)   at each start, in a new mount namespace
 
 * ``PRIVATE`` directories show the host's content, but what the node writes there stays in its scratch directory.
-* What it wrote to the ``VOLATILE`` ones is gone when ``boot_id`` changes.
-* With full isolation its home directory is private too, everything else is read-only, and ``/dev`` has no disks.
+* What the node wrote to the ``VOLATILE`` directories is lost when ``boot_id`` changes, as after a reboot.
+* With full isolation, the home directory is private too, everything else is read-only, and ``/dev`` has no disks.
 
 Each directory gets an overlay. The kernel refuses an overlay over a directory with inherited mounts below it, so such a
 directory is rebuilt entry by entry. What cannot be overlaid at all (a network mount, for example) becomes read-only. No
@@ -26,7 +26,7 @@ from pathlib import Path
 from harness.backends.boxes.namespaces import Mount, mount, set_read_only
 
 PRIVATE = ("/tmp", "/var", "/var/tmp", "/run", "/dev/shm")
-"""/var/tmp has its own overlay because an ordinary user cannot copy up a directory that belongs to root."""
+"""/var/tmp has its own overlay, because overlayfs cannot copy up a root-owned directory for an ordinary user."""
 SCRATCH_OPTIONS = "mode=755,size=25%"
 VOLATILE = ("/run", "/dev/shm")
 BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
@@ -38,9 +38,9 @@ KERNEL_SETTINGS = ("/proc/sys", "/proc/sysrq-trigger", "/proc/irq", "/proc/bus",
 NEVER_EXAMINED = ("fuse", "nfs", "cifs", "smb", "ceph", "9p", "autofs", "nsfs", "proc", "sysfs", "cgroup", "rpc_pipefs")
 """Prefixes of file system types on which even a stat may block, or which cannot be overlaid."""
 COPY_BYTES_MAX = 256 << 10
-"""Larger files in a rebuilt directory are read-only."""
+"""When a directory is rebuilt entry by entry, larger files are mounted read-only instead of being copied."""
 ENTRIES_MAX = 300
-"""A larger subdirectory with mounts below it, such as Docker's layers, is read-only: rebuilding it would slow each start."""
+"""A subdirectory with mounts below it and more entries than this (Docker's layers) is made read-only, to keep starts fast."""
 
 
 def mount_scratch(directory: Path) -> None:
@@ -54,11 +54,11 @@ def boot_id(seed: int, node: str, boot: int) -> str:
 
 
 def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: bool) -> None:
-    """Build a node's file system in the caller's mount namespace, which must be its own. Raises OSError.
+    """Build a node's file system in the caller's mount namespace, which must not be shared. Raises OSError.
 
     ``scratch``: the node's directory, directly below the one given to ``mount_scratch``; the same at each start. ``shared``:
-    resolved directories that stay real and writable, such as its data folder. They are never examined, so they may be on a disk
-    that does not answer. ``boot``: its boot id. Mount ``/proc`` before this call, and change directory after it.
+    resolved directories that stay writable without an overlay, such as the data folder. They are never accessed here, so they
+    may be on a blocked disk. ``boot``: the node's boot id. Mount ``/proc`` before this call, and change directory after it.
     """
     volatile = volatile_directory(scratch, boot)
     mounts = {path: kind for path, kind in _mounts().items() if not _within(path, [scratch.parent, *shared])}
@@ -138,7 +138,7 @@ def make_devices(devices: Path) -> None:
 
 
 class _Cover:
-    """Mounts private directories over the host's. ``source`` is a pinned host path, and ``path`` is where the node sees it."""
+    """Mounts private directories over the host's. ``source`` is a host path from ``pinned``; the node sees it at ``path``."""
 
     def __init__(self, scratch: Path, mounts: dict[Path, str], left_out: list[Path]) -> None:
         self._scratch = scratch
@@ -169,7 +169,7 @@ class _Cover:
             try:
                 source = stack.enter_context(pinned(host_path))
             except (FileNotFoundError, PermissionError):
-                return  # it has been removed, or the node could not reach it either
+                return  # the entry has been removed, or the node would have no access to it anyway
             with suppress(FileNotFoundError):  # if it is removed now, the node sees an empty entry
                 if self._mounts.get(path, "").startswith(NEVER_EXAMINED) or not source.is_dir():
                     _bind_read_only(source, path)
@@ -203,7 +203,7 @@ class _Cover:
 
 
 def overlay(path: Path, source: Path, own: Path) -> None:
-    """Mount an overlay. Its options use pinned paths, so the real paths may contain commas and colons."""
+    """Overlay ``source`` at ``path``. Use ``pinned`` paths, since commas and colons would break the mount options."""
     _make_like(own / "written", source)
     (own / "work").mkdir(exist_ok=True)
     options = f"lowerdir={source},upperdir={own / 'written'},workdir={own / 'work'},userxattr"

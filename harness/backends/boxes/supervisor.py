@@ -286,7 +286,7 @@ class _Server:
         if file := program.environment.get(assertions.VARIABLE):
             self.assertion_files.guard(Path(setup.directory, assertions.FOLDER, Path(file).name))
         near, far = open_streams(program.terminal)
-        with suppress(PermissionError):  # its user has too many large pipes already; a small one is only slower
+        with suppress(PermissionError):  # over the user's limit for large pipes; a small pipe is only slower
             fcntl.fcntl(near[-1], fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
         log_file = NodeOutput(near, path, setup.log_events, setup.started_ns)
@@ -360,7 +360,7 @@ class SupervisorError(HarnessFault):
 
 
 class Supervisor(LauncherHandle):
-    """The harness's side. Its methods raise SupervisorError if the supervisor is gone."""
+    """The harness's handle on the supervisor process. Its methods raise SupervisorError if the supervisor has exited."""
 
     exit_s = 1.0
 

@@ -1,5 +1,4 @@
-"""sync(2) and syncfs(2) for a node's disk. The kernel does not pass them on to a FUSE server, so a seccomp filter
-intercepts them.
+"""Forwards sync(2) and syncfs(2) to a node's disk with a seccomp filter, because the kernel does not send them to FUSE.
 
 A thread of the node's init answers them with an ioctl that the disk understands. The host's disks are not synced.
 """
@@ -26,12 +25,12 @@ _RECEIVE, _SEND, _CONTINUE = 0xC0502100, 0xC0182101, 1
 _NOTIFICATION = struct.Struct("=QIIiIQ6Q")
 """id, pid, flags, system call, architecture, instruction pointer, arguments"""
 _RESPONSE = struct.Struct("=QqiI")
-"""id, result, minus the error, flags"""
+"""id, result, negated errno, flags"""
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def forward_syncs(folder: Path) -> None:
-    """Make both calls sync the disk at ``folder``, in this thread and its descendants. Raises OSError."""
+    """Make sync(2) and syncfs(2) sync the disk at ``folder``, in this thread and its descendants. Raises OSError."""
     disk = os.open(folder, os.O_RDONLY)
     listeners: queue.SimpleQueue[int] = queue.SimpleQueue()
     # Started before the filter exists, so that the thread's own syncfs is not intercepted.
@@ -79,7 +78,7 @@ def _serve(listener: int, disk: int) -> None:
 
 
 def sync_disk(disk: int) -> int:
-    """Returns the error number, or 0."""
+    """Sync the whole simulated disk that contains the descriptor ``disk``. Returns the error number, or 0."""
     _libc.syncfs(disk)  # writes back shared mappings
     try:
         fcntl.ioctl(disk, SYNC_ALL)
@@ -89,7 +88,7 @@ def sync_disk(disk: int) -> int:
 
 
 def _is_elsewhere(pid: int, fd: int, disk: int) -> bool:
-    """Whether that descriptor is known to be on another file system. If that is unknown, an extra sync is harmless."""
+    """Whether the process's ``fd`` is on another file system than ``disk``. False if unknown: an extra sync is harmless."""
     try:
         return Path(f"/proc/{pid}/fd/{fd}").stat().st_dev != os.fstat(disk).st_dev
     except OSError:

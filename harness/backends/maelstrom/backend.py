@@ -1,7 +1,7 @@
 """The backend for Maelstrom nodes and their clients.
 
-Process faults affect a node and all its children. Link faults act on individual messages in the host. Disks and clocks are the
-machine's own, so they have no faults.
+Process faults affect a node and all its children. Link faults act on individual messages in the host process (``host.py``).
+Nodes use the real disks and clocks, so disk and clock faults are not supported.
 """
 
 import pickle
@@ -43,9 +43,9 @@ STARTED_S = 30.0
 POLL_S = 0.25
 """The polling interval for programs that have not answered ``init``."""
 IDLE_MAX_S = 10.0
-"""How long an idle program may take to answer. Maelstrom applies this limit even to busy ones."""
+"""How long an idle program may take to answer ``init``. The original Maelstrom applies this limit even to busy programs."""
 START_MAX_S = 300.0
-"""The limit for a busy program: 25 JVMs on a small machine need minutes."""
+"""How long a busy program may take to answer ``init``: 25 JVMs on a small machine need minutes."""
 NOT_HERE = "Maelstrom nodes are ordinary processes: the harness does not control their disks, clocks or memory"
 UNSUPPORTED = {
     kind.name: NOT_HERE
@@ -120,7 +120,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         self._await_answers()
 
     def _await_answers(self) -> None:
-        """Wait until all nodes are ready or one exits. Raises BackendError as soon as one clearly never will answer."""
+        """Wait until all nodes are ready or one exits. Raises BackendError if a node clearly will never answer ``init``."""
         began_s = time.monotonic()
         detector, tried = IdleDetector(), False
         while not self._wait(self._answered_or_ended, POLL_S, for_system=True):
@@ -146,7 +146,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
                 )
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
-        """Also wait for restarted nodes to be ready. If one never is, its clients' failures show that."""
+        """Heal, then wait for restarted nodes to be ready. A node that never gets ready shows up as failed client requests."""
         evidence = super().heal_everything(broken, faults)
         with suppress(BackendError):
             self._await_answers()
@@ -187,7 +187,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         return self.clients.report
 
     def stop_agents(self) -> None:
-        """Maelstrom programs exit at the end of their input, or are killed."""
+        """Kill all nodes. Maelstrom has no graceful shutdown other than closing a program's input."""
         self.kill([member.id for member in self._members])
 
     def _announce_start(self) -> None:

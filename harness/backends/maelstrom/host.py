@@ -1,13 +1,13 @@
 """The host: one single-threaded process that delivers every message between nodes, services and clients.
 
-* The fate of a message between nodes depends on the seed, the link and the message's position on that link. Runs with the same
-  seed therefore have the same latencies, losses and duplicates, as long as the nodes send the same messages.
+* Whether a message between nodes is delayed, lost or duplicated depends only on the seed, the link and the message's sequence
+  number on that link. Runs with the same seed therefore agree, as long as the nodes send the same messages.
 * Latency applies between nodes and to services. Faults apply only between nodes: services and clients are always reachable.
 * A message from a node that has since died is still delivered. A message to a node that is down is lost.
-* Each kind of protocol mistake is reported once per node, and the run continues.
+* Each kind of protocol violation (*mistake*) is reported once per node, and the run continues.
 
-The harness sends commands ``[word, number, …]`` and gets ``["answer", number, result]``. The host also sends notices
-``[word, node, incarnation, …]``: started, failed, ready, exited, mistake.
+The harness sends commands ``[name, request id, …]`` and gets ``["answer", request id, result]``. The host also sends notices
+``[name, node, incarnation, …]``: started, failed, ready, exited, mistake.
 """
 
 import errno
@@ -61,22 +61,22 @@ from nemesis.links import UNTOUCHED
 from nemesis.plan import decode_plan
 
 INIT_ID, TOPOLOGY_ID = 1, 2
-"""They start at 1 because some libraries omit a zero."""
+"""The ``msg_id`` of the ``init`` and ``topology`` requests. They start at 1 because some libraries omit a zero field."""
 NO_SUCH_NODE, UNAVAILABLE = 1, 11
 EVENTS_AT_ONCE = 64
 BLOCKED_NS = 20_000
-"""If a poll took this long it blocked, so its events are fresh. Otherwise they may date from the previous poll."""
+"""A poll that took longer than this has blocked, so its events just arrived. Otherwise they may date from the previous poll."""
 DELAY_STEP_NS = 100_000
 DELAY_STEPS = 10_000
 MESSAGES_KEPT = 200_000
-"""The most rows in the trace."""
+"""The maximum number of messages recorded in the trace."""
 ROWS_AT_ONCE = 1000
 LONGEST_LINE = 16 << 20
 REMARK = b"!"
-"""Marks a line from a client that reports a mistake of its node and is not a request."""
+"""Prefix of a line in which a client reports a protocol violation by its node, instead of sending a request."""
 FIRST_OUTPUT_NS = 5_000_000_000
-"""Messages from peers are held until a node first writes, or for this long after it reads ``init``: many nodes handle
-messages in threads and know their own name only after replying."""
+"""Messages from peers are held until a node's first output, or for this long after it reads ``init``. Many nodes handle
+messages in threads, and set their own node id only after replying to ``init``."""
 READ_POLL_NS = 200_000_000
 """How often to check whether a node has read ``init``. A JVM can take a long time to start."""
 NICE_BOOST = 10
@@ -110,7 +110,7 @@ class Client:
 
 
 class HostDelay:
-    """How long messages waited for the host itself, beyond their latency."""
+    """A histogram of the delay that the host process itself adds to messages, on top of their simulated latency."""
 
     def __init__(self) -> None:
         self._steps = [0] * (DELAY_STEPS + 1)
@@ -137,7 +137,7 @@ class HostDelay:
 
 
 class Latencies:
-    """Message latencies, determined by the link and the message's position on it."""
+    """Message latencies, determined by the seed, the link and the message's sequence number on that link."""
 
     def __init__(self, setting: Setting, seed: int) -> None:
         self.mean_ns = setting.latency_ms * 1e6
@@ -419,7 +419,7 @@ class Host:
         self._record(source, target, kind, sent_ns, now_ns, "delivered")
 
     def _await_reading(self, program: Program) -> None:
-        """A node that has read ``init`` and stays silent may be waiting for its peers."""
+        """Once the node has read ``init``, set a timer to deliver its held messages: it may be waiting for its peers."""
         if program.early is None or self.nodes.get(program.number) is not program:
             return
         wait_ns, then = (
@@ -428,7 +428,7 @@ class Host:
         self._at(time.monotonic_ns() + wait_ns, then, program)
 
     def _deliver_held(self, program: Program) -> None:
-        """Deliver the peer messages that were held until the node first wrote."""
+        """Deliver the peer messages that were held until the node's first output."""
         early, program.early = program.early or [], None
         now_ns = time.monotonic_ns()
         for message in early:
@@ -526,7 +526,7 @@ class Host:
             self.own_delay.add(time.monotonic_ns() - self._arrived_ns)
 
     def _answer(self, client: Client, body: bytes) -> None:
-        with suppress(OSError):  # it has given up
+        with suppress(OSError):  # the client has disconnected
             client.connection.sendall(body + b"\n")
 
     def _hang_up(self, client: Client) -> None:
@@ -560,7 +560,7 @@ def raise_priority() -> None:
     try:
         os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))
     except OSError:
-        with suppress(OSError):  # only root may
+        with suppress(OSError):  # only root may lower its nice value
             os.nice(-NICE_BOOST)
 
 

@@ -20,14 +20,14 @@ from harness.record.log_lines import last_lines
 FAR_BEHIND = 1000
 """The backlog, in lines, at which a program counts as far behind."""
 MOST_WAITING = 100_000
-"""The most lines buffered for a program that does not read. Further ones are lost."""
+"""The maximum number of lines buffered for a program that does not read its input. Further lines are dropped."""
 FIRST_POLL_NS, LONGEST_POLL_NS = 200_000, 5_000_000
-"""The first and longest intervals for polling a pipe that the program has not emptied."""
+"""The initial and maximum intervals for polling an input pipe that the program has not emptied."""
 FINAL_READS = 16
-"""The most reads of a dead program's output, since its children may keep printing."""
+"""The maximum number of reads from a dead program's output, since its children may keep printing."""
 SAID_LINES = 5
 SEARCHED_LINES = 200
-"""How many lines from the end of its log are searched."""
+"""How many lines from the end of a dead program's log are searched for the reason of its exit."""
 _STACK_FRAME = re.compile(r"\s+(at |\.\.\. \d+ more)")
 _EMPTY = bytes(struct.calcsize("i"))
 """The result of FIONREAD for an empty pipe."""
@@ -41,13 +41,13 @@ class Program:
     ) -> None:
         self.number, self.name, self.incarnation = number, name, incarnation
         self.initialized = False
-        """It has answered ``init``."""
+        """Whether the node has answered ``init``."""
         self.ready = False
-        """It has answered ``init`` and any ``topology``."""
+        """Whether the node has answered ``init`` and, if it was sent, ``topology``."""
         self.early: list[tuple[int, int, str, bytes, int]] | None = []
-        """Peer messages held until it first writes; None afterwards."""
+        """Peer messages that are held until the node's first output; None afterwards."""
         self.ignored = False
-        """Its output is ignored from now on."""
+        """Whether the node's output is ignored from now on."""
         log_read, say = os.pipe2(os.O_CLOEXEC)
         try:
             self.process = subprocess.Popen(
@@ -94,7 +94,7 @@ class Program:
         return True
 
     def send_backlog(self) -> bool:
-        """Write more of the buffered input."""
+        """Write more of the buffered input. Returns whether this must be called again after ``poll_ns``."""
         waiting = self.waiting
         if not self.has_read() and len(waiting) <= FAR_BEHIND:
             self.poll_ns = min(2 * self.poll_ns, LONGEST_POLL_NS)
@@ -147,7 +147,7 @@ class Program:
         except BlockingIOError:
             return line
         except BrokenPipeError:
-            return b""  # it has ended, or reads no more
+            return b""  # the program has exited or closed its input
 
 
 def last_output(log: Path) -> list[str]:
@@ -157,7 +157,7 @@ def last_output(log: Path) -> list[str]:
 
 
 def environment() -> dict[str, str]:
-    """Return the environment without settings that would hide a missing flush on this machine only."""
+    """Return the environment without PYTHONUNBUFFERED, which would hide a missing flush in the node."""
     return {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}
 
 

@@ -1,7 +1,7 @@
 """Diagnose a program that does not answer ``init``.
 
-If it has read the message, is idle and has written nothing, its reply is probably in an unflushed buffer. To confirm that, a
-second copy gets ``init`` and then end of input, because programs flush their buffers when they exit.
+If the program has read ``init``, is idle and has written nothing, its reply is probably in an unflushed buffer. To confirm
+that, we start a second copy, send it ``init`` and close its input, because programs flush their buffers when they exit.
 """
 
 import os
@@ -18,10 +18,10 @@ import psutil
 from harness.backends.maelstrom.program import environment
 
 IDLE_S = 1.0
-"""How long a program must be idle before a copy is tried."""
+"""How long a program must be idle before a second copy is started for diagnosis."""
 COPY_S = 3.0
 BUSY_SHARE = 0.05
-"""A program that uses more of a processor than this is not idle."""
+"""A program that uses more than this fraction of a CPU is not idle."""
 
 
 class IdleDetector:
@@ -52,7 +52,7 @@ class IdleDetector:
 
 
 def is_busy(pid: int) -> bool:
-    """Whether one of its threads runs, or waits for a processor or a disk. The first one of a JVM always sleeps."""
+    """Whether any thread runs or waits for a CPU or a disk. Check them all, since a JVM's first thread always sleeps."""
     for thread in Path(f"/proc/{pid}/task").glob("*/stat"):
         with suppress(OSError):  # it has ended
             if thread.read_text(errors="replace").rpartition(")")[2].split()[0] in ("R", "D"):

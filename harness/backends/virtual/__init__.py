@@ -6,7 +6,7 @@ talks to the tracer through ``backend.py``.
 
     backend.py      the harness's side: implements the backend contract
     remote.py       the typed proxy through which it calls the tracer
-    launcher.py     keeps a warm process that forks one tracer for each run
+    launcher.py     keeps a long-lived process that forks one tracer for each run
     simulation.py   the tracer's side of the contract: nodes, faults, clients
     scheduler.py    virtual time, timers, and the choice of the next thread
     supervisor.py   runs threads, and follows fork, exec and exit
@@ -20,6 +20,6 @@ talks to the tracer through ``backend.py``.
     network.py      links and ports; tcp.py and udp.py are the sockets
     disk.py         connects a node's folder to the disk model that boxes use
     sandbox.py      namespaces and mounts; host_facts.py replaces /proc, /sys and /etc/hosts
-    call_log.py     the record of calls from which the digest is computed
+    call_log.py     the log of system calls, whose hash (the digest) identifies a run
     x86_64.py       system call numbers and registers
 """

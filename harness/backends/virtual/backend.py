@@ -1,7 +1,7 @@
 """The harness's side of the backend `virtual`. It implements ``contract.BlackBoxBackend`` by calling a tracer process.
 
-The clients' reports are read only at multiples of ``GRID_NS``. So what the harness knows at a given virtual time does not
-depend on the steps in which it got there, and a stored plan replays exactly.
+The clients' reports are read only at multiples of ``GRID_NS``. What the harness knows at a given virtual time is therefore
+independent of the step sizes that led there, and a stored plan replays exactly.
 """
 
 import os
@@ -107,7 +107,7 @@ class VirtualBackend:
         self._tracer.answer = self._code.points_for
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
-        used = system_used(self.plan)  # a replay from elsewhere gives the clients their original directory
+        used = system_used(self.plan)  # a replay from another directory keeps the clients' original directory
         file = Path(used.name.partition(".py")[0] + ".py")
         working_directory = Path.cwd() if located(file, used) == file.absolute() else used.directory
         until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
@@ -122,7 +122,7 @@ class VirtualBackend:
                 raise BackendError(f"{name} did not start: {seen['error']}")
 
     def _call(self, request: Request) -> Any:
-        """Send a call of ``_simulation`` to the tracer, and process the events and exits that happened during it."""
+        """Forward a method call on ``_simulation`` to the tracer, and process the events and exits that happened during it."""
         if self._tracer is None:
             raise BackendError("the tracer has ended")
         try:
@@ -165,7 +165,7 @@ class VirtualBackend:
 
     @property
     def heartbeats(self) -> int:
-        self._steps += self._frozen or self._code.reading  # neither debugging nor a large binary is a stall
+        self._steps += self._frozen or self._code.reading  # debugging or reading a large binary is not a stall
         return self._steps + (0 if (tracer := self._tracer) is None else tracer.heartbeats)
 
     def facts(self) -> Mapping[str, Any]:
@@ -226,11 +226,11 @@ class VirtualBackend:
         return self._simulation.scheduler.sites.sites_seen()
 
     def survey_code(self, skip: Collection[str] | None) -> None:
-        """From now on, note when each node first reaches each of its own lines, except the sites in ``skip``. None ends it."""
+        """Record when each node first runs each line of the system's own code, except those in ``skip``. None stops this."""
         self._code.survey(skip)
 
     def code_hits(self) -> list[tuple[int, int, str]]:
-        """What the survey has found since the last call: the time as ``now_ns`` counts it, the node and the site."""
+        """Return each (time, node, site) that ``survey_code`` has recorded since the last call, with ``now_ns`` times."""
         return [(time_ns - self.started_ns, node, site) for time_ns, node, site in self._code.hits()]
 
     def fault_begins(self) -> None:

@@ -1,8 +1,8 @@
-"""Breakpoints on source lines, in the tracer. ``code_sites.py`` is the harness's side, and knows what the offsets mean.
+"""The tracer's side of breakpoints on source lines. It knows only file offsets; ``code_sites.py`` maps them to lines.
 
 A breakpoint replaces one byte in a process's memory. A hit takes no virtual time, lets no other thread run and is not logged,
-so it cannot change a run. Coverage breakpoints fire once in a run, survey breakpoints once on each node, and watched ones
-every time. A breakpoint that is no longer wanted stays until it is hit.
+so it cannot change a run. Coverage breakpoints fire once per run, survey breakpoints (which find candidate triggers) once per
+node, and watched breakpoints (armed triggers) every time. A breakpoint that is no longer needed stays until it is hit.
 """
 
 import os
@@ -41,7 +41,7 @@ class Image:
 
 
 class Mapping(NamedTuple):
-    """Where a process has an image's code: at the addresses ``start`` to ``end``, each its offset plus ``bias``."""
+    """An image's code in a process, at the addresses ``start`` to ``end``. An address is the file offset plus ``bias``."""
 
     start: int
     end: int
@@ -60,7 +60,7 @@ class Breakpoints:
         self._covered: list[tuple[str, int]] = []
         self._surveyed: list[tuple[int, int, str, int]] = []
 
-    # -- for the harness; binaries are named by the keys of their tables
+    # -- called by the harness, which identifies each binary by the key of its line table
 
     def watch(self, watched: dict[str, dict[int, tuple[str, ...]]]) -> None:
         """For each binary: offset -> the kinds of event to report there."""
@@ -159,7 +159,8 @@ class Breakpoints:
                 _write(process, mapping, mapping.image.wanted(process.machine.number))
 
     def _scan(self, process: Process) -> list[Mapping]:
-        """Libraries count only if the program does. Files are reached through /proc, as the node may have its own root."""
+        """Find the mapped binaries that get breakpoints; none if the executable itself is excluded. Files are opened through
+        /proc, because the node may have its own root directory."""
         if process.machine.number < 0:
             return []
         proc, found = f"/proc/{process.threads[0].tid}", []
@@ -187,7 +188,7 @@ class Breakpoints:
 
 
 def _write(process: Process, mapping: Mapping, planted: Iterable[int], removed: Iterable[int] = ()) -> None:
-    """Plant and remove breakpoints page by page. Single bytes would be slow, and each written page becomes a private copy."""
+    """Set and remove breakpoints with one write per page, for speed. Each written page becomes a private copy."""
     start, end, bias, image = mapping
     for ordered, original in ((sorted(removed), image.original), (sorted(planted), None)):
         index, last = bisect_left(ordered, start - bias), bisect_left(ordered, end - bias)

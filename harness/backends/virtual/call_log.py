@@ -1,7 +1,7 @@
-"""The record of every system call that mattered in a run. Two runs are identical if their records are equal.
+"""The log of a run's system calls, used to check determinism: two runs are identical if their logs are equal.
 
-A row holds the virtual time, the node, the thread, the call and its result. Each write and send adds a row with the checksum
-of its bytes. Reading the host's files leaves no row.
+A row holds the virtual time, the node, the thread, the call and its result. Each write and send adds a row with the checksum of
+its bytes. Reads of the host's files are not logged.
 """
 
 import hashlib
@@ -18,7 +18,7 @@ from nemesis.faults.messages import CLIENTS
 FILE = Path("trace", "calls.bin")
 ROW = struct.Struct("<qiiiq")
 DATA, SIGNAL, EXIT, SPIN = -1, -2, -3, -4
-"""Rows that are not calls: a checksum of bytes, a delivered signal, the end of a process, a thread stopped in a loop."""
+"""Pseudo call numbers: a checksum of written bytes, a delivered signal, a process exit, a thread preempted in a busy loop."""
 _NOT_CALLS = {
     DATA: "write or send of bytes with checksum",
     SIGNAL: "delivery of signal",
@@ -26,7 +26,7 @@ _NOT_CALLS = {
     SPIN: "spin in a loop of length",
 }
 NO_RESULT = -(2**63)
-"""The kernel executed the call, and the tracer did not look at the result."""
+"""The result that is logged when the kernel executed the call and the tracer did not inspect its return value."""
 
 
 class Row(NamedTuple):

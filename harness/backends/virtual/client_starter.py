@@ -1,8 +1,8 @@
 """Starts the clients' processes as copies of a process whose memory is the same in every run.
 
-The tracer's heap depends on real time, on paths and on what it has been asked. A copy of it would get other addresses in each
-replay, and libraries that walk sets of objects or tables of pointers would then send other bytes. So a *starter* is forked
-before the tracer knows anything about the run. It only forks; a client reads its arguments after the fork.
+The tracer's heap layout depends on real time, on paths and on earlier requests. A client forked from it would get different
+addresses in each replay, and libraries that iterate over address-keyed sets would then send different bytes. So a *starter*
+process is forked before the tracer learns about the run. The starter only forks; each client reads its arguments afterwards.
 """
 
 import gc
@@ -22,9 +22,9 @@ from harness.backends.virtual.supervisor import become_tracee
 from harness.ipc.seq_queue import SeqQueue
 
 RUN_DIRECTORY = "/proc/self/fd/4"
-"""The run's directory in a client's process, by a name that does not change."""
+"""The path of the run's directory inside a client process. It is the same in every run."""
 SHELL_STATE = ("_", "OLDPWD", "PWD", "SHLVL", "PYTEST_CURRENT_TEST")
-"""Variables that differ between commands of one shell. They would move the clients' memory."""
+"""Environment variables that vary between commands of one shell. They are dropped, as they would shift the clients' memory."""
 
 
 class ClientStarter:
@@ -90,7 +90,7 @@ def _become_client(startup: int, queue: int, directory: int, working_directory: 
         shortcuts.use_in_this_process()
         Instructions().forbid()
         os.environ.update(environment, PYTHONDONTWRITEBYTECODE="1")
-        sys.dont_write_bytecode = True  # the next run would import differently
+        sys.dont_write_bytecode = True  # a new .pyc file would change how the next run imports
         sys.stdout, sys.stderr = (os.fdopen(fd, "w", buffering=1, closefd=False) for fd in (1, 2))
 
     def run() -> None:

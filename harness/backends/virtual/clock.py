@@ -36,7 +36,7 @@ class NodeClock:
         """The wall clock at the start of the run."""
         self.wall_offset_ns = epoch_ns - BOOT_NS
         self.floor_ns = 0
-        """The latest reading that a program may have seen. A slow clock must not fall behind it."""
+        """The highest clock value that a program may have read. A slowed clock must never return less."""
         self._since_ns = self._reading_ns = 0
         self.ahead_ns = 0
         """How far the monotonic clock was ahead of virtual time when its rate last changed."""
@@ -50,7 +50,7 @@ class NodeClock:
         return self.monotonic(now_ns) + self.wall_offset_ns
 
     def reaches(self, reading_ns: int, wall: bool = False) -> int:
-        """The virtual time at which the clock shows that reading, unless it is changed before."""
+        """Return the virtual time at which the clock will show ``reading_ns``, unless it jumps or changes its rate first."""
         if wall:
             reading_ns -= self.wall_offset_ns
         if self.rate == 1.0:
@@ -89,13 +89,13 @@ class ClockPages:
         return {name: value for name, value in vars(self).items() if name not in ("shared", "words", "created_ns")}
 
     def adopt(self, shared: bool) -> None:
-        """Make this process read the virtual clock, or with ``shared`` false a private copy that never advances."""
+        """Make this process read the virtual clock. If ``shared`` is false, it reads a private copy that never advances."""
         fd = os.open(self._path, os.O_RDWR)
         flags = FIXED_ADDRESS | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)
         libc.mmap(ctypes.c_void_p(CODE), 2 * PAGE, _EVERYTHING, flags, fd, ctypes.c_long(0))
         os.close(fd)
         if not shared:
-            ctypes.c_int64.from_address(DATA).value = BOOT_NS  # the write makes the page a copy
+            ctypes.c_int64.from_address(DATA).value = BOOT_NS  # the write triggers copy-on-write
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
             os.pwrite(memory.fileno(), self._patch, self._vdso + self._patch_offset)
 

@@ -1,4 +1,4 @@
-"""The harness's side of breakpoints on source lines. They serve as triggers, as a survey for the search, and for coverage.
+"""The harness's side of breakpoints on source lines, used for triggers, coverage and *surveys* (finding candidate triggers).
 
 The tracer (``breakpoints.py``) knows only offsets in binaries. It asks about each binary when a node first maps it.
 """
@@ -39,7 +39,7 @@ _offsets = lru_cache(maxsize=4096)(LineTable.offsets)
 
 @contextmanager
 def known_coverage(known: Coverage | None) -> Iterator[None]:
-    """Runs in this block look only for lines that add to ``known``. With None they measure no coverage."""
+    """Within this context, runs measure coverage only for lines that are not in ``known``. None disables coverage."""
     token = _KNOWN.set(known)
     try:
         yield
@@ -48,12 +48,12 @@ def known_coverage(known: Coverage | None) -> Iterator[None]:
 
 
 class CodeSites:
-    """``breakpoints``: the tracer's, through ``remote.py``."""
+    """``breakpoints`` is a proxy (``remote.py``) for the ``Breakpoints`` object in the tracer process."""
 
     def __init__(self, own: OwnCode, breakpoints: Breakpoints) -> None:
         self._own, self._breakpoints, self._known = own, breakpoints, _KNOWN.get()
         self.reading = False
-        """A line table is being read, which can take long."""
+        """Whether a line table is being read, which can take a long time."""
         self._tables: dict[str, LineTable] = {}
         self._watched: frozenset[str] = frozenset()
         self._skip: frozenset[str] | None = None
@@ -88,9 +88,9 @@ class CodeSites:
         return kinds
 
     def validate_sites(self, plan: Plan) -> None:
-        """Raises UserError if a fault that the user wrote waits for a line that the running programs do not have."""
+        """Raises UserError if a user-written fault is triggered by a source line that none of the running programs contains."""
         if any(fault.kind == "upgrade" for fault in plan.faults):
-            return  # it may be in a program that has not started yet
+            return  # the line may be in the upgraded program, which has not started yet
         tables = list(self._tables.values())
         for index, fault in enumerate(plan.faults):
             for field, kind in (("trigger", event_of(fault.trigger)), ("until", event_of(fault.until))):
@@ -119,7 +119,7 @@ class CodeSites:
     # -- coverage
 
     def _to_cover(self, table: LineTable) -> list[int]:
-        """Before the first fault, a line that has so far run only under faults still adds to the coverage."""
+        """Return the offsets that need coverage breakpoints. Before the first fault, include lines seen only under faults."""
         if self._known is None:
             return []
         known = self._known.programs.get(table.key, ProgramCoverage(b""))

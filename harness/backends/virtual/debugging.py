@@ -31,12 +31,12 @@ _SIGNATURES = {
     "ddt": "clock_nanosleep",
     "": "sched_yield sync pause",
 }
-"""For each argument: decimal, hexadecimal, string, time, bytes with their length in the next argument, or skipped."""
+"""Signature -> calls. One letter per argument: d decimal, x hex, s string, t time, b bytes (length follows), _ skipped."""
 _SIGNATURE_OF = {name: signature for signature, names in _SIGNATURES.items() for name in names.split()}
 
 
 class CallPrinter:
-    """Prints each intercepted call of some machines when it returns. ``?`` marks a result that only the kernel knows."""
+    """Prints each intercepted call of the given machines when it returns. ``?`` marks a result that the tracer did not see."""
 
     def __init__(self, machines: tuple[str, ...], started_ns: Callable[[], int | None]) -> None:
         self._machines = machines

@@ -1,7 +1,7 @@
-"""What a program's file descriptor refers to, and what reading and writing it means.
+"""Models the objects behind a program's file descriptors, and how reads and writes on each kind are handled.
 
-The kernel keeps the descriptor table, so dup, fork, exec, epoll and passing descriptors need no model. The tracer looks a
-descriptor up when it is first used, and forgets it when it is closed.
+The kernel keeps the descriptor table, so dup, fork, exec, epoll and descriptor passing need no model. The tracer classifies a
+descriptor on first use. Throughout, ``fd`` is the program's descriptor, and ``own_fd`` is the tracer's duplicate of it.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ Result = Any
 """What a system call handler returns: the call's result (int), None to let the kernel execute the call, ``UNLOGGED``, or a
 ``Waiting`` generator that returns one of these. A handler may also raise OSError to fail the call with that errno."""
 UNLOGGED = object()
-"""The kernel executes the call. It takes no virtual time and leaves no trace, so the run does not depend on it."""
+"""A handler result: let the kernel execute the call, without advancing virtual time or adding a row to the call log."""
 RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 DONT_WAIT, WAIT_FOR_ALL, PEEK = int(socket.MSG_DONTWAIT), int(socket.MSG_WAITALL), int(socket.MSG_PEEK)
 _NEVER_WAITS = int(socket.MSG_OOB | socket.MSG_ERRQUEUE)
@@ -94,7 +94,7 @@ class RandomDevice(Description):
 
 
 class Output(Description):
-    """A program's standard output or error. It is a terminal or a pipe for the program, but the bytes never pass through it."""
+    """A program's standard output or error. The program sees a terminal or pipe, but the tracer captures writes directly."""
 
     def __init__(self, take: Callable[[bytes], None]) -> None:
         self.take = take
@@ -108,7 +108,7 @@ class Output(Description):
 
 
 class Stream(Description):
-    """A pipe, Unix socket, eventfd or the like. The kernel moves the bytes once it can do so without blocking."""
+    """A pipe, Unix socket, eventfd or the like. The tracer delays a call until the kernel can execute it without blocking."""
 
     _may_be_unreadable = True
 
@@ -139,7 +139,7 @@ class Stream(Description):
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if not self.blocks(thread, fd, flags) or flags & _NEVER_WAITS or self._flags & os.O_WRONLY:
             return None
-        if self._may_be_unreadable and not flags:  # such as a listening socket, which fails and does not wait
+        if self._may_be_unreadable and not flags:  # try once: a listening socket, for example, fails instead of waiting
             self._may_be_unreadable = False
             if thread.perform() in WOULD_BLOCK:
                 thread.set_result(RESTART_ALWAYS)
@@ -211,7 +211,7 @@ class KernelSocket(Stream):
 
 
 class Epoll(Description):
-    """An epoll instance. The tracer keeps a descriptor of its own for it, because programs wait on it all the time."""
+    """An epoll instance. The tracer keeps its duplicate of the descriptor open, because programs wait on it constantly."""
 
     def __init__(self, machine: Machine, own_fd: int) -> None:
         self._scheduler = machine.scheduler
@@ -259,7 +259,7 @@ class Emulated(Stream):
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
         self.end: RawSocket | None = None
-        """The tracer's end. None until the program has its end, and after either is closed."""
+        """The tracer's end of the socket pair. None before ``hand_over``, and after either end is closed."""
         self.identity: tuple[int, int] | None = None
         """Device and inode of the program's end."""
 
@@ -288,7 +288,7 @@ class Emulated(Stream):
         """Set up the new pair."""
 
     def on_events(self, events: int) -> None:
-        """The program has closed its last descriptor."""
+        """Called when the program has closed its last descriptor for this object."""
         self.close_end()
         self.machine.known_files.pop(self._inode, None)
 
@@ -308,7 +308,7 @@ class Emulated(Stream):
 
 
 class Queue(Emulated):
-    """An emulated object that is readable while it has items. A byte in the socket pair shows that to poll and epoll."""
+    """An emulated object that is readable while it has items. Bytes in the socket pair signal this to poll and epoll."""
 
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)
@@ -316,7 +316,7 @@ class Queue(Emulated):
         self._tokens = 0
 
     def prepare(self, tracer_end: RawSocket, program_end: RawSocket) -> None:
-        if not self.is_socket:  # a full send buffer keeps it from being writable
+        if not self.is_socket:  # fill the send buffer, so that the descriptor never polls as writable
             program_end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1)
             program_end.send(bytes(2048))
 
@@ -324,12 +324,12 @@ class Queue(Emulated):
         self.items.append(item)
         if self.end is not None:
             try:
-                self._tokens += self.end.send(b"!", DONT_WAIT)  # each one is an edge for EPOLLET
+                self._tokens += self.end.send(b"!", DONT_WAIT)  # each byte triggers a new EPOLLET event
             except OSError:
-                return  # the pair is full, and so readable; or the program has just closed it
+                return  # the buffer is full and thus already readable, or the program has just closed its end
 
     def taken(self, thread: Thread, fd: int) -> None:
-        """Call after removing items."""
+        """Call this after removing items. If none are left, it makes the descriptor unreadable again."""
         if self._tokens and not self.items and thread.process.files.get(signed(fd)) is self:
             own_fd = thread.process.borrow(fd)
             os.read(own_fd, self._tokens)
@@ -357,7 +357,7 @@ def total(spans: Spans) -> int:
 
 
 def describe(thread: Thread, fd: int) -> Description:
-    """Raises OSError (EBADF)."""
+    """Return the object that the thread's descriptor refers to. Raises OSError (EBADF)."""
     process, machine = thread.process, thread.machine
     if (found := process.files.get(fd)) is not None:
         return found

@@ -1,4 +1,4 @@
-"""Deterministic device numbers. The kernel's own depend on what else the host has mounted."""
+"""Deterministic device numbers. The real numbers depend on what else the host has mounted."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 PRIVATE = (b"/run", b"/tmp", b"/var", b"/dev/shm")
 _HOME = os.fsencode(os.path.realpath(os.environ.get("HOME") or "/"))
 CHANGING = (*PRIVATE, b"/dev", b"/proc", b"/sys", *([_HOME] if _HOME != b"/" else []))
-"""Directories whose content may differ between runs. All others hold only host files, whose status is constant."""
+"""Directories whose content may differ between runs. All others hold only host files, whose stat results are constant."""
 _FIRST_MINOR = 0x8000
 
 

@@ -1,7 +1,7 @@
-"""A node's disk: a tmpfs folder that the program uses natively, kept in step with the disk model of the backend `boxes`.
+"""A node's disk: a tmpfs folder that the program uses directly, mirrored in the disk model of the backend `boxes`.
 
-The model (``Volume``) knows which changes no sync has covered. Each of its files is a hard link to the program's file, so the
-model's writes are what the program reads. After a power cut the folder is rebuilt from what the model has left.
+The model (``Volume``) tracks unsynced changes. Each of its backing files is a hard link to the program's file, so the program
+sees the model's writes. After a power cut, the folder is rebuilt from the state that survives in the model.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from nemesis.draws import stream
 from nemesis.port import Evidence
 
 SYNC_TIMES_NS = (200_000, 1_000_000, 1_000_000, 5_000_000)
-"""Each run picks one of these. A sync takes between half and twice as long."""
+"""Typical sync durations. Each run picks one, and each sync takes between half and twice that value."""
 COUNTS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed")
 _SYNC_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, os.RWF_APPEND: os.O_APPEND}
 
@@ -44,7 +44,7 @@ class Sync(msgspec.Struct):
 
 
 class Disk:
-    """``home``: an empty file system. The node sees its directory ``files`` at the path ``folder``."""
+    """``home``: an empty file system. Its subdirectory ``files`` appears to the node at the path ``folder``."""
 
     def __init__(self, machine: Machine, home: Path, folder: Path) -> None:
         self.machine = machine
@@ -61,9 +61,9 @@ class Disk:
         """Files whose writeback has failed, and which may still be open."""
         self._sync_ns = machine.scheduler.stream("disks").choice(SYNC_TIMES_NS)
         self._inodes = {self.files.stat().st_ino: self.volume.top}
-        """The model's inodes by the numbers of the real ones."""
+        """Real inode number -> the model's inode."""
         self._synced_nameless: dict[int, int] = {}
-        """The synced size of files that were created with O_TMPFILE, by their real numbers."""
+        """Real inode number -> synced size, for files that were created with O_TMPFILE and have no name yet."""
         self.mappings = Mappings(machine, self.volume, self.device)
         self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self._inodes.values())
 
@@ -75,7 +75,7 @@ class Disk:
             machine.scheduler.report(machine.number, site)
 
     def inode(self, number: int) -> Inode | None:
-        """None for a file that has no name, now or after a power cut."""
+        """Return the model's inode for a real inode number; None if the file has no name and a power cut cannot restore one."""
         inode = self._inodes.get(number)
         return inode if inode is not None and (inode.links or inode.held) else None
 
@@ -113,7 +113,7 @@ class Disk:
                 self.mappings.track(inode)
 
     def _own_path(self, path: bytes) -> Path:
-        """The same file, reached through the mount that holds the model's links too."""
+        """Translate the node's path to one below ``self.files``, so that it is on the same mount as the model's hard links."""
         fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
         try:
             return self.files / Path(f"/proc/self/fd/{fd}").readlink().relative_to(self.folder)
@@ -203,7 +203,7 @@ class Disk:
         with self.mappings.changing(inode, size):
             self.volume.resize(inode, size, allowed)
 
-    # -- the operations that disk faults name
+    # -- operations that disk faults call by name
 
     def set_full(self, on: int) -> None:
         self.volume.full, self.space.credit = bool(on), 0
@@ -233,10 +233,10 @@ class Disk:
     # -- while no program runs
 
     def rebuild_after(self, change: Callable[[Volume], Evidence]) -> Evidence:
-        """Change the model, and then make the folder show it."""
+        """Apply ``change`` to the model, and then rebuild the node's folder to match it."""
         self.mappings.clear()
         self.space.credit = 0
-        aside = self.files.with_name("aside")  # so that folders keep their inode numbers, owners and modes
+        aside = self.files.with_name("aside")  # park folders here, to keep their inode numbers, owners and modes
         aside.mkdir()
         for path, inode in reversed(list(_walk(self.volume.top, self.files))):
             if not stat.S_ISREG(inode.mode) and os.path.lexists(path):
@@ -277,7 +277,7 @@ class Disk:
 
 
 class DiskFile(Description):
-    """A file or folder on the node's disk. ``own_fd`` shares its position with the program's descriptor."""
+    """A file or folder on the node's disk. ``own_fd`` is the tracer's duplicate of its descriptor, with a shared position."""
 
     def __init__(self, disk: Disk, own_fd: int, number: int) -> None:
         self.disk = disk
@@ -344,7 +344,7 @@ class DiskFile(Description):
 
 
 def sync_flags(flags: int) -> int:
-    """The flags of open(2) that mean the same as these of pwritev2(2)."""
+    """Convert the RWF_ flags of pwritev2(2) to the equivalent O_ flags of open(2)."""
     return reduce(or_, (meaning for flag, meaning in _SYNC_FLAGS.items() if flags & flag), 0)
 
 

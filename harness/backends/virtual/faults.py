@@ -1,4 +1,4 @@
-"""The faults that act on scheduling, clocks and single connections, in the tracer. Each can be undone by its number."""
+"""Faults that the tracer applies to scheduling, clocks and single connections. Each returns evidence and an undo function."""
 
 import random
 from collections.abc import Callable, Mapping
@@ -11,7 +11,7 @@ from nemesis.port import Evidence, Parameter
 Undo = Callable[[], None]
 Params = Mapping[str, Parameter]
 RECENT = 3
-"""A fault on one connection or thread picks among this many of the most recently active, because most others are idle."""
+"""A fault on a single connection or thread picks among this many recently active candidates, because most others are idle."""
 
 
 def stutter(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:

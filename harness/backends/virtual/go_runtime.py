@@ -1,14 +1,14 @@
-"""What the tracer knows about the Go runtime: how to make its busy loops yield, and how to save system calls.
+"""Patches for the Go runtime that make its busy loops yield, and that reduce the number of traced system calls.
 
-With several processors, a Go thread may wait for another one without a system call: ``findRunnable`` retries while another
+With several processors, a Go thread may busy-wait for another one without a system call: ``findRunnable`` retries while another
 processor has goroutines that it may not steal, ``bgsweep`` retries until another sweeper is done, and programs loop around
-``Gosched`` or ``select``. These loops change memory, so stopping them after some real time would not replay. But each round
-takes a runtime lock. So ``runtime.lock2`` is patched to cost as much as reading the clock, which yields when a time slice ends.
+``Gosched`` or ``select``. These loops modify memory, so preempting them in real time would not replay exactly. But each
+iteration takes a runtime lock, so ``runtime.lock2`` is patched to advance virtual time and yield when the time slice ends.
 
-The monitor (``sysmon``) polls with short sleeps, and causes nearly half of a server's system calls. It only has work when a
-thread blocks outside the runtime or keeps running. So its sleeps last until that happens, as they may on a busy machine.
+The monitor thread (``sysmon``) polls with short sleeps, and causes nearly half of a server's system calls. It has work only
+when a thread blocks outside the runtime or runs for long, so its sleeps are extended until then, as on a busy machine.
 
-The functions that make system calls and futex calls are patched to take the shortcuts of ``shortcuts.py``.
+The runtime's system call and futex wrappers are patched to use the fast paths of ``shortcuts.py``.
 """
 
 import mmap
@@ -36,7 +36,7 @@ _TABLE = re.compile(rb"[\xfb\xfa\xf0\xf1]\xff\xff\xff\0\0\x01\x08")
 _STACK_CHECK = re.compile(rb"\x3b[\x61\x66]\x10(\x0f\x86)(....)", re.DOTALL)
 """cmp rsp, [g + 16]; jbe morestack"""
 _PADDING = re.compile(rb"(?<!\xeb)\xcc{%d}" % x86_64.STUB_BYTES)
-"""After 0xeb, the byte would be the distance of a short jump."""
+"""Matches the int3 padding between functions. A 0xcc after 0xeb is skipped, since it could be the offset of a short jump."""
 _GO_1_2, _GO_1_16, _AT_ENTRY, _PROLOGUE_BYTES = 0xFB, 0xFA, 9, 32
 _patches: dict[tuple[int, int, int], list[tuple[int, bytes]]] = {}
 
@@ -68,7 +68,8 @@ def _sleep(thread: Thread, duration: int, *others: int) -> Result:
 
 
 def _monitor_sleep(thread: Thread) -> Waiting:
-    """The monitor must see a blocked thread twice before it takes its processor, or for 10 ms if others are idle."""
+    """Extend the monitor's sleep. The first sleep after a wake-up is skipped, because the monitor takes a processor from a
+    blocked thread only after seeing the thread blocked twice (or for 10 ms, if other processors are idle)."""
     machine = thread.machine
     thread.short_sleeps += 1
     sleep_ns = MONITOR_SLEEP_NS if machine.virtual.processors == 1 else SHORT_MONITOR_SLEEP_NS
@@ -79,7 +80,7 @@ def _monitor_sleep(thread: Thread) -> Waiting:
 
 
 def _poll(thread: Thread, fd: int, events: int, most: int, timeout_ms: int, mask: int, size: int) -> Result:
-    """The runtime rounds its timeout down, and would then wait again for a millisecond."""
+    """Handle epoll_pwait. Add 1 ms to the runtime's timeout, which it rounds down, so that it does not need a second wait."""
     if most & 0xFFFFFFFF != _RUNTIME_EVENTS:
         thread.machine.scheduler.wake_monitor(thread.process)
     elif 1 < timeout_ms < 10**9:
@@ -106,7 +107,7 @@ def _patches_for(program: str) -> list[tuple[int, bytes]]:
 
 
 def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:
-    """The stubs go into the padding between functions. Code that does not look as expected stays as it is."""
+    """Compute the patches, placing their stubs in the padding between functions. Unrecognized code is left unpatched."""
     sections = _sections(image)
     section = sections.get(b".gopclntab") or sections.get(b".data.rel.ro.gopclntab")
     section = section or (b".go.buildinfo" in sections and sections.get(b".data.rel.ro")) or None

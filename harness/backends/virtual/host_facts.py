@@ -21,7 +21,7 @@ SYS = {
     "kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n",
     "kernel/mm/transparent_hugepage/hpage_pmd_size": "2097152\n",
 }
-"""What /sys holds besides ``processor_files``."""
+"""The content of the simulated /sys, in addition to ``processor_files``."""
 _MOUNTS = "/dev/sda1 / ext4 rw,relatime 0 0\nproc /proc proc rw 0 0\n"
 _CONSTANT = {
     "/etc/resolv.conf": "nameserver 127.0.0.1\n",
@@ -33,7 +33,7 @@ _CONSTANT = {
 _STABLE = re.compile(
     r"/proc/(version|filesystems|cmdline|sysvipc/.*|net/(dev|route|if_inet6|ipv6_route)|sys/(?!fs/.*(nr|state)$).*)"
 )
-"""Files that are passed through. All other files in /proc are empty, except those of processes."""
+"""Files in /proc that are shown unchanged. Files that are neither listed here, replaced nor per-process appear empty."""
 _PROCESS_DIRECTORY = re.compile(r"/proc/(self|thread-self|\d+)/")
 _PROCESS_FILE = re.compile(_PROCESS_DIRECTORY.pattern + r"(?:task/(\d+)/)?(\w+)")
 _OWN_NETWORK = re.compile(_PROCESS_DIRECTORY.pattern + "net/")
@@ -93,7 +93,7 @@ def _process_file(pid: int, name: str, state: str, processors: int) -> str | Non
 
 
 def processor_files(count: int) -> dict[str, str]:
-    """The files below /sys that describe one socket with that many cores."""
+    """The files below /sys that describe one CPU socket with ``count`` cores."""
     files = dict.fromkeys(("online", "possible", "present"), _processor_list(count)) | {"kernel_max": "63"}
     for number in range(count):
         topology = {"core_id": number, "physical_package_id": 0, "thread_siblings_list": number}

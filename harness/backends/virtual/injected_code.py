@@ -1,6 +1,6 @@
 """The machine code that every traced process maps: the clock functions of ``clock.py``, and the stubs of ``shortcuts.py``.
 
-Three pages follow each other: the code, data shared with the tracer, and a private table of shortcuts.
+It uses three consecutive pages: the code, data shared with the tracer, and a per-process table of shortcuts (fast paths).
 """
 
 import struct
@@ -13,16 +13,16 @@ DATA, SHORTCUTS = CODE + PAGE, CODE + 2 * PAGE
 NOW, MONOTONIC_OFFSET, WALL_OFFSET, SLICE_END, DEFERRED_BYTES, DEFERRABLE_CALLS = range(6)
 """Indexes of the 64-bit words in the shared page."""
 DEFERRED = DATA + 64
-"""The rest of the shared page holds deferred calls. Each is a ``DEFERRED_CALL``, and for a write its bytes."""
+"""The rest of the shared page queues calls for the tracer to execute later: each a ``DEFERRED_CALL``, plus a write's data."""
 DEFERRED_CALL = struct.Struct("qq")
-"""A descriptor and a length, or a futex and -1."""
+"""The header of a deferred call: (descriptor, length) for a write, or (address, -1) for a futex wake."""
 DIRECT_READ, DEFERRED_WRITE = 1, 2
 """The bits in the table of shortcuts, which has a byte for each of the first ``DESCRIPTORS`` descriptors."""
 DESCRIPTORS = 0xFE0
 LIBC_FUNCTIONS = ("recv", "send", "poll")
 """The libc functions that have shortcuts. Their original addresses are stored at the end of the table."""
 READ_NS = 100
-"""The cost of reading the clock. A frozen clock would hang every loop that waits for time to pass."""
+"""The virtual time that one clock read takes. If it were zero, every loop that polls the clock would hang."""
 
 _LISTING = f"""
 monotonic:                  # returns the time in rax, and yields if the time slice is over; changes rcx and r11
@@ -200,9 +200,8 @@ slow_poll:
 
 
 def _link(listing: str, addresses: dict[str, int]) -> bytes:
-    """Resolve ``>label`` and ``>>label`` to distances of one and four bytes, and add the labels to ``addresses``.
-
-    A short distance ends its instruction. An instruction with a long one ends its line."""
+    """Assemble the listing, and add its labels to ``addresses``. ``>label`` and ``>>label`` become relative offsets of one and
+    four bytes. A short offset must end its instruction, and an instruction with a long offset must end its line."""
     code, references = bytearray(), []
     for line in listing.splitlines():
         long_one = None

@@ -16,7 +16,7 @@ class Inspection(NamedTuple):
     stop_at_ns: int | None = None
     """When to freeze the cluster, counted from the start of the load."""
     frozen: Callable[[str], None] = print
-    """Gets a description of the frozen processes. They are killed when it returns, and ``Frozen`` is raised."""
+    """Called with a description of the frozen processes. When it returns, they are killed and ``Frozen`` is raised."""
 
 
 class Frozen(BaseException):

@@ -1,4 +1,4 @@
-"""Emulates rdtsc and cpuid, which would reveal the real time and processor. They are trapped, and raise SIGSEGV."""
+"""Emulates rdtsc and cpuid, which would reveal the real time and CPU model. The kernel traps them by raising SIGSEGV."""
 
 import ctypes
 import mmap
@@ -28,8 +28,8 @@ def can_trap_cpuid() -> bool:
 
 
 class Instructions:
-    """The tracer forbids itself these instructions too. Otherwise each switch to a tracee and back would rewrite control
-    registers, which is slow in a virtual machine."""
+    """Traps and emulates the instructions. They are trapped in the tracer too, because otherwise each context switch between
+    tracer and tracee would rewrite control registers, which is slow in a virtual machine."""
 
     def __init__(self) -> None:
         self.traps_cpuid = can_trap_cpuid()

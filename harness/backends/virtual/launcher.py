@@ -1,4 +1,4 @@
-"""The harness's handle on a tracer. Tracers come from a launcher process (``tracer.py``) that lives as long as this one."""
+"""The harness's handle on a tracer. Tracers are forked by a launcher process (``tracer.py``) that exits with the harness."""
 
 import atexit
 import os
@@ -38,7 +38,7 @@ _lock = threading.Lock()
 
 def _launcher(packages: tuple[str, ...]) -> socket.socket:
     paths = [os.path.abspath(path) for path in sys.path if path and Path(path).exists()]  # noqa: PTH100
-    preloaded = [name for name in packages if name != "antithesis"]  # it chooses its output file when it is imported
+    preloaded = [name for name in packages if name != "antithesis"]  # that SDK chooses its output file at import time
     code = _LAUNCH.format(paths=paths if str(ROOT) in paths else [*paths, str(ROOT)], packages=preloaded)
     key = (os.getpid(), code)
     with _lock:
@@ -53,7 +53,7 @@ def _launcher(packages: tuple[str, ...]) -> socket.socket:
                 if name in os.environ
             }
             environment = kept | {"PYTHONHASHSEED": "0", "LANG": "C.UTF-8", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
-            environment["GLIBC_TUNABLES"] = "glibc.pthread.rseq=0"  # the clients' threads could not register
+            environment["GLIBC_TUNABLES"] = "glibc.pthread.rseq=0"  # client threads could not register for rseq
             command = [sys.executable, "-S", "-P", "-c", _WITHOUT_RANDOM_ADDRESSES, sys.executable, "-P", "-c", code]
             with far:
                 process = subprocess.Popen(
@@ -96,7 +96,7 @@ class Tracer:
             os.close(heartbeat_writer)
 
     def begin(self, setup: Setup) -> None:
-        """Raises CannotRun or BackendError, as all calls do."""
+        """Wait for the tracer to start, and send it the setup. Like all calls, this may raise CannotRun or BackendError."""
         poll = select.poll()
         poll.register(self._socket, select.POLLIN)
         while not poll.poll(1000) and self.heartbeats < LAUNCH_S:  # a new launcher first imports the clients' packages

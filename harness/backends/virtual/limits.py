@@ -1,7 +1,7 @@
-"""Ends a run in which a node uses more memory or disk than it has, before the host suffers.
+"""Ends a run in which a node exceeds its memory or disk limit, before it exhausts the host's resources.
 
-The checks only read, so they do not change a run. They happen as virtual seconds pass, when a process ends, and at the
-watchdog's ticks, since a thread can fill memory without a system call.
+The checks have no side effects, so they do not change a run. They run once per virtual second, when a process exits, and on the
+watchdog's real-time ticks, since a thread can fill memory without making a system call.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ def check_limits(machine: Machine) -> None:
     if disk.mappings.copies and on_disk > disk.space.size and on_disk - disk.space.reclaimable(set) > disk.space.size:
         # The node has filled the disk through a mapping; Linux would send SIGBUS.
         raise LimitExceeded(limit_message(machine.name, "disk", disk.space.size))
-    # The first sum is cheap, but counts a page for each process that shares it.
+    # Try the cheap `status` first. It overestimates, because it counts a shared page once for each process.
     if all(_memory(machine, file, on_disk) > size for file in ("status", "smaps_rollup")):
         raise LimitExceeded(limit_message(machine.name, "memory", size))
 
 
 def _memory(machine: Machine, file: str, on_disk: int) -> int:
-    """Private and shared memory that has been touched. The kernel counts mapped files of the disk as shared memory too."""
+    """Return the node's resident private and shared memory, less its disk usage, since mapped files count as shared."""
     used = {b"Anon": 0, b"Shmem": 0}
     for process in machine.processes:
         for kind, kilobytes in _KILOBYTES.findall(process.threads[0].proc_file(file)) if process.threads else ():

@@ -1,4 +1,4 @@
-"""One node, or the clients' host, as its programs see it."""
+"""The state of one simulated machine: a node, or the host of the clients."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from harness.images.root import Root
 
 TIME_SLICE_NS = 3_000_000
-"""The time slice of a busy loop that shares the node's core (the fault ``hog``)."""
+"""The time slice of each simulated busy loop that competes for the node's core during the fault ``hog``."""
 
 
 class Machine:
@@ -40,7 +40,7 @@ class Machine:
         self.virtual: Virtual = virtual
         self.clock = NodeClock(date_ns(virtual.start_date))
         self.clock_watchers: dict[object, Callable[[], None]] = {}
-        """Armed timers, and what each does when the clock jumps or changes its rate."""
+        """Armed timer -> the callback to run when the clock jumps or changes its rate."""
         self.entropy: Random = self.scheduler.stream(f"{name}/entropy")
         self.draw = self.scheduler.stream(f"{name}/timing").random
         self.disk: Disk | None = None
@@ -51,9 +51,9 @@ class Machine:
         self.powered = True
         self.boots: int = 0
         self.interfaces = -1
-        """A real socket in the node's network namespace, which answers questions about its interfaces."""
+        """A real socket in the node's network namespace, used for ioctl queries about its network interfaces."""
         self.calls_per_turn = 10**9
-        """After how many calls, on average, a thread is preempted although it could go on."""
+        """The average number of system calls after which a runnable thread is preempted."""
 
         self.known_files: dict[int, Description] = {}
         """Sockets and pipes that the tracer has made, by the number of their inode."""
@@ -107,7 +107,7 @@ class Machine:
                 process.set_shortcuts(fd, 0)
 
     def log_data(self, thread: Thread, data: bytes) -> None:
-        """Make bytes that a program has produced part of the digest."""
+        """Add a checksum of the program's output to the call log, so that the run's digest depends on it."""
         self.supervisor.log.rows.append((self.scheduler.now, self.number, thread.tid, call_log.DATA, crc32(data)))
 
     def clock_changed(self) -> None:

@@ -1,7 +1,7 @@
 """Writes through shared mappings of a node's files. The tracer does not see them, so it compares each mapped file with a copy.
 
-The copy holds what the disk model knows. Pages that differ enter the model as unsynced writes: before the model changes or
-syncs them, before a power cut, and every ``WRITEBACK_NS``, so that they expire like other writes.
+The copy holds the content that the disk model has recorded. Pages that differ from it are recorded as unsynced writes before
+the model changes or syncs them, before a power cut, and every ``WRITEBACK_NS`` (so that they age like other writes).
 """
 
 import os
@@ -57,7 +57,7 @@ class Mappings:
             self._set_timer()
 
     def collect(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> None:
-        """Tell the model what the program has written to these pages."""
+        """Record the program's writes to these mapped pages in the disk model."""
         if (copy := self.copies.get(inode)) is None:
             return
         for at, now in self._chunks(inode, start, end):
@@ -73,7 +73,7 @@ class Mappings:
 
     @contextmanager
     def changing(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> Iterator[None]:
-        """Wrap every change that the model makes to these bytes, or to the size of the file."""
+        """Use this context around every change that the disk model makes to these bytes or to the file's size."""
         self.collect(inode, start, end)
         try:
             yield

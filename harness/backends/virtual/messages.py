@@ -48,16 +48,16 @@ class Program(NamedTuple):
 
 
 class Ended(NamedTuple):
-    """Reports that a program's first or last process has ended, or that one of its daemon processes has crashed."""
+    """Reports that a program's initial or last process has exited, or that one of its daemon processes has crashed."""
 
     node: int
     program: str
     code: int
     first: bool
     left: int
-    """Processes of the program that still run."""
+    """The number of the program's processes that are still running."""
     refused: list[str]
-    """Calls that were refused shortly before."""
+    """The unsupported system calls that the node attempted shortly before the exit."""
 
 
 class Reply(NamedTuple):
@@ -81,7 +81,8 @@ class Binary(NamedTuple):
 
 
 class Points(NamedTuple):
-    """Where a binary may get breakpoints, and where it needs them now, as offsets in its file."""
+    """Breakpoint locations in a binary, as file offsets. ``original`` maps every possible location to its original byte;
+    ``loader``, ``cover``, ``survey`` and ``watch`` are those needed now. ``table`` is the key of the binary's line table."""
 
     table: str
     original: dict[int, int]
@@ -94,6 +95,6 @@ class Points(NamedTuple):
 class Failure(NamedTuple):
     text: str
     unsupported: bool
-    """The cause is the program or the machine, and not a mistake in the tracer."""
+    """Whether the cause is an unsupported program or host, rather than a bug in the tracer."""
     over_limit: bool = False
-    """A node has exceeded its memory or disk."""
+    """Whether a node has exceeded its memory or disk limit."""

@@ -29,9 +29,9 @@ MAPPED = "::ffff:"
 FIRST_PORT, PORTS = 32768, 28232
 LEAST_LATENCY_NS = 100_000
 MEAN_JITTERS_NS = (100_000, 300_000, 300_000, 2_000_000)
-"""Each run picks one of these."""
+"""Candidate values for the mean latency jitter. Each run picks one."""
 SEGMENT_BYTES, LONG_SPLIT_SHARE = 1448, 0.4
-"""A message longer than a segment takes several packets. In this share of cases, the receiver wakes before the last arrives."""
+"""The TCP segment size, and the probability that a longer message reaches the receiver in two pieces."""
 SHORTEST_GAP_NS, LONGEST_GAP_NS = 50_000, 500_000
 """The range of the delay between the two pieces of a message."""
 ESTABLISHED, SYN_SENT, SYN_RECEIVED, FIN_WAIT_2, CLOSE, CLOSE_WAIT, LISTEN = 1, 2, 3, 5, 7, 8, 10
@@ -67,7 +67,7 @@ class Network:
             one.option_changed()
 
     def route(self, source: Machine, ip: str) -> Machine:
-        """Raises OSError."""
+        """Return the machine that a packet from ``source`` to ``ip`` reaches. Raises OSError if there is none."""
         if ip.startswith("127.") or ip in ("::1", *WILDCARDS):
             return source
         if ip not in self.machines:
@@ -75,7 +75,7 @@ class Network:
         return self.machines[ip]
 
     def delays(self, source: Machine, target: Machine) -> list[int]:
-        """How long each copy of a packet that is sent now takes. Empty if it is lost."""
+        """Return the latency of each delivered copy of a packet sent now: none if it is lost, several if it is duplicated."""
         if source is target:
             return [0]
         extras = self.links.fate(source.number, target.number, self.scheduler.now)
@@ -88,7 +88,7 @@ class Network:
         return [latency_ns] if extras is UNTOUCHED else [latency_ns + extra for extra in extras]
 
     def split(self, size: int) -> tuple[int, int] | None:
-        """Whether a TCP message arrives in two pieces: the size of the first, and the time until the second follows."""
+        """Randomly split a TCP message: return the first piece's size and the second's delay, or None to keep it whole."""
         draw = self._draw_split
         chance = draw()
         if chance < self.split_share and size > 1:
@@ -106,7 +106,7 @@ class Network:
                 return port
 
     def find(self, machine: Machine, kind: int, address: Address) -> list[InetSocket]:
-        """The sockets that receive what is sent there; those bound to exactly that address come first."""
+        """Return the sockets that receive packets for ``address``. Exact matches come before wildcard binds."""
         found = [one for one in self.bound.get((machine, kind, address[1]), ()) if one.covers(address[0])]
         return sorted(found, key=lambda one: one.local[0] in WILDCARDS)
 
@@ -174,7 +174,7 @@ class InetSocket(Queue):
         return self.local[0] == ip or (self.local[0] == "0.0.0.0" and ":" not in ip)
 
     def bind(self, address: Address) -> None:
-        """Raises OSError."""
+        """Bind the socket as bind(2) does; port 0 picks a free port. Raises OSError."""
         ip, port = address[0], address[1] or self.network.free_port(self.machine, self.kind)
         if self.local[1]:
             raise OSError(errno.EINVAL, "already bound")
@@ -209,13 +209,13 @@ class InetSocket(Queue):
         return False
 
     def route(self, ip: str) -> Machine:
-        """Raises OSError."""
+        """Return the machine that this socket reaches at ``ip``. Raises OSError if it is unreachable."""
         if ":" not in ip and self.option(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY):
             raise OSError(errno.ENETUNREACH, "the socket is for IPv6 only")
         return self.network.route(self.machine, ip)
 
     def is_local(self) -> bool:
-        """Whether programs on its own machine can reach it. They see it close at once."""
+        """Whether programs on the same machine can reach this socket. If so, they must see its closing immediately."""
         return bool(self.local[1]) and (
             self.remote is None or self.network.route(self.machine, self.remote[0]) is self.machine
         )

@@ -5,8 +5,8 @@
     requests.py      handles all other requests of the kernel
     protocol.py      the messages between the kernel and the server
     volume.py        files, folders and names, and which of their changes a power cut may still undo
-    unsynced.py      what a power cut leaves of the bytes of one file
-    plain_folder.py  imports the folder before a run, and exports it afterwards
+    unsynced.py      which unsynced bytes of a file survive a power cut
+    plain_folder.py  imports an ordinary folder's files before a run, and writes them back afterwards
     control.py       the harness's interface: power cuts, corruption, slow and failing syncs, counters, triggers
 
 A sync gives the guarantees of ext4 and xfs (see ``volume.py``).

@@ -3,7 +3,7 @@
 A process that is blocked on the disk dies only when its request is answered, so faults must follow this order:
 
     kill          SIGKILL to the whole program, ``release_all()``, wait for its death
-    power cut     SIGKILL to each process (or it sees EIO), ``power_off()``, wait for its death, ``power_cut(…)``
+    power cut     SIGKILL to each process (else it would see EIO), ``power_off()``, wait for its death, ``power_cut(…)``
     wipe, damage  the same with ``wipe()`` or ``corrupt(…)``; the mount stays
 """
 
@@ -21,7 +21,7 @@ from nemesis.port import Evidence
 from nemesis.sites import FILE
 
 ANSWER_S = 60.0
-"""Longest wait for an answer; a power cut on gigabytes takes seconds."""
+"""The timeout for a reply. It is long because a power cut takes seconds on gigabytes of data."""
 CLOSE_S = 1.0
 """How long to wait for a server to begin closing."""
 MESSAGE_BYTES_MAX = 1 << 16
@@ -39,9 +39,9 @@ class DiskEvent(msgspec.Struct, frozen=True, tag=True):
     """A watched event. The disk is blocked until ``go_on``, ``release_all`` or ``power_off``."""
 
     kind: str
-    """One of ``MOMENTS``, or a file site."""
+    """One of ``MOMENTS``, or a file site: a trigger pattern such as ``file:rename *.tmp`` (see ``nemesis.sites``)."""
     number: int
-    """Which write or sync of this disk, counted from 1."""
+    """The sequence number of the write or sync on this disk, starting at 1."""
     file: str
     """The file's latest name; empty for the root directory."""
 
@@ -78,7 +78,7 @@ class DiskControl:
         return self._socket.fileno()
 
     def has_events(self) -> bool:
-        """Whether events arrived while an answer was awaited. They have left the socket, so no poll reports them."""
+        """Whether events were buffered while waiting for a reply. Polling the socket does not report those events."""
         return bool(self._events)
 
     def read_events(self) -> list[DiskEvent]:
@@ -101,7 +101,7 @@ class DiskControl:
         return [(site, times) for _, site, times in self.ask("sites_seen")]
 
     def go_on(self, kind: str = "", number: int = 0) -> None:
-        """Release the request that is held at this event, or at any if none is named. No effect if it is not held any more."""
+        """Release the request that is blocked at this event (by default, at any event), if there is one."""
         self.ask("go_on", kind, number)
 
     def release_all(self) -> None:
@@ -113,7 +113,7 @@ class DiskControl:
         self.ask("power_off")
 
     def power_cut(self, unsynced: str, seed: str) -> Evidence:
-        """Undo the unsynced changes as ``unsynced`` says (lost, torn, garbled, scattered, kept), and restore the power."""
+        """Undo unsynced changes in the mode ``unsynced`` (lost, torn, garbled, scattered, kept), and restore the power."""
         return self._damage("power_cut", unsynced, seed)
 
     def wipe(self) -> Evidence:
@@ -142,7 +142,7 @@ class DiskControl:
         return counts
 
     def close(self, within_s: float = CLOSE_S) -> bool:
-        """End the server. Returns whether it restored the file names in the backing folder within ``within_s``."""
+        """Stop the server. Returns whether it responded within ``within_s`` and then exported its files."""
         try:
             self.ask("close", within_s=within_s)
             self._answer("close", ANSWER_S)

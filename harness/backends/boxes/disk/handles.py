@@ -1,4 +1,4 @@
-"""The open file descriptions of one disk, and the writeback errors that each has still to report.
+"""The open file descriptions of one disk, and the writeback errors that each has not reported yet.
 
 As fsync(2) promises, every description that was open when writeback failed gets the error once.
 """

@@ -1,6 +1,6 @@
 """Import a plain folder into a disk, and export it afterwards, so that users find the program's files under their names.
 
-If the disk server is killed before the export, the files remain under their inode numbers.
+If the disk server is killed before the export, the files stay in ``STORE``, named by their inode numbers.
 """
 
 import os
@@ -14,7 +14,7 @@ STORE = ".torture-disk"
 
 
 def import_folder(folder: Path, uid: int, gid: int) -> Volume:
-    """Import the folder as synced data. Raises FileExistsError if a killed server has left it without file names."""
+    """Import the folder as synced data. Raises FileExistsError if a killed server never exported its files from ``STORE``."""
     store = folder / STORE
     if store.exists():
         raise FileExistsError(f"{store} was left by a disk server that was killed; remove it, or use another directory")
@@ -51,7 +51,7 @@ def _import(volume: Volume, folder: Inode, path: Path, known: dict[int, Inode]) 
 
 
 def export_folder(volume: Volume, folder: Path) -> None:
-    """Put all files under their names again, as the program saw them last. Sockets are left out."""
+    """Move all files from ``STORE`` back to the paths at which the program last saw them. Sockets are left out."""
     volume.close()
     exported: dict[Inode, Path] = {}
     waiting = [(volume.top, folder)]

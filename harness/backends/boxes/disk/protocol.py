@@ -11,9 +11,9 @@ VERSION = (7, 31)
 ROOT_NODE = 1
 
 REQUEST = Struct("=IIQQIIII")
-"""length, operation, unique, node, uid, gid, pid, padding"""
+"""length, operation, unique (the request id), node, uid, gid, pid, padding"""
 ANSWER = Struct("=IiQ")
-"""length, minus the error, unique"""
+"""length, negated errno, unique (the request id)"""
 
 
 class Operation(IntEnum):
@@ -81,28 +81,27 @@ class Valid(IntFlag):
 
 
 class Notice(IntEnum):
-    """Notifications to the kernel. The code replaces the error of an answer whose ``unique`` is 0."""
+    """Notifications to the kernel. Each is sent as an answer with ``unique`` = 0 and this code in the error field."""
 
     INVALIDATE_INODE = 2
     INVALIDATE_ENTRY = 3
 
 
 INIT = Struct("=IIII")
-"""major, minor, longest readahead, abilities"""
+"""major, minor, max readahead, feature flags"""
 INIT_ANSWER = Struct("=IIIIHHIIHHI28x")
-"""major, minor, longest readahead, abilities, background requests, congestion, longest write, time granularity in ns, pages of
-a request, map alignment, more abilities"""
+"""major, minor, max readahead, feature flags, max background requests, congestion threshold, max write size, time granularity
+in ns, max pages per request, map alignment, more feature flags"""
 ENTRY = Struct("=QQQQII")
-"""node, generation, seconds for which name and attributes stay valid, nanoseconds of both; ATTRIBUTES follow"""
+"""node, generation, cache timeouts of the name and of the attributes (seconds, then nanoseconds); ATTRIBUTES follow"""
 ATTRIBUTES_HEAD = Struct("=QII")
-"""seconds and nanoseconds for which they stay valid, padding; ATTRIBUTES follow"""
+"""cache timeout of the attributes (seconds, nanoseconds), padding; ATTRIBUTES follow"""
 ATTRIBUTES = Struct("=QQQQQQIIIIIIIIII")
-"""inode, size, blocks of 512 bytes, atime, mtime, ctime, nanoseconds of these, mode, links, uid, gid, device, block size,
-flags"""
+"""inode, size, 512-byte blocks, atime, mtime, ctime, their nanoseconds, mode, links, uid, gid, device, block size, flags"""
 SETATTR = Struct("=IIQQQQQQIIIIIIII")
 """valid, padding, handle, size, lock owner, atime, mtime, ctime, nanoseconds of these, mode, unused, uid, gid, unused"""
 OPENED = Struct("=QII")
-"""handle, flags, padding; also how RELEASE and FSYNC begin"""
+"""handle, flags, padding; RELEASE and FSYNC requests start with the same fields"""
 KEEP_CACHE = 2
 """Flag of an opened file: its cached pages stay valid."""
 DATA_ONLY = 1
@@ -117,7 +116,7 @@ MKNOD = Struct("=IIII")
 MKDIR = Struct("=II")
 """mode, umask; the name follows"""
 CREATE = Struct("=IIII")
-"""flags, mode, umask, flags of opening; the name follows"""
+"""flags, mode, umask, FUSE open flags; the name follows"""
 RENAME = Struct("=Q")
 """new folder; both names follow"""
 RENAME2 = Struct("=QII")
@@ -138,7 +137,7 @@ SEEK = Struct("=QQII")
 """handle, offset, whence, padding"""
 SOUGHT = Struct("=Q")
 DIRECTORY_ENTRY = Struct("=QQII")
-"""inode, offset of the next one, length of the name, type; the name follows, filled up to 8 bytes"""
+"""inode, offset of the next entry, length of the name, type; the name follows, padded to a multiple of 8 bytes"""
 FILE_SYSTEM = Struct("=QQQQQIIII24x")
 """blocks, free, available, files, free files, block size, longest name, fragment size, padding"""
 FORGET = Struct("=Q")

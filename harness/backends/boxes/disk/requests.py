@@ -17,9 +17,9 @@ from harness.backends.boxes.disk.volume import NAME_BYTES_MAX, Inode, Volume
 WRITE_BYTES_MAX = 1 << 20
 PAGES_MAX = 256
 VALID_S = 1 << 20
-"""How long the kernel may cache names and attributes. Only a power cut changes them behind its back, and invalidates them."""
+"""How long the kernel may cache names and attributes. A power cut, which changes them, invalidates the cache explicitly."""
 _ABILITIES = sum(Ability) - Ability.ASYNC_DIO
-"""With ASYNC_DIO, ``io_submit`` on a file with O_DSYNC asks for no sync, so none could fail or be slow."""
+"""ASYNC_DIO is off: with it, ``io_submit`` on an O_DSYNC file sends no sync request, so sync faults could not affect it."""
 _SEEK_DATA_OR_HOLE = (os.SEEK_DATA, os.SEEK_HOLE)
 
 Reply = bytes | None
@@ -62,7 +62,7 @@ class Requests:
             Operation.FALLOCATE: self.allocate,
             Operation.LSEEK: self.seek,
         }
-        """Other requests get ENOSYS, after which the kernel never sends them again, such as the xattr lookup of each write."""
+        """Other request types (such as the xattr lookup before a write) get ENOSYS, so the kernel stops sending them."""
 
     def known(self, node: int) -> Inode:
         inode = self.nodes.get(node)
@@ -185,7 +185,7 @@ class Requests:
         return self._list(folder, body, with_attributes=True)
 
     def _list(self, folder: Inode, body: memoryview, with_attributes: bool) -> bytes:
-        """List a snapshot taken at the first read, so that concurrent changes hide no other name."""
+        """List a snapshot taken at the first read, so that concurrent changes to the directory do not cause skipped entries."""
         handle, offset, size = protocol.READ.unpack_from(body)
         if not offset:
             self.listings[handle] = [(b".", None), (b"..", None), *folder.entries.items()]

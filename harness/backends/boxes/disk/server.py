@@ -5,8 +5,8 @@ Rules
   later.
 * There is no writeback cache, so each write arrives here before ``write`` returns. Data written through a shared mapping
   arrives at msync, munmap or exit. It fires no trigger, because a killed process cannot exit until that data is written.
-* A trigger blocks the disk for at most ``HOLD_S``. A harness that has not answered by then may itself be waiting for this
-  disk, so the disk continues, and does not block again until it hears from the harness.
+* A trigger blocks (*holds*) the disk for at most ``HOLD_S``. If the harness has not answered by then, it may itself be waiting
+  for this disk. So the disk continues, and does not block again until the next command from the harness.
 * The server never opens a file on its own mount. The kernel handles locks (flock and POSIX).
 * The server exits when the control socket closes. The kernel then fails all pending requests, so that no process hangs.
 """
@@ -96,7 +96,7 @@ class Server:
         self.buffer = memoryview(bytearray(WRITE_BYTES_MAX + 4096))
         self._sites = SiteWatcher()
         self._reached: list[str] = []
-        """The watched sites of the operation that is being answered."""
+        """The watched sites (trigger patterns, see ``nemesis.sites``) that the current operation has matched."""
         self.volume.observer = lambda *operation: self._reached.extend(self._sites.file_operation(0, *operation))
         self.requests = Requests(self.volume)
         self.answers = self.requests.answers | {
@@ -173,15 +173,14 @@ class Server:
             self.reply(self.unique, reply)
 
     def _refuse(self, unique: int, error: OSError) -> None:
-        """Answer with the error, unless it is from the host's own disk: that ends the server, and with it the run, as an
-        error."""
+        """Reply with a simulated error. A real error of the host's disk is raised instead, which aborts the run."""
         number = error.errno or errno.EIO
         if number in HOST_FAILURES and error.strerror == os.strerror(number):  # simulated errors have other messages
             raise error
         self.reply(unique, b"", number)
 
     def reply(self, unique: int, body: bytes, error: int = 0) -> None:
-        """Send the answer, after holding it at each watched site that the operation has reached."""
+        """Send the reply. If the operation matched watched sites, first hold the reply at each one until ``go_on``."""
         while self._reached:
             if self._holds_at(site := self._reached.pop(0)) and not error and self.held is None:
                 self._hold(wire.DiskEvent(site, unique, ""), unique, lambda: self.reply(unique, body))
@@ -372,7 +371,7 @@ class Server:
     def _notify_kernel(self, notices: list[bytes]) -> None:
         """Send notifications from another thread, because the kernel may need answers before it accepts them."""
         current, watched = self.unique, self.watched
-        self.watched = frozenset()  # a held write would keep a page locked for which the notice waits
+        self.watched = frozenset()  # a held write would keep a page locked, and so block the notification
         notifier = threading.Thread(target=self._write_notices, args=(notices,))
         notifier.start()
         poll = select.poll()
@@ -411,7 +410,7 @@ class Server:
         }
 
     def close(self) -> None:
-        """This is answered twice: at once, and when the files have been exported."""
+        """Stop the server. The harness gets two replies: one immediately, and one after the files have been exported."""
         self.ended = self.close_asked = True
 
     _commands: dict[str, Callable[..., Any]] = {  # noqa: RUF012

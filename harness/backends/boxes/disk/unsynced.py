@@ -1,15 +1,15 @@
 """What remains of a file's unsynced data after a power cut.
 
-Until a sync, a kernel may write any page to the disk at any moment, or none. So each of these may be found after a cut:
+Before a sync, the kernel may or may not have written any given page to the disk. These modes model the possible outcomes:
 
     lost       the file as it was synced
-    torn       the file as it was at some moment since, with the write of that moment incomplete
+    torn       the file as it was at some point after the last sync, with the write at that point incomplete
     garbled    the same, with garbage in that last write
     scattered  each sector as it was at some moment, independently; a file that grew ends with the last sector that was
                written, and those missing before it read as zeros
     kept       everything
 
-A disk writes sectors whole: an overwritten sector is old or new (a file that grew may end at any byte).
+Sector writes are atomic: an overwritten sector is entirely old or entirely new. A file that grew may end at any byte.
 """
 
 import os
@@ -20,7 +20,7 @@ SECTOR_BYTES = 512
 END_OF_FILE = 1 << 63
 GARBAGE_BYTES_MAX = 64
 PIECES_MAX = 1 << 14
-"""Files with more unsynced sectors are scattered in larger pieces."""
+"""If a file has more unsynced sectors than this, the mode ``scattered`` uses units larger than a sector."""
 
 
 class Change:
@@ -32,16 +32,16 @@ class Change:
         self.number = 0
         """Its sequence number among all changes of the disk."""
         self.last_name = 0
-        """The name changes up to this number precede it in the journal, so it cannot survive without them."""
+        """The last directory change that precedes this change in the journal. This change survives only if that one does."""
         self.offset = offset
         self.length = length
         """The number of bytes written; 0 for a change of size."""
         self.old = old
-        """The previous bytes from ``offset`` on. Beyond them, the file had zeros or had ended."""
+        """The previous bytes from ``offset`` on. The rest of the changed range was zeros or beyond the end of the file."""
         self.size = size
         """The file's size before the change."""
         self.last = offset
-        """Where the last of the joined writes began."""
+        """The offset of the last write, if several appends were merged into this change."""
         self.time_ns = time_ns
 
     @property
@@ -85,8 +85,8 @@ def undo(fd: int, changes: list[Change]) -> None:
 
 
 def outside(changes: list[Change], start: int, end: int) -> list[Change]:
-    """Return the changes that stay unsynced after a sync of bytes ``start`` to ``end``. That sync also commits truncations,
-    and the size that those bytes need."""
+    """Return the changes that stay unsynced after a sync of bytes ``start`` to ``end``. Such a sync also commits truncations,
+    and any growth of the file that is needed to hold those bytes."""
     first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
     size = changes[first - 1].offset if first else 0
     for change in changes[first:]:
@@ -114,7 +114,7 @@ def _undo_after(fd: int, change: Change, kept: int) -> None:
 
 
 def _whole_sectors(change: Change, kept: int) -> int:
-    """Round ``kept`` down to a sector boundary, unless the write ends the file there."""
+    """Round ``kept`` down to a sector boundary, unless the kept bytes reach the previous end of the file."""
     end = change.offset + kept
     if not kept or end >= change.size:
         return kept
@@ -131,8 +131,8 @@ def _garble(fd: int, change: Change, kept: int, draw: Draw) -> int:
 
 
 def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
-    """Truncation frees blocks, whose content never comes back. So pick a random moment first, and scatter only the writes
-    between the size changes before and after it."""
+    """Keep a random version of each sector. Truncated blocks cannot reappear, so first pick a random point in the changes, and
+    scatter only the writes between the two size changes that surround that point."""
     moment = below(draw, len(changes) + 1)
     resized = [number for number, change in enumerate(changes) if not change.length]
     first = max((number + 1 for number in resized if number < moment), default=0)

@@ -2,17 +2,16 @@
 
 A change becomes durable as on ext4 and xfs; POSIX promises less:
 * *Contents and size of a file*: when that file is synced. A sync covers only the changes made before it began.
-* *Names* (create, link, rename, unlink, mkdir, …): in the order in which they changed, as with a single journal. Syncing a
-  file or directory commits all name changes on the disk up to its own last change. A new file that was synced therefore
-  keeps its name and its parent directories. A rename is committed by a sync of its directory, or of any file that was
-  written later. A rename does not sync the renamed file (although ext4 usually does if it replaces a file). For
-  ``fdatasync``, an overwrite in place is not a change of the file, because it needs no journal commit. A file's
-  new size or new blocks never survive without the name changes before them.
+* *Names* (create, link, rename, unlink, mkdir, …): in order, as with a single journal. Syncing a file or directory commits all
+  name changes on the disk that precede its last modification. A new file that was synced therefore keeps its name and its
+  parent directories. A rename is committed by a sync of its directory, or of any file that was written later. A rename does not
+  sync the renamed file (although ext4 usually does if it replaces a file). For ``fdatasync``, an overwrite in place does not
+  count as a modification, because it needs no journal commit. A file's new size or new blocks survive only if all earlier name
+  changes do.
 * *Mode, owner and times*: immediately.
 * *Any change* after ``EXPIRE_NS``, because the kernel has written it back by then.
-* *The oldest changes*, when the undo information exceeds ``OLD_BYTES_MAX``, ``NAMES_MAX`` or ``REMOVED_BYTES_MAX``. A kernel
-  may write them at any time; ``written_back`` counts them. Appends have no limit, because undoing one needs only the old
-  size.
+* *The oldest changes*, when the undo log exceeds ``OLD_BYTES_MAX``, ``NAMES_MAX`` or ``REMOVED_BYTES_MAX``. A real kernel may
+  write them at any time; ``written_back`` counts them. Appends have no limit, because undoing one needs only the old size.
 
 A file's data is stored in the backing directory under its inode number. Names, sizes and modes are kept in memory.
 """
@@ -44,7 +43,7 @@ REMOVED_BYTES_MAX = 1 << 30
 """The limit on the size of files whose removal is not synced."""
 OPEN_FILES_MAX = 400
 EXPIRE_NS = 30_000_000_000
-"""Linux's default (dirty_expire_centisecs)."""
+"""How long data stays unsynced before the kernel writes it back; Linux's default (dirty_expire_centisecs)."""
 JOIN_NS = 1_000_000_000
 """Consecutive appends within this time are recorded as one change."""
 NAME_BYTES_MAX = 255
@@ -58,7 +57,7 @@ _ZEROS = bytes(1 << 20)
 
 
 DEPTH_MAX = 64
-"""Reported paths are cut to this many names."""
+"""Reported paths are truncated to this many components."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -88,13 +87,13 @@ class Inode:
     lookups: int = 0
     """Its FUSE node id and lookup count."""
     changed: int = 0
-    """The number of the latest name change at its last modification. Syncing it commits the name changes up to there."""
+    """The sequence number of the disk's latest name change when this inode was last modified. fsync commits names up to it."""
     reshaped: int = 0
     """Like ``changed``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
     reserved: list[tuple[int, int]] = field(default_factory=list)
     """Ranges (start, end) for which ``fallocate`` has reserved space; sorted and disjoint."""
     lost_tail: Change | None = None
-    """The extension of the file whose bytes a failed sync has lost."""
+    """The change that extended the file, if a failed sync has lost the appended bytes."""
     unsynced: list[Change] = field(default_factory=list)
     fd: int = -1
     """The descriptor of its backing file, while open."""
@@ -150,14 +149,14 @@ class Volume:
         self.refused = 0
         """The number of changes refused because the disk was full."""
         self.failures_left = self.operations_failed = self._failures_ordered = 0
-        """How many more operations fail with EIO, how many have failed, and how many the active faults ask for."""
+        """Injected EIO failures: how many remain, how many have happened, and the total that the active faults request."""
         self.written_back = 0
         """The number of changes that became durable without a sync, because too much was unsynced."""
         self._numbers = TOP
         self._names: deque[NameChange] = deque()
         self._names_changed = 0
         self._last_change = self._last_covered = 0
-        """The numbers of the latest change of a file, and of the latest one that a sync may cover."""
+        """The sequence numbers of the latest file change, and of the latest change made before a sync began."""
         self._removed_bytes = 0
         self._old_bytes = 0
         self._unsynced: dict[Inode, None] = {}
@@ -305,7 +304,7 @@ class Volume:
         return os.pread(inode.fd if inode.fd >= 0 else self._open_backing(inode), size, offset)
 
     def write(self, inode: Inode, offset: int, data: memoryview | bytes, through: int = -1) -> int:
-        """``through``: the program's own descriptor of the file, if it has one. inotify sees only writes through that."""
+        """``through``: the program's own descriptor for the file, if any. Writing through it lets inotify report the write."""
         fd = inode.fd if inode.fd >= 0 else self._open_backing(inode)
         size = inode.size
         end = offset + len(data)
@@ -335,7 +334,7 @@ class Volume:
         inode.changed = self._names_changed
 
     def resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> None:
-        """``allowed`` is called when the old bytes have been saved, so it may ask the kernel to resize the file."""
+        """``allowed`` runs after the old bytes are saved, so it may do the real resize. It returns False to cancel."""
         fd, now = self._open_backing(inode), self.now_ns()
         data_end = max((end for _, end in written_ranges(fd, inode.size, size)), default=size)
         old = os.pread(fd, data_end - size, size) if data_end - size <= OLD_BYTES_MAX else None
@@ -355,7 +354,7 @@ class Volume:
         self._observe("truncate", inode)
 
     def allocate(self, inode: Inode, offset: int, length: int, mode: int) -> None:
-        """fallocate(2): reserves space, which a full disk still lets you write, or writes zeros."""
+        """fallocate(2): reserve space, which stays writable when the disk is full, or zero a range."""
         end = offset + length
         if mode & ~(_KEEP_SIZE | _PUNCH_HOLE | _ZERO_RANGE):
             raise OSError(errno.EOPNOTSUPP, "this way to allocate is not supported")
@@ -414,8 +413,8 @@ class Volume:
     def begin_sync(
         self, inode: Inode | None, data_only: bool = False, start: int = 0, end: int = END_OF_FILE
     ) -> Coverage:
-        """fsync(2) of a file or folder, or with None syncfs(2). ``data_only``: fdatasync(2). msync(2) and O_DSYNC cover only
-        the pages from ``start`` to ``end``."""
+        """Start an fsync(2) of ``inode``, or a syncfs(2) if it is None. ``data_only`` selects fdatasync(2). ``start`` and
+        ``end`` limit the sync to those pages, as for msync(2) and O_DSYNC."""
         self._last_covered = self._last_change
         if inode is None:
             return Coverage(list(self._unsynced), self._last_change, self._names_changed)
@@ -445,7 +444,7 @@ class Volume:
             self._observe("sync", files[0] if len(files) == 1 else self.top)
 
     def fail_sync(self, inode: Inode) -> None:
-        """Writeback failed: the dropped pages read as before, or as zeros where the file grew. Size and truncations remain."""
+        """Fail a writeback: dirty pages revert to their old bytes, or to zeros where the file grew. The size is kept."""
         changes = inode.unsynced
         first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
         failed = changes[first:]
@@ -460,8 +459,8 @@ class Volume:
             self._remember(inode, inode.lost_tail)
 
     def evict(self, inode: Inode) -> bool:
-        """The last descriptor of the file is closed. If a failed sync was the last thing that happened to it, it returns to the
-        size that it has on the disk (as on xfs). Returns whether the size has changed."""
+        """Call this when the file's last descriptor is closed. If the file has not changed since a failed sync, it reverts to
+        its on-disk size (as on xfs). Returns whether the size has changed."""
         tail, inode.lost_tail = inode.lost_tail, None
         if tail is None or not inode.unsynced or inode.unsynced[-1] is not tail:
             return False
@@ -479,12 +478,12 @@ class Volume:
     # -- I/O errors ---------------------------------------------------------------------------------------------------
 
     def fail_operations(self, count: int) -> None:
-        """``count`` is the sum over the active faults. A new fault adds its failures to the remaining ones."""
+        """Inject EIO failures. ``count`` is the total over all active faults; an increase is added to ``failures_left``."""
         self.failures_left = min(count, self.failures_left + max(0, count - self._failures_ordered))
         self._failures_ordered = count
 
     def take_failure(self) -> bool:
-        """Whether this operation fails."""
+        """Return whether the current operation must fail, and if so, use up one injected failure."""
         if not self.failures_left:
             return False
         self.failures_left -= 1
@@ -492,14 +491,14 @@ class Volume:
         return True
 
     def check_io(self) -> None:
-        """Call it before an operation other than a sync changes anything. Raises OSError (EIO) if that operation fails."""
+        """Raise EIO if an injected failure is pending. Call this before any modifying operation other than a sync."""
         if self.failures_left and self.take_failure():
             raise OSError(errno.EIO, "injected I/O error")
 
     # -- power cuts and corruption, while no process uses the disk -----------------------------------------------------
 
     def cut_power(self, how: str, draw: Draw) -> Evidence:
-        """Undo the unsynced changes as ``how`` says (lost, torn, garbled, scattered, kept)."""
+        """Undo unsynced changes in the mode ``how`` (lost, torn, garbled, scattered or kept; see ``unsynced.py``)."""
         self._expire()
         names = len(self._names)
         lost_names = {"lost": names, "kept": 0}.get(how)
@@ -614,7 +613,7 @@ class Volume:
             self._close_backing(inode)
 
     def replace_bytes(self, inode: Inode, path: Path) -> None:
-        """Adopt the content of the file at that path."""
+        """Move the file at ``path`` into the store as this inode's content."""
         self._close_backing(inode)
         path.replace(self.path(inode))
         self.path(inode).chmod(0o600)

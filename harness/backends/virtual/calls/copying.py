@@ -1,4 +1,4 @@
-"""Calls that copy between descriptors inside the kernel. The tracer copies instead if the target is simulated."""
+"""sendfile, splice and copy_file_range. If the target descriptor is simulated, the tracer copies the data, not the kernel."""
 
 import errno
 import os

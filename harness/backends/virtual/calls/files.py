@@ -1,4 +1,4 @@
-"""System calls that sync, resize, map and stat files. Real times and the kernel's varying numbers are hidden from programs."""
+"""System calls that sync, resize, map and stat files. Real timestamps and device and inode numbers are made deterministic."""
 
 import mmap
 import os
@@ -57,7 +57,7 @@ def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
     if not isinstance(file, DiskFile) or size < 0 or (inode := file.writable_inode(thread, fd)) is None:
         return UNLOGGED
     file.disk.resize(inode, size)
-    return None  # the kernel only tells inotify
+    return None  # the file is already resized; the kernel repeats the call only to trigger inotify
 
 
 @handles("truncate")
@@ -172,7 +172,7 @@ def _may_change(thread: Thread, directory: int, address: int) -> bool:
 def _deterministic_status(
     thread: Thread, directory: int, address: int, device: int, number: int, mode: int, links: int, times: list[int]
 ) -> tuple[int, ...]:
-    """Device, inode, links, and the times of modification and of change, as the program should see them."""
+    """Return the device, inode, link count, mtime and ctime that the program should see."""
     machine, epoch_ns = thread.machine, thread.machine.clock.epoch_ns
     if machine.disk is not None and device == machine.disk.device:
         inode = machine.disk.inode(number)
@@ -183,7 +183,7 @@ def _deterministic_status(
     modified_ns, began_ns = machine.modified_ns.get((device, number), epoch_ns), machine.supervisor.real_start_ns
     if not (stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)) or not links:
         return 1, machine.stable_number(device, number), links, epoch_ns, epoch_ns
-    if device == machine.supervisor.proc_device:  # its root has a link for each process of the host
+    if device == machine.supervisor.proc_device:  # the link count of /proc depends on the host's processes
         number, links = (1, 2) if number == 1 else (1 + machine.stable_number(device, number), links)
     path = (
         b""
@@ -191,7 +191,7 @@ def _deterministic_status(
         else tracer_path(thread, directory, thread.read_path(address) if address else b"")
     )
     device = stable_device(machine, device, path)
-    if machine.image:  # the time of change would reveal when the image was unpacked
+    if machine.image:  # ctime would reveal when the image was unpacked
         times = [times[0]] * 2
     if stat.S_ISDIR(mode):
         return device, number, links, modified_ns, modified_ns
@@ -263,7 +263,7 @@ def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
 
 @handles("statfs", "fstatfs")
 def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
-    """The node's disk is ext4, and shows its true size. Every other file system is half empty."""
+    """Report the node's disk as ext4 with its simulated size and free space, and every other file system as half empty."""
     path = (
         tracer_path(thread, AT_CWD, thread.read_path(which))
         if thread.number == NUMBERS["statfs"]

@@ -1,7 +1,7 @@
-"""Futexes, as wait queues of the tracer.
+"""Futexes, emulated with wait queues in the tracer.
 
-Futexes that processes can share are told apart only by their offset in the page, which is the same in every mapping. So all
-waiters at that offset are woken, also by a requeue. Programs must expect such spurious wake-ups.
+Process-shared futexes are identified only by their offset within the page, which is the same in every mapping. A wake or
+requeue therefore wakes all waiters at that offset. The futex API allows such spurious wake-ups.
 """
 
 import errno
@@ -37,7 +37,7 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
     if kind in (WAIT, WAIT_BITSET):
         if thread.read_int(address) != signed(value):
             return -errno.EAGAIN
-        if kind or value & ANY_BIT:  # not how Go parks an idle thread
+        if kind or value & ANY_BIT:  # skip Go's idle threads, which use a plain WAIT on the value 0
             thread.machine.scheduler.wake_monitor(thread.process)
         deadline = thread.read_ns(timeout) + (0 if kind else thread.machine.monotonic()) if timeout else None
         return _wait(thread, address, private, deadline, bool(kind and operation & REALTIME))

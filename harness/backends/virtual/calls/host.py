@@ -1,4 +1,4 @@
-"""Calls that ask about the machine, or for random bytes. Every node is the same kind of machine."""
+"""System calls that query the machine or return random bytes. All nodes report the same simulated hardware."""
 
 import errno
 import struct
@@ -33,7 +33,7 @@ def get_processor(thread: Thread, processor: int, node: int, *_: int) -> Result:
 @handles("getrusage")
 def get_usage(thread: Thread, who: int, address: int, *_: int) -> Result:
     thread.write(address, bytes(RUSAGE_BYTES))
-    if signed(who) >= 0:  # not the children's
+    if signed(who) >= 0:  # RUSAGE_CHILDREN is negative, and reports zero
         thread.write_ns(address, processor_ns(thread.machine), 1000)
     return 0
 

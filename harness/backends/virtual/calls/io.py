@@ -25,7 +25,7 @@ _CLOSE_ON_EXEC_ONLY = 4
 
 @handles("read")
 def read(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
-    if not size:  # unlike recv, it never waits
+    if not size:  # a read of zero bytes never waits, unlike recv
         return UNLOGGED
     return (thread.process.files.get(fd) or describe(thread, signed(fd))).read(thread, fd, [(address, size)], 0)
 

@@ -104,7 +104,7 @@ def _create(thread: Thread, place: Entry | None) -> Result:
 
 
 def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
-    """Resize a file that a call names by its path, unless the kernel refuses the call."""
+    """Truncate a file by path: let the kernel execute the call, and update the disk model if it succeeds."""
     results: list[int] = []
 
     def perform() -> bool:
@@ -116,7 +116,7 @@ def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
 
 
 def bind_to_path(thread: Thread, address: int, size: int) -> Result:
-    """bind(2) of one of the kernel's sockets. A Unix socket leaves a name behind, which outlives a power cut."""
+    """Handle bind(2) on a real (not simulated) socket. Binding a Unix socket creates a file, which can survive a power cut."""
     data = thread.read(address, min(size, 110)) if size > 2 else b""
     path = data[2:].partition(b"\0")[0] if int.from_bytes(data[:2], "little") == socket.AF_UNIX else b""
     place = locate(thread, AT_CWD, path) if path else None
@@ -148,7 +148,7 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
 
 
 def _is_project_bytecode(path: bytes) -> bool:
-    """Python reads its clock more often when it has to compile a module, and a project's cache comes and goes between runs."""
+    """Whether to hide this .pyc file. A project's cache varies between runs, and compiling changes Python's clock reads."""
     return path.endswith(b".pyc") and b"/__pycache__/" in path and b"/lib/python" not in path and b"/lib64/" not in path
 
 
@@ -165,14 +165,14 @@ def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
     try:
         if not stat.S_ISFIFO(os.stat(tracer_path(thread, directory, path)).st_mode):  # noqa: PTH116
             return False
-        # A link to /dev/stdout has just led to the tracer's own descriptor.
+        # Check again: the stat above follows a link such as /dev/stdout to the tracer's descriptor, not the thread's.
         return stat.S_ISFIFO(os.lstat(b"/".join(_resolve(thread, directory, path, True))).st_mode)
     except OSError:
         return False
 
 
 def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
-    """Opening one end waits for the other."""
+    """Open a FIFO, waiting in virtual time until its other end is opened."""
     fd = -1
     try:
         for attempt in count(1):
@@ -207,7 +207,7 @@ def _open_text(thread: Thread, text: bytes, flags: int) -> int:
 
 @handles("readlinkat")
 def read_link_at(thread: Thread, directory: int, address: int, buffer: int, size: int, *_: int) -> Result:
-    """Links in /proc to sockets, pipes and namespaces spell out an inode number."""
+    """Links in /proc to sockets, pipes and namespaces contain an inode number; replace it with a deterministic one."""
     path = thread.read_path(address)
     count = thread.perform() if _LINK_IN_PROC.search(path) else 0
     if count > 0 and (match := re.fullmatch(rb"(\w+):\[\d+\]", thread.read(buffer, count))):

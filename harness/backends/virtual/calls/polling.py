@@ -60,7 +60,7 @@ def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *
 
 
 def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
-    """A shortcut for the poll that many clients make before each send."""
+    """Whether the first descriptor is a writable TCP socket. This is a fast path for clients that poll before each send."""
     found = thread.process.files.get(asked[0][0]) if asked and asked[0][1] & select.POLLOUT else None
     return isinstance(found, TcpSocket) and found.is_open() and found.room_bytes() > 0
 

@@ -62,13 +62,13 @@ def notify_family(process: Process) -> None:
         if child.threads:
             adopter = int(child.threads[0].proc_file("stat").rpartition(b")")[2].split()[1])  # a subreaper, or init
             child.parent = next((one for one in machine.processes if one.pid == adopter), None)
-            child.signal_files += process.signal_files  # a daemon may open one before it forks
+            child.signal_files += process.signal_files  # a daemon may open a signalfd before it forks
         if child.parent_death_signal:
             send_signal(child, child.parent_death_signal)
 
 
 def _stopped_or_continued(thread: Thread, pid: int, options: int) -> Process | None:
-    """``pid``: as for waitpid."""
+    """Return a child with an unreported stop or continue. ``pid`` selects the children as in waitpid(2)."""
     for child in thread.machine.processes:
         if (
             child.parent is thread.process
@@ -101,16 +101,16 @@ def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: in
         thread.write(info + _CHILD_TIMES_IN_SIGINFO, bytes(16))
     if result in WOULD_BLOCK and not (thread.signalled and takes_signal(thread)):
         thread.yield_streak = 0
-        thread.machine.scheduler.block(thread, None)  # the end of a child wakes it, and the kernel restarts the call
+        thread.machine.scheduler.block(thread, None)  # a child's exit wakes the thread; the kernel restarts the call
         yield
     return result
 
 
 @handles("sched_yield")
 def yield_processor(thread: Thread, *_: int) -> Waiting:
-    """Locks often yield a fixed number of times before they sleep. On Linux a thousand yields take a millisecond, so after
-    the first few, which cover most waits cheaply, they must not take long here either. The clock's code calls this too, for a
-    thread that waits for nothing but time."""
+    """Spin locks often yield a fixed number of times before they sleep, and on Linux a thousand yields take a millisecond. So
+    the first few yields back off, which ends most waits cheaply, but the following ones take little virtual time. The injected
+    clock code also calls this when a thread that polls the clock has used up its time slice."""
     machine, words = thread.machine, thread.machine.supervisor.pages.words
     if FIRST_YIELDS <= thread.yield_streak < BOUNDED_YIELDS and words[NOW] < words[SLICE_END]:
         thread.yield_streak += 1

@@ -1,4 +1,4 @@
-"""Calls that virtual time cannot simulate. They fail, and are recorded to explain it if the program then exits."""
+"""System calls that this backend cannot simulate. They fail, and are recorded to help explain a later exit of the program."""
 
 import errno
 

@@ -29,8 +29,8 @@ _FROM_TIMER = -2
 
 
 class SignalFile(Queue):
-    """signalfd(2). The kernel's own is readable only for the process whose signal is pending, so the tracer could not wait for
-    it. The signals stay in the kernel's queue, and an item only says that one may be there."""
+    """Emulates signalfd(2). A real signalfd is readable only in the process whose signal is pending, so the tracer cannot poll
+    it. The signals stay in the kernel's queue; an item in this queue only means that a signal may be pending."""
 
     mask = 0
 
@@ -39,7 +39,7 @@ class SignalFile(Queue):
             thread.process.signal_files.append(self)
 
     def refresh(self, thread: Thread, fd: int) -> bool:
-        """Make it readable if and only if a signal is pending for the thread."""
+        """Return whether a signal in ``mask`` is pending for the thread, and make the descriptor readable only if so."""
         pending = bool(thread.signal_state().pending & self.mask)
         if not pending:
             self.clear(thread, fd)
@@ -87,7 +87,7 @@ def signal_sent(process: Process, number: int, to: Thread | None = None) -> None
 
 
 def report_state(process: Process, option: int, number: int) -> None:
-    """A signal has stopped or continued the process. The kernel does not know, because the tracer holds its threads."""
+    """Record a stop or continue for the parent's wait call. The tracer emulates these, so the kernel cannot report them."""
     process.unreported = (option, number)
     wake_waiting_parents(process.machine)
 
@@ -107,8 +107,7 @@ def send_signal(process: Process, number: int) -> None:
 
 
 def send_timer_signal(process: Process, number: int, tid: int, timer: int, value: int) -> bool:
-    """Send a POSIX timer's signal to a thread, or to the process if ``tid`` is 0. Returns False if the previous one is still
-    pending."""
+    """Send a POSIX timer's signal to thread ``tid`` (0: the process). Returns False if the previous one is still pending."""
     target = next((thread for thread in process.threads if thread.tid == tid), None)
     if (tid and target is None) or (target or process.threads[0]).signal_state().pending & bit(number):
         return False
@@ -138,7 +137,7 @@ def _send(thread: Thread, targets: list[Process], number: int, to: Thread | None
 
 @handles("kill", "rt_sigqueueinfo")
 def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
-    """Processes of other nodes do not exist."""
+    """Only processes of the same node can be signalled; those of other nodes appear not to exist."""
     pid, processes = signed(pid), thread.machine.processes
     if pid == -1:
         others = [one for one in processes if one is not thread.process]

@@ -211,7 +211,7 @@ def receive_message(thread: Thread, fd: int, header: int, flags: int, *_: int) -
     spans = thread.read_spans(vector, length)
     if isinstance(found, UdpSocket):
         return found.receive(thread, fd, spans, flags, name, header + _NAME_SIZE_AT, header)
-    if isinstance(found, TcpSocket):  # no address, control messages or flags, in case the tracer answers
+    if isinstance(found, TcpSocket):  # clear the address, control data and flags, as the tracer may answer
         thread.write_int(header + _NAME_SIZE_AT, 0)
         thread.write(header + _CONTROL_SIZE_AT, bytes(12))
     return found.read(thread, fd, spans, flags) if found.is_socket else -errno.ENOTSOCK

@@ -1,4 +1,4 @@
-"""The classification of every system call: passed, absent, modelled or refused."""
+"""Classifies every system call: passed to the kernel, absent (ENOSYS), modelled by the tracer, or refused."""
 
 from collections.abc import Callable
 from typing import TypeVar
@@ -31,13 +31,13 @@ PASSED = frozenset(
     landlock_create_ruleset landlock_add_rule landlock_restrict_self
     """.split()  # noqa: SIM905
 )
-"""The kernel executes them without the tracer. They cannot block, and their results depend on nothing outside the run."""
+"""Calls that the kernel executes without the tracer. They cannot block, and their results depend on nothing outside the run."""
 ABSENT = frozenset({"clone3", "rseq", "openat2", "futex_waitv", "cachestat", "statmount", "listmount"})
-"""They fail with ENOSYS as on an older kernel, which every runtime and library handles."""
+"""Calls that fail with ENOSYS as on an older kernel. Every runtime and library has a fallback for them."""
 HANDLERS: dict[int, Handler] = {}
-"""The modelled calls. All calls that are not listed anywhere are refused: they fail with ENOSYS, and the run remembers them."""
+"""The handlers of modelled calls. A call that is not listed anywhere is refused: it fails with ENOSYS and is recorded."""
 CONDITIONS: dict[str, When] = {}
-"""Modelled calls that the filter passes for most arguments."""
+"""Modelled calls that reach the tracer only for certain arguments. Otherwise the seccomp filter passes them to the kernel."""
 
 
 def handles(*names: str, when: When | None = None) -> Callable[[AnyHandler], AnyHandler]:

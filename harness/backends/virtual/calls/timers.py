@@ -17,7 +17,7 @@ from harness.backends.virtual.waiting import TIMED_OUT, sleep_until
 from harness.backends.virtual.x86_64 import NUMBERS
 
 SLACK_NS, LONGEST_SLACK_NS = 50_000, 10_000_000
-"""A sleep lasts longer than asked for: by Linux's timer slack, and by more for a thread that polls with short sleeps."""
+"""Extra time added to each sleep: Linux's timer slack, growing to the maximum for a thread that polls with short sleeps."""
 SHORT_SLEEP_NS = 1_000_000
 SHORTEST_INTERVAL_NS = 50_000
 ABSOLUTE, _CANCEL_ON_SET = 1, 2
@@ -25,7 +25,7 @@ _NOTIFY_NONE, _NOTIFY_THREAD = 1, 4
 
 
 def processor_ns(machine: Machine) -> int:
-    """Computing takes no virtual time, so the processor time of every process and thread is that of the node's calls."""
+    """Return the simulated CPU time. Computing takes no virtual time, so this is derived from the node's system call count."""
     return machine.calls * CALL_NS
 
 
@@ -34,7 +34,7 @@ def _counts_processor_time(clock: int) -> bool:
 
 
 def _reading(machine: Machine, clock: int) -> int:
-    """Raises OSError."""
+    """Return the current value of a clock. Raises OSError for an unknown clock id."""
     if signed(clock) > max(WALL_CLOCKS):
         raise OSError(errno.EINVAL, "no such clock")
     if _counts_processor_time(clock):
@@ -110,7 +110,7 @@ def sleep_on_clock(thread: Thread, clock: int, flags: int, time: int, remaining:
 
 
 class Timer:
-    """Calls ``expire`` with the number of periods that have passed, for as long as ``alive`` says so."""
+    """A timer that calls ``expire`` with the number of elapsed periods. It is cancelled once ``alive()`` returns false."""
 
     def __init__(
         self, machine: Machine, clock: int, expire: Callable[[int], object], alive: Callable[[], object]
@@ -119,7 +119,7 @@ class Timer:
         self.machine, self.clock, self.expire, self.alive = machine, clock, expire, alive
         self.deadline = self.interval_ns = self.overruns = self._generation = 0
         self.follows_wall = False
-        """The deadline is a reading of the wall clock, and not of the monotonic one."""
+        """Whether ``deadline`` is on the wall clock rather than the monotonic clock."""
         self.on_jump: Callable[[], None] | None = None
 
     def _now_ns(self) -> int:
@@ -169,7 +169,7 @@ class Timer:
 
 
 def _interval_timer(thread: Thread, which: int) -> Timer:
-    """Computing takes no virtual time, so the timers of processor time never expire."""
+    """Return the process's setitimer(2) timer. CPU-time timers never expire, because computing takes no virtual time."""
     process, which = thread.process, signed(which)
     if not 0 <= which <= 2:
         raise OSError(errno.EINVAL, "no such timer")
@@ -239,7 +239,7 @@ def delete_timer(thread: Thread, id_: int, *_: int) -> Result:
 
 
 class TimerFile(Queue):
-    """Each item is a number of periods, or None after a jump of the clock that the program wants to know about."""
+    """A timerfd. Each item is a number of elapsed periods, or None for a clock jump under TFD_TIMER_CANCEL_ON_SET."""
 
     def __init__(self, machine: Machine, clock: int) -> None:
         super().__init__(machine)
