@@ -23,7 +23,7 @@ MAX_KEYS = 4096
 
 
 class Pieces:
-    """A store's entries in batches, sized after the earlier entries. Batches grow slowly, in case one entry is huge."""
+    """A store's entries in batches, each sized from the previous batch's bytes. They grow slowly, in case an entry is huge."""
 
     def __init__(self, entries: Mapping[str, Any]) -> None:
         self.left = len(entries)
@@ -59,7 +59,7 @@ class ImageInPieces:
 
     @property
     def content(self) -> bytes:
-        """Shares the buffer. A copy would take as long as fifty pieces."""
+        """The encoded snapshot. It shares the buffer, because copying it would take as long as encoding fifty pieces."""
         return self._content.getvalue()
 
     def step(self) -> bool:

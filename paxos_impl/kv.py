@@ -140,8 +140,8 @@ class KeyValueStore(MultiOps):
         return dict(sorted(self.data.items()))
 
     def freeze(self) -> dict[str, Any]:
-        """The current entries, for incremental reading. Writes are kept separate until ``thaw``, because copying a million
-        keys takes 80 ms. They are copied only if they are frozen already."""
+        """The current entries, for incremental reading. Writes are kept separate until ``thaw``, because copying a million keys
+        takes 80 ms. The entries are copied only if the store is already frozen."""
         if isinstance(self.data, ChainMap):
             written, before = self.data.maps
             entries = {**before, **written}

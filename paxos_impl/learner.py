@@ -1,6 +1,6 @@
 """Learner: learns the chosen values and applies them in order, with the parts in ``learning/``.
 
-Each part owns its state and knows only parts that were made before it. The steps that involve several parts are here.
+Each part owns its state and refers only to parts constructed before it. Steps that involve several parts are in this file.
 
 Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
 * A learner considers a value **chosen** (a) from a quorum of votes in one ballot, (b) from a leader's commit index together
@@ -110,7 +110,7 @@ class Learner(Agent):
                 self.report_position()
 
     def report_position(self) -> None:
-        """With separate roles and a large state, report the applied slot, so that the next phase 1 can skip up to it."""
+        """With separate roles and a large state, report the applied slot, so that the next phase 1 can start after it."""
         if self.snapshots.is_large():
             for proposer in self.config.proposers:
                 self.send(proposer, Applied(self.applier.applied, self.scans.summing is not None))
@@ -171,7 +171,7 @@ class Learner(Agent):
             checksums.note_repair()
 
     def answers_clients(self) -> bool:
-        """Among collapsed replicas, only the leader answers clients. No learner answers from a damaged state."""
+        """With co-located roles, only the leader answers clients. No learner answers from a damaged state."""
         return self.context.local.answers_clients() and self.checksums.is_sound()
 
     def on_local_read(self, source: int, message: LocalRead) -> None:
@@ -210,7 +210,7 @@ class Learner(Agent):
         self.apply_ready()
 
     def restore(self, data: bytes) -> None:
-        """Take over the state and the slot of the snapshot."""
+        """Load the snapshot's state, and continue from its slot."""
         self.applier.load(data)
         self.snapshots.slot = self.applier.applied
         self.chosen.advance_from(self.applier.applied)
@@ -239,7 +239,7 @@ class Learner(Agent):
     # -- checksums ----------------------------------------------------------------------------------------------------
 
     def on_state_checksum(self, source: int, message: StateChecksum) -> None:
-        """A node that requests the checksum after a slot has applied that slot, so a lagging learner can ask it."""
+        """A node that requests the checksum after a slot has applied that slot, so a lagging learner can catch up from it."""
         if message.asks:
             self.catch_up.ask_first(source, message.slot)
         self.checksums.on_peer_checksum(source, message)

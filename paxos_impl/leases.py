@@ -20,9 +20,9 @@ from paxos_impl.agent import Agent, Context
 from paxos_impl.messages import Ballot
 
 BY_LEASE = "lease"
-"""The third value of ``Config.reads``."""
+"""The value of ``Config.reads`` that selects lease-based reads."""
 UNKNOWN = -1
-"""The holder of a lease that an earlier incarnation may have granted."""
+"""Stands for the unknown holder of a lease that this node may have granted before it restarted."""
 
 
 class Grants(Agent):
@@ -44,7 +44,7 @@ class Grants(Agent):
         return self.context.now_ns + self.config.election_timeout_ns
 
     def is_leased_to_others(self, ballot: Ballot) -> bool:
-        """Whether a lease forbids promising this ballot. Its own node's lease does not: that node has stepped down."""
+        """Whether a lease forbids promising this ballot. Its proposer's own lease does not: that node has stepped down."""
         now_ns = self.context.now_ns
         return any(now_ns < end_ns and node != ballot[1] for node, end_ns in self.leased_until_ns.items())
 

@@ -11,9 +11,9 @@ Rules
   stops. Above it the record was never synced: the log is truncated there, and the truncation is synced before anything
   is sent or written at that offset.
 * **A failed sync is never retried**: its bytes count as lost, and the agent stops.
-* **Bounded**: a checkpoint (everything the agent must know) replaces the segments before it. Its content is synced
-  before it gets its name, and the name is synced before the old segments are removed. A large one is written in pieces, one
-  with each sync of the log, so that no piece delays the log for long.
+* **Bounded**: a checkpoint (everything the agent must know) replaces the segments before it. Its content is synced before it
+  gets its name, and the name is synced before the old segments are removed. A large checkpoint is written in pieces, one per
+  sync of the log, so that no piece delays the log for long.
 
 Files: ``checkpoint-N`` and the segments ``log-N``, ``log-N+1``, …; ``checkpoint-N`` replaces every segment below ``N``.
 
@@ -117,7 +117,7 @@ class LogCorrupted(StorageFault):
 
 
 class Log:
-    """Segments and checkpoints of one agent, on top of the file port.
+    """Segments and checkpoints of one agent, stored through the ``Files`` interface.
 
     ``end``: offset after the last record appended. ``durable``: everything before it survives a power cut.
     """
@@ -198,7 +198,7 @@ class Log:
         return self._covered is not None
 
     def begin_sync(self) -> None:
-        """Begin to make everything appended so far durable. One flush covers all that waits (group commit)."""
+        """Begin to make everything appended so far durable. One sync covers all waiting records (group commit)."""
         self._covered = self.end_of_sync()
         try:
             for name in self._unsynced:
@@ -217,7 +217,7 @@ class Log:
         return self.end - sum(map(len, self.pending)) if self.pending else self.end
 
     def end_sync(self) -> int | None:
-        """The flush has finished. Returns the slot of a checkpoint that has just become durable, else None."""
+        """The sync has finished. Returns the slot of a checkpoint that has just become durable, else None."""
         assert self._covered is not None
         if self._covered > self.durable:
             self.durable = self._covered
@@ -317,7 +317,7 @@ class Log:
         return self._run_checkpoint_steps()
 
     def _run_checkpoint_steps(self) -> int | None:
-        """Do the steps that need no sync. The others wait for the next flush."""
+        """Do the steps that need no sync. The others wait for the next sync."""
         while self.checkpoint_steps and not self.checkpoint_steps[0].startswith("sync"):
             step = self.checkpoint_steps.pop(0)
             if step == "rename":
@@ -408,8 +408,9 @@ class Log:
         return records
 
     def durable_after_recovery(self, known: int, end: int) -> int:
-        """Recovered data may have been only in the page cache, so until the next sync only ``known`` counts as durable. It
-        is never the whole log, because a checkpoint's new name may be lost too: no message leaves before that sync."""
+        """Recovered data may have been only in the page cache, so until the next sync only ``known`` counts as durable. The
+        result is always below ``end``, so that no message is sent before that sync: a checkpoint's rename may be unsynced
+        too."""
         return min(known, end - 1)
 
     def read_record(self, data: bytes, position: int, offset: int) -> tuple[AnyRecord, int, int] | None:
@@ -462,13 +463,13 @@ class Log:
 
 
 def is_large(checkpoint: Checkpoint) -> bool:
-    """Whether a checkpoint is large, because of its state or its values. A classic acceptor's checkpoint holds only votes."""
+    """Whether a checkpoint is large, because of its state or its values. A separate acceptor's holds only votes."""
     values = [value for _, _, value in checkpoint.votes] + [value for _, value in checkpoint.chosen]
     return any(size > LARGE_BYTES for size in accumulate(map(wire_bytes, values), initial=len(checkpoint.state)))
 
 
 def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:
-    """``Log.frame(checkpoint, 0, 0)`` in pieces, which are empty while the checksum is being computed."""
+    """``Log.frame(checkpoint, 0, 0)`` in pieces. Yields empty pieces first, while it computes the checksum."""
     crc, length = zlib.crc32(_BODY.pack(0, 0)), 0
     for piece in _joined(_encoded_parts(checkpoint), 4 * PIECE_BYTES):
         crc, length = zlib.crc32(piece, crc), length + len(piece)

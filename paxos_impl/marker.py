@@ -13,9 +13,9 @@ The marker's contents are not synced, because every vote would then wait for two
 understate what was durable, but never overstate it. Damage in the last records goes unnoticed if the power fails before the
 kernel has written the marker back (on Linux, after about 30 s).
 
-The facts that must survive are in the file's name. ``marker-0`` belongs to a node that has never lost data. ``marker-7``
-belongs to one that remembers everything since its incarnation 7, and ``marker-7-90`` to the same node once it votes again,
-from slot 90 on.
+Facts that must survive a power cut are stored in the file's name. ``marker-0`` belongs to a node that has never lost data.
+``marker-7`` belongs to one that remembers everything since its incarnation 7, and ``marker-7-90`` to the same node once it
+votes again, from slot 90 on.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def is_marker(name: str) -> bool:
 
 
 class Marker:
-    """The marker of one node. ``open`` before the log is read, ``compare`` after it, ``note`` after each sync."""
+    """The marker of one node. Call ``open`` before reading the log, ``compare`` after that, and ``note`` after each sync."""
 
     def __init__(self, files: Files, incarnation: int) -> None:
         self.files = files
@@ -92,7 +92,7 @@ class Marker:
         self._begin_file()
 
     def rejoin(self, slot: int) -> None:
-        """Record the readmission from ``slot`` on. If a power cut undoes that, the decrees restore it."""
+        """Record the readmission from ``slot`` on. If a power cut loses this, replaying the decrees restores it."""
         self.forgot = ""
         self.votes_from, durable = slot, self.durable
         self._begin_file()

@@ -1,4 +1,4 @@
-"""Membership: which nodes vote in which slot. It changes by decree, through the log itself.
+"""Membership: which nodes vote in which slot. It changes by decree, that is, by a command chosen in the log.
 
 Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
 * A decree in slot n is **in force from slot n + window on**. A leader proposes at most ``window`` slots beyond what it has
@@ -21,7 +21,7 @@ from paxos_impl.decrees import CHANGE, MEMBER
 from paxos_impl.messages import Command
 
 Membership = Mapping[int, int]
-"""Node -> the incarnation since which it is this member; 0: since the cluster was created."""
+"""Node -> the incarnation with which it was admitted; 0 for a member since the cluster was created."""
 
 
 class Change(NamedTuple):
@@ -32,7 +32,7 @@ class Change(NamedTuple):
     """The incarnation since which the added node remembers everything."""
     remove: int
     of: int
-    """The first slot of the membership that it changes."""
+    """Identifies the membership to change, by its first slot."""
 
     def decree(self, client: int, seq: int) -> Command:
         """The command for the log: ``+3 -2`` puts node 3 in the place of node 2."""
@@ -52,7 +52,7 @@ class Members:
         self.founders: Membership = dict.fromkeys(founders, 0)
         self.window = window
         self.terms: list[tuple[int, dict[int, int]]] = []
-        """(first slot, members), in order. The founders vote before the first of these."""
+        """(first slot, members), in order. Slots before the first entry belong to ``founders``, the initial members."""
 
     def at(self, slot: int) -> Membership:
         """The members that vote in ``slot``."""
@@ -75,11 +75,11 @@ class Members:
         return self.terms[-1][0] if self.terms else 0
 
     def first_slot_of(self, node: int, since: int) -> int | None:
-        """The first slot in which the node votes as that member; None: there is no such decree."""
+        """The first slot in which the node votes as the member admitted with incarnation ``since``; None if there is none."""
         return next((first for first, members in self.terms if members.get(node) == since), None)
 
     def in_force_from(self, slot: int) -> int:
-        """A decree in ``slot`` counts from here on (Paxos Made Simple, section 3: alpha slots later)."""
+        """The first slot in which a decree chosen in ``slot`` is in force (Paxos Made Simple, section 3: alpha slots later)."""
         return slot + self.window
 
     def obey(self, slot: int, decree: Command) -> bool:
@@ -113,7 +113,7 @@ class Members:
         return members
 
     def admit(self, slot: int, node: int, since: int) -> bool:
-        """Readmit the node as of that incarnation. Returns False if it already is that member or a later one."""
+        """Readmit the node as of that incarnation. Returns False for a non-member, or if it is already readmitted."""
         if node not in self.latest or self.latest[node] >= since:
             return False
         self._begin(slot, {**self.latest, node: since})

@@ -32,7 +32,7 @@ def client_address(client: int) -> int:
 
 
 def is_client(client: int) -> bool:
-    """Whether answers to this client id can be sent: it names an address of clients."""
+    """Whether the address in this client id is in the clients' range, so that a reply can be sent to it."""
     return FIRST_CLIENT_ADDRESS <= client >> CLIENT_SERIAL_BITS < LAST_ADDRESS
 
 
@@ -80,16 +80,16 @@ BUSY = "busy"
 MALFORMED = "malformed"
 NEW_EPOCH = "new_epoch"
 NO_CLIENT = "the client id names no address to which an answer could be sent"
-"""The reply to such a command goes to its sender instead."""
+"""The error for a command with an invalid client id. That reply goes to the message's sender instead."""
 
 
 class Reply(Message, frozen=True, tag=2):
     """The answer to a request.
 
-    ``ok``: executed; ``result`` is what the state machine returned. ``not_leader``: this node did not propose the
-    command and will not; ``leader`` names the node that may be leader. ``expired``: the session is unknown, and this
-    attempt was not executed. ``busy``: refused before it was proposed. ``malformed``: no node ever proposes it;
-    ``result`` says why. ``new_epoch``: it was bound to an earlier epoch than ``result`` and neither was nor will be executed.
+    ``ok``: executed; ``result`` is what the state machine returned. ``not_leader``: this node did not propose the command and
+    will not; ``leader`` names the node that may be leader. ``expired``: the session is unknown, and this attempt was not
+    executed. ``busy``: refused before it was proposed. ``malformed``: no node ever proposes it; ``result`` says why.
+    ``new_epoch``: the command required an epoch before ``result``, and is never executed.
     """
 
     client: int
@@ -100,8 +100,8 @@ class Reply(Message, frozen=True, tag=2):
 
 
 class LocalRead(Message, frozen=True, tag=18):
-    """A client asks one learner for its state, not through the log. It may be old, but never older than ``at_least``
-    (The Part-Time Parliament, section 3.3.4: learning the law, monotonic reads)."""
+    """A client reads from one learner, bypassing the log. The value may be stale, but never older than slot ``at_least`` (The
+    Part-Time Parliament, section 3.3.4: learning the law, monotonic reads)."""
 
     client: int
     seq: int
@@ -163,10 +163,9 @@ class HeartbeatReply(Message, frozen=True, tag=6):
 
 
 class Prepare(Message, frozen=True, tag=7):
-    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). If ``told`` is above
-    ``slot``, the proposer already has this acceptor's pages of ballot ``since`` for all slots below ``told``. If these still
-    hold, the acceptor resumes at ``told``.
-    """
+    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). ``told`` above ``slot``
+    resumes an earlier promise: the proposer already has this acceptor's pages for the slots below ``told``, from ballot
+    ``since``. If those pages are still valid, the acceptor reports only the slots from ``told`` on."""
 
     ballot: Ballot
     slot: int
@@ -184,10 +183,9 @@ class PastVote(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Promise(Message, frozen=True, tag=8):
-    """Phase 1b, in pages. A page covers all slots from ``start`` to that of its last vote; the ``last`` page covers all
-    further slots too. So pages of several answers fit together. ``floor``: slots up to it are chosen, and their values
-    are deleted here. ``since``: what was reported at that ballot about the slots below ``told`` of the Prepare still holds.
-    """
+    """Phase 1b, in pages. A page covers all slots from ``start`` to that of its last vote; the ``last`` page covers all further
+    slots too. So pages from several replies can be combined. ``floor``: slots up to it are chosen, and the sender has compacted
+    them. ``since``: the pages sent at that ballot for slots below ``Prepare.told`` are still valid."""
 
     ballot: Ballot
     start: int
@@ -214,7 +212,7 @@ class Accepted(Message, frozen=True, tag=10):
 
 
 class Vote(Message, frozen=True, tag=11):
-    """Phase 2b, to learners that count votes themselves (classic deployment)."""
+    """Phase 2b, to learners that count votes themselves (separate roles only)."""
 
     ballot: Ballot
     slot: int
@@ -286,7 +284,7 @@ class Learn(Message, frozen=True, tag=15):
 
 
 class Applied(Message, frozen=True, tag=25):
-    """Sent periodically by a classic learner with a large state to all proposers. ``summing``: it is computing a checksum."""
+    """Sent periodically to all proposers by a separate learner with a large state. ``summing``: it is computing a checksum."""
 
     slot: int
     summing: bool = False

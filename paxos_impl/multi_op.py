@@ -10,7 +10,7 @@ The tests are:
 * ``is``: the key has this value; ``None`` means that it was never written.
 * ``not``: the key has another value.
 * ``at-least``: the key holds a number of at least this size; a key that was never written counts as 0.
-* ``epoch`` (no key): in another epoch, not even the else-list is executed (``epochs.py``).
+* ``epoch`` (no key): the current epoch is this one. If it is not, neither list is executed (``epochs.py``).
 
 The command has the guard as ``expected``, ``[[test, key, operand], …]``, and both lists as ``value``:
 ``[[[f, key, value], …], […]]``. Its result is ``[guard held, [result, …]]``. If it reads lists of more than 16 million

@@ -46,7 +46,7 @@ class Node:
         self.gate = self.context.gate
         self.log = self.context.log
         self.timers = self.context.timers
-        if config.founded and config.role != "learner":  # a classic learner promises nothing
+        if config.founded and config.role != "learner":  # a separate learner makes no promises
             self.context.marker = parts.marker(files, incarnation)
         self.marker = self.context.marker
 
@@ -116,7 +116,7 @@ class Node:
             self.settle()
 
     def flush(self) -> None:
-        """End a batch of events: send the messages that cover the whole batch, above all a leader's Accepts."""
+        """Emit the messages that are sent once per batch of events, such as a leader's Accepts."""
         self.agent.flush()
 
     def rest(self) -> None:

@@ -1,4 +1,4 @@
-"""The classes that an agent is made of. A planted bug replaces one of them; no other code knows about it."""
+"""The classes that an agent is made of. A planted (deliberate) bug replaces one class, so no other code knows of it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Promises: the pages that a candidate has received from each acceptor.
+"""The promises that a candidate has received. An acceptor splits a long promise into pages, each covering a range of slots.
 
 Rules (Paxos Made Simple, section 2.2)
 * A promise counts only when its pages cover every requested slot. Pages are joined by slot range, not counted, because an
@@ -76,10 +76,10 @@ class ReceivedPages:
     def __init__(self) -> None:
         self.pages: list[Promise] = []
         self.count = 0
-        """The number of pages received at this ballot. The others are from earlier ballots."""
+        """The number of pages received at this ballot. Any other entries of ``pages`` are from earlier ballots."""
         self.last_ns = 0
         self.asked: Counter[int] = Counter()
-        """Slot -> how often an arriving page made the candidate request the pages from that slot on."""
+        """Slot -> how often the candidate has requested the pages from that slot on, not counting retransmissions."""
 
 
 class EarlierPages:

@@ -1,12 +1,12 @@
 """Proposer: passes each message and timer to the parts in ``proposing/``. Phases 1 and 2 are in ``proposing/phases.py``.
 
-Each part owns its state and knows only parts that were made before it. The steps that involve several parts are here.
+Each part owns its state and refers only to parts constructed before it. Steps that involve several parts are in this file.
 
 Rules (Paxos Made Simple, section 3; Paxos Made Live, section 5.5)
 * Slots that an acceptor has **compacted** are chosen, so a leader never proposes in them. If it waits too long for their
   values, it steps down, so that a new phase 1 asks the nodes that are reachable now.
-* When the **members** change, a leader whose promises lack a quorum of the next members repeats phase 1. A removed leader
-  closes its last slots and steps down.
+* When the **members** change, a leader whose promises lack a quorum of the next members repeats phase 1. A removed leader gets
+  its remaining slots chosen, then steps down.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
 
 PATIENCE_TIMEOUTS = 2
-"""Election timeouts without progress that a leader waits for values compacted elsewhere: enough to ask every peer."""
+"""How many election timeouts a leader waits, without progress, for values that a peer compacted: enough to ask every peer."""
 
 
 class Proposer(Agent):
@@ -291,9 +291,9 @@ class Proposer(Agent):
             self.election.step_down(f"node {source} has cut its log up to slot {message.floor}")
 
     def leave_to_learners(self, floor: int) -> None:
-        """Slots up to ``floor`` are chosen, perhaps with other values than this leader proposed. It stops proposing there
-        and claims no value. (With slow acceptors the learners often know first. If the leader stepped down for that, so
-        would every leader after it.)"""
+        """Slots up to ``floor`` are chosen, perhaps with other values than this leader proposed. It stops proposing in them,
+        and reports no value as chosen. It does not step down: with slow acceptors the learners often know first, so every later
+        leader would step down too."""
         for value in self.slots.skip_to(floor):
             self.requests.finish(value)
 

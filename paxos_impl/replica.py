@@ -1,10 +1,10 @@
 """Replica: one process that plays all roles (the ``collapsed`` deployment), with the same role code and one log.
 
-The roles send each other messages, which wait at the send barrier like all others. They call each other directly
-(``LocalRoles``) only where no durability is needed: the learner takes what the proposer counted as chosen, the acceptor's
-votes show which values a leader's commit index confirms, and chosen values go into the acceptor's promises.
+The roles send each other messages, which wait for the log to be durable like all others. They call each other directly
+(``LocalRoles``) only where no durability is needed: the learner takes what the proposer counted as chosen, the acceptor's votes
+show which values a leader's commit index confirms, and chosen values go into the acceptor's promises.
 
-A replica that has lost its memory (``marker.py``) keeps learning and asks the leader to admit it as a new member
+A replica that has lost durable data (``marker.py``) keeps learning and asks the leader to admit it as a new member
 (``members.py``). It votes again once it has a snapshot of every slot from before its readmission.
 
 A replica that is not a member also learns, and announces itself to the leader (``changes.py``). It keeps answering
@@ -46,7 +46,7 @@ class Replica(Agent, LocalRoles):
         self.proposer = proposer
         self.learner = learner
         self.pending_commits: dict[tuple[int, Ballot], int] = {}
-        """(leader, ballot) -> commit index of its last Accept, not used yet."""
+        """(leader, ballot) -> the commit index in its last Accept, until ``rest`` passes it to the learner."""
         context.local = self
         learner.chosen.votes = acceptor.votes
         acceptor.decided = learner.chosen.decided
@@ -56,7 +56,7 @@ class Replica(Agent, LocalRoles):
         self.traced_members = frozenset(self.config.acceptors)
         """The latest members, as last traced."""
         self.logged_change = 0
-        """The log says that every slot before this change of members is chosen."""
+        """The first slot of the latest membership for which the log records that all earlier slots are chosen."""
         if self.config.by_decree:
             self.handlers[PreVote] = self.on_pre_vote
         self.on_timer("join", self.on_join_due)
@@ -93,7 +93,7 @@ class Replica(Agent, LocalRoles):
         if self.config.by_decree:
             self.log_change()
         if self.context.forgot and self.config.by_decree and self.node not in self.members().latest:
-            # Report progress, since it can be added only after catching up. It may even be a member without knowing.
+            # Report progress: this node can be added only after catching up. It may even be a member without knowing.
             self.send(source, HeartbeatReply(message.ballot, NO_BEAT, *self.progress()))
         self.acceptor.on_heartbeat(source, message)
         self.proposer.on_heartbeat(source, message)
@@ -144,9 +144,8 @@ class Replica(Agent, LocalRoles):
 
     def knows_as_removed(self, candidate: int, learned: int) -> bool:
         """A node that does not know of its removal must not disrupt the cluster. The node that has learned more knows the
-        membership better: the candidate may also have been added without this replica knowing. A node that knows of its
-        removal campaigns only to close its last slots, which perhaps no other node can do.
-        """
+        membership better: the candidate may also have been added without this replica knowing. A node that knows of its removal
+        campaigns only to get its last slots chosen, which perhaps no other node can do."""
         members = self.members()
         knows_it = members.in_force_from(learned) >= members.last_change
         if knows_it and candidate in members.at(self.learner.chosen.learned + 1):
@@ -154,9 +153,8 @@ class Replica(Agent, LocalRoles):
         return learned <= self.learner.chosen.learned and candidate not in members.latest
 
     def ask_for_missing_values(self) -> None:
-        """A decree may have made this node a member, and the nodes that know this may have been removed. Then no other node
-        would campaign and inform it.
-        """
+        """A non-member polls its peers for chosen values. A decree may have made it a member, and if the nodes that know this
+        were removed, no other node would campaign and inform it."""
         self.learner.catch_up.ask_next_peer()
 
     # -- lost memory --------------------------------------------------------------------------------------------------
@@ -193,9 +191,8 @@ class Replica(Agent, LocalRoles):
         self.proposer.leadership.begin_as_new_member()
 
     def knows_all_before(self, slot: int) -> bool:
-        """A durable snapshot covers every slot before this node's readmission. So what it promises is
-        complete, also after a restart: those slots are chosen, and in the others it knows its own votes.
-        """
+        """A durable snapshot covers every slot before this node's readmission. Its promises are therefore complete, even after
+        a restart: the earlier slots are chosen, and it remembers its votes in the later ones."""
         return self.learner.snapshots.durable_slot >= slot - 1
 
     # -- bounded log --------------------------------------------------------------------------------------------------
@@ -233,7 +230,7 @@ class Replica(Agent, LocalRoles):
         return self.learner.applier.applied, self.learner.snapshots.durable_slot
 
     def chosen_in_log(self) -> int:
-        """The learner knows up to which slot everything is chosen and in the log that they share."""
+        """Every slot up to this is chosen, and its value is in the log that the roles share."""
         return self.learner.snapshots.chosen_in_log()
 
     def learned(self) -> int | None:

@@ -8,8 +8,8 @@ Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parlia
 * A read changes nothing, so its result is not kept: a retry reads again, at its new position in the log.
 * Large results of other commands are kept for the most recently used sessions, up to 1 kB times ``max_sessions``:
   4 MB by default.
-* There are at most ``max_sessions``. The least recently used one is removed, *decided by the log*, never by a clock. A
-  command of a removed session is not executed, and its client is told so.
+* There are at most ``max_sessions``. The least recently used one is evicted, *by log order*, never by a clock. A command of a
+  removed session is not executed, and its client is told so.
 * Sessions are part of the state: every snapshot has them.
 """
 
@@ -117,7 +117,7 @@ class StateMachine(Epochs):
         return Outcome(OUTDATED, NEW_EPOCH, self.epoch())
 
     def open(self, slot: int, place: int, command: Command) -> Outcome:
-        """Each client gets one session, named by its place in the log, however often it asks."""
+        """Each client gets one session, however often it asks. The session's id is its position in the log."""
         session = self.sessions.get(command.client)
         if session is not None:
             return Outcome(DUPLICATE, OK, session.id)
@@ -137,7 +137,7 @@ class StateMachine(Epochs):
         return Outcome(EXPIRED, EXPIRED, None)
 
     def is_duplicate(self, session: Session, command: Command) -> bool:
-        """A seq is executed once, and no seq below it afterwards."""
+        """Each sequence number is executed at most once, and never after a higher one."""
         return command.seq <= session.seq
 
     def answer_again(self, session: Session, command: Command) -> Outcome:
@@ -185,8 +185,8 @@ class StateMachine(Epochs):
         return None if command.f == "read" else self.answer_again(session, command)
 
     def digest(self) -> int:
-        """Checksum of the whole state, the order of the sessions included. It is computed from the state itself, not
-        from a snapshot, so it shows what a snapshot has left out."""
+        """Checksum of the whole state, including the order of the sessions. It is computed from the live state, not from a
+        snapshot, so it detects a snapshot that omits something."""
         state = [sorted(self.store.data.items()), self.sessions]
         return zlib.crc32(self.encode([*state, self.members.terms] if self.members.terms else state))
 

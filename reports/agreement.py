@@ -1,4 +1,4 @@
-"""The agreement view: which node has which slot or logged key, where they differ, and who led when."""
+"""The agreement view: each node's value per slot (or per key matched in its log), where nodes differ, and who led when."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -35,12 +35,12 @@ class Cell:
 class Mismatch:
     slot: int | str
     values: tuple[tuple[str, str], ...]
-    """(learners, what they learned)"""
+    """For each distinct value: (the learners that learned it, the value as text)."""
 
 
 @dataclass(frozen=True)
 class Slots:
-    """Slots by learners. ``learners``: (name, cells, slots known, slots missing)."""
+    """A grid with slots as columns. ``learners`` has a row per learner: (name, cells, slots known, slots missing)."""
 
     first: int | str
     last: int | str
@@ -54,7 +54,7 @@ class Slots:
 
 @dataclass(frozen=True)
 class Leadership:
-    """Lasts from the end of phase 1 until the agent steps down, stops or is killed, or until the run ends."""
+    """A leader's term: from the end of phase 1 until the agent steps down, stops or is killed, or until the run ends."""
 
     agent: str
     ballot: Ballot
@@ -69,7 +69,7 @@ class Leadership:
 
 @dataclass(frozen=True)
 class Attempt:
-    """A phase 1 that began; it may have won or not."""
+    """The start of a phase 1, whether or not it succeeded."""
 
     agent: str
     x: float
@@ -93,7 +93,7 @@ def slots(model: RunModel) -> Slots | None:
 
 
 def logged(model: RunModel) -> list[Slots]:
-    """The same view for each of a system's ``agreement`` patterns that matched."""
+    """A grid like that of ``slots`` for each ``agreement`` log pattern of the system file that matched a line."""
     grids = []
     for name, pattern in model.declared.agreement.items():
         found = claims(model.logs, pattern)
@@ -119,7 +119,7 @@ def _grid(
     noun: str = "slot",
     label: Callable[[int], int | str] = int,
 ) -> Slots | None:
-    """``table``: agent, slot and value_id, by time. ``describe`` formats a value id, and ``label`` a slot."""
+    """``table``: rows of (agent, slot, value_id) in time order. ``describe`` formats a value id, ``label`` a slot."""
     if table.empty:
         return None
     slot = table["slot"].to_numpy(np.int64)

@@ -1,6 +1,6 @@
 """Compares a run's figures with those of another run, the baseline. It gives no verdict.
 
-Two single runs cannot separate a slower program from a busy machine or from chance. ``torture compare`` does, from many runs.
+One pair of runs cannot tell a slower program from a busy machine or from chance. For that, ``torture compare`` uses many runs.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The report of a campaign: what ran, how it failed, and what was never reached. It works offline."""
+"""The report of a campaign: what ran, what failed, and which coverage was never reached. The page works offline."""
 
 from collections import Counter
 from dataclasses import dataclass, field
@@ -33,7 +33,7 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Cluster(msgspec.Struct, frozen=True):
-    """The failed runs that broke the same rule first."""
+    """A group of failed runs whose first violation is of the same rule."""
 
     rule: str
     count: int
@@ -80,7 +80,7 @@ class Strategy:
     events: int = 0
     faults: int = 0
     first_failure: int | None = None
-    """The number of its runs up to the first failure."""
+    """How many runs of this strategy it took to find the first failure."""
     rules: Counter[str] = field(default_factory=Counter)
 
 
@@ -91,14 +91,14 @@ class ClusterRow:
     share: float
     first: Row
     folder: str
-    """Its run directory, below the campaign's."""
+    """The run directory of the cluster's first failure, relative to the campaign directory."""
     report: bool
     shrunk: bool
 
 
 @dataclass(frozen=True)
 class Grid:
-    """Planned faults: kinds by targets. ``empty``: a phrase for each kind."""
+    """Fault counts, with kinds as rows and targets as columns. ``empty`` says, for each kind, which targets it never hit."""
 
     targets: tuple[str, ...]
     rows: tuple[tuple[str, tuple[int, ...]], ...]
@@ -185,11 +185,11 @@ def situations(campaign: Campaign) -> list[tuple[str, str, int]]:
 
 
 ROLES = ("leader", "follower", "node")
-"""The columns of a system under test, besides ``all``. ``node``: no leader was known."""
+"""The grid's columns for a black-box system, besides ``all``. A target counts as ``node`` if no leader was known."""
 
 
 def possible(kind: str, target: str) -> bool:
-    """Whether a plan can aim that kind at that target: only partitions divide the whole cluster."""
+    """Whether a plan can aim that fault kind at that target. Only partitions target the whole cluster."""
     return target not in ("cluster", "node") or (target, kind) == ("cluster", "partition")
 
 

@@ -5,9 +5,9 @@ The rules (Lamport, "Paxos Made Simple", 2001, sections 2.2 and 2.5)
 * promises only get higher, also after a crash (phase 1b);
 * an acceptor votes for nothing below its promise (phase 2b);
 * a ballot has one value for each slot;
-* a leader proposes the value of the highest ballot that its quorum reported, so nothing else once a majority voted (2a);
+* a leader proposes the value of the highest ballot that its quorum reported, so a chosen value is kept (phase 2a);
 * a slot has one value, and keeps it (agreement);
-* a promise or vote that an agent has sent is on its disk before that, and survives a crash;
+* a promise or vote is on disk before it is sent, and survives a crash;
 * replicas execute the slots in order with equal results, and each command once (state machine replication).
 
 This module only explains. The verdict comes from the checkers, which see the whole run.
@@ -65,16 +65,16 @@ class _Slot:
     proposed: dict[Ballot, str] = field(default_factory=dict)
     votes: dict[tuple[Ballot, str], set[str]] = field(default_factory=dict)
     learned: dict[str, tuple[str, Ballot | None]] = field(default_factory=dict)
-    """letter -> who learned it first, and at which ballot"""
+    """A value's letter -> (the agent that learned the value first, the ballot)."""
     outcome: tuple[str, object] | None = None
-    """who executed it first, and the digest of its outcomes"""
+    """(the agent that executed this slot first, the digest of its results)"""
 
 
 class Reader:
     """Reads steps in the order of time. ``read`` only remembers a step; ``remark`` also says what it means.
 
-    ``told``: (agent, ballot, slot) of every promise (slot 0) and vote that was sent, according to a message or a
-    decision. None if the record does not show it.
+    ``told``: (agent, ballot, slot) of every promise (slot 0) and vote that the trace shows to have been sent. None if the trace
+    has no messages.
     """
 
     def __init__(self, acceptors: int, told: Collection[tuple[str, Ballot, int]] | None = None) -> None:
@@ -88,7 +88,7 @@ class Reader:
         """(agent, process, seq) -> the slot in which it executed that command"""
 
     def read(self, item: ProtocolEvent) -> None:
-        """A step that is not shown. Only the promise that it implies matters later."""
+        """Process a step that is not displayed: remember only the promise that it implies."""
         ballot = item.event.ballot
         if ballot is not None and item.event.kind in ("promised", "accepted"):
             self._promised[item.agent] = max(self._promised.get(item.agent, ballot), ballot)

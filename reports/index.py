@@ -37,7 +37,7 @@ class Entry:
     verdict: str
     brief: Brief | None
     link: str
-    """Relative to the store: its report, or its directory if there is none."""
+    """The path of the run's report, or of its directory if it has no report, relative to the store."""
 
 
 def write_index(store: Path) -> Path:

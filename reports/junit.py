@@ -3,7 +3,7 @@
 A violation is a ``failure``; a check that crashed or lacked evidence is an ``error``. Both fail the build, but only
 ``failure`` says that the tested system is wrong.
 
-A case is named after the test, its backend and the check, not after the seed: build servers know by the name whether a
+A case is named after the test, its backend and the check, not after the seed: build servers use the name to tell whether a
 failure is new. The seed is a property of the suite.
 """
 
@@ -17,7 +17,7 @@ VIOLATIONS_AT_MOST = 20
 
 
 def junit_xml(model: RunModel) -> str:
-    """The run as JUnit XML. A run without results is one case that could not be run."""
+    """The run as JUnit XML. A run without results becomes a single test case with an error."""
     results = model.results
     name = shown(model.name, 80) + (f".{results.world}" if results else "")
     seconds = f"{model.duration_ns / 1e9:.3f}"
@@ -74,7 +74,7 @@ def _text(check: CheckResult) -> str:
 
 
 def _whole_run(model: RunModel, suite: str) -> ET.Element:
-    """A case for the verdict itself, where no check carries it: an interrupted run, or one without results."""
+    """A test case for the overall verdict when no check explains it, as in an interrupted run or one without results."""
     case = ET.Element("testcase", name="run", classname=suite, time="0")
     results = model.results
     if results is None:

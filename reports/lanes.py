@@ -11,11 +11,11 @@ from reports.model import RunModel, device, takes_down
 LANES_AT_MOST = 24
 """The most rows to draw. Further faults share the last row of their kind."""
 MARKS_AT_MOST = 500
-"""Log lines drawn in one lane; more are thinned evenly."""
+"""The most log lines to draw in one lane. If there are more, they are sampled evenly."""
 
 
 class Bar(msgspec.Struct, frozen=True):
-    """One fault as it is drawn. Times in ns of the run."""
+    """One fault as it is drawn. Times are nanoseconds since the run began. ``landed``: the fault took effect."""
 
     fault: int
     kind: str
@@ -81,7 +81,7 @@ def event_lanes(model: RunModel) -> list[Lane]:
 
 
 def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
-    """Device -> the merged, sorted periods in which one of its faults was active."""
+    """Fault category (process, link, disk, ...) -> the merged, sorted periods in which such a fault was active."""
     found: dict[str, list[tuple[int, int]]] = {}
     bars = sorted((bar for lane in lanes for bar in lane.bars if bar.landed), key=lambda bar: bar.begin_ns)
     for bar in bars:

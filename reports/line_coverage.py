@@ -27,7 +27,7 @@ class Part:
     lines: int = 0
     reached: int = 0
     fault_only: list[tuple[int, int]] = field(default_factory=list)
-    """The lines that ran only under faults: the index of each in the outline, and its number."""
+    """The lines that ran only under faults: (index in ``Outline.lines``, line number)."""
 
     @property
     def share(self) -> float:
@@ -50,7 +50,7 @@ class Program:
     files: list[Part]
     never_ran: list[Part]
     fault_only: list[Part]
-    """Functions, the largest first."""
+    """The functions with lines that ran only under faults, those with the most such lines first."""
 
 
 def programs(coverage: Coverage) -> list[Program]:
@@ -123,7 +123,7 @@ def section(directory: Path) -> dict[str, object] | None:
 
 
 def lcov(coverage: Coverage) -> Iterator[str]:
-    """The lines of a trace file. A count is 1 or 0, since a breakpoint fires only once."""
+    """The lines of an LCOV file. Hit counts are 1 or 0, because coverage is measured with one-shot breakpoints."""
     for program in coverage.programs.values():
         outline, reached = program.outline(), from_bits(program.reached)
         for file, indexes in groupby(range(len(outline.lines)), lambda index: outline.lines[index].file):  # noqa: B023

@@ -1,8 +1,8 @@
 """The log lines of all nodes around a violation, merged with its operations, faults and leader changes.
 
-A chatty node can print thousands of lines in that time. The notable ones are kept first: those that the violation quotes,
-that match ``log_events``, that mention one of its values, or that are unlike most other lines. The rest is filled with
-those nearest to an event.
+A chatty node can print thousands of lines in that time. The notable ones are kept first: those that the violation quotes, that
+match ``log_events``, that mention one of its values, or that are unlike most other lines. The remaining space goes to the lines
+closest in time to one of the violation's events.
 """
 
 import re
@@ -18,7 +18,7 @@ LINES_AT_MOST = 400
 NOTABLE_AT_MOST = 150
 BEFORE_NS, AFTER_NS = 1_000_000_000, 200_000_000
 COMMON = 10
-"""A line is routine if more than this many lines in the window have the same shape."""
+"""A line is routine if more than this many lines in the window start with the same words, ignoring numbers."""
 _NUMBERS = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _SHAPE_WORDS = 8
 
@@ -42,7 +42,7 @@ class LogView:
     end_ns: int
     lines: int
     total: int
-    """Lines printed in this time; ``lines`` of them are shown."""
+    """The number of lines printed between ``begin_ns`` and ``end_ns``; ``lines`` of them are shown."""
 
 
 def log_view(model: RunModel, violation: Violation) -> LogView | None:

@@ -1,4 +1,4 @@
-"""messages.html: a space-time diagram of a Maelstrom run's messages. It draws only those around the current one."""
+"""messages.html: a space-time diagram of a Maelstrom run's messages. The page draws only those near the selected message."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -33,7 +33,7 @@ def write_messages_page(directory: Path, results: Results) -> Path:
 
 
 def data_of(case: Case, broken_us: int | None) -> dict[str, Any]:
-    """What the page draws: ``messages`` are [sent, arrived, from, to, what, lost], in microseconds of the run and by lane."""
+    """The page's data. A message is [sent, arrived, from lane, to lane, label, lost]; times are µs since the run began."""
     lanes = [CLIENTS, *(name for name, _ in members(case.plan.cluster))]
     messages = sorted([*_between_nodes(case, lanes), *_client_messages(case)])
     first = 0

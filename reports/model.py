@@ -2,7 +2,7 @@
 
 Rules
 -----
-* All times are nanoseconds on the run's clock (the record's clock minus ``started_ns`` of the results).
+* All times are nanoseconds since the run began (recorded timestamps minus ``started_ns`` of the results).
 * A missing or damaged file never stops a report: it is skipped, with an entry in ``warnings``.
 * Nothing is checked here. The verdict comes from ``results.json``; without that file there is none.
 """
@@ -44,7 +44,7 @@ Part = TypeVar("Part")
 
 @dataclass(frozen=True)
 class ProtocolEvent:
-    """One recorded step of an agent, at its time of the run."""
+    """One recorded step of an agent. ``time_ns`` counts from the start of the run."""
 
     time_ns: int
     agent: str
@@ -60,7 +60,7 @@ class RunModel:
     """plan.json as plain data; empty if missing."""
     environment: dict[str, Any]
     started_ns: int
-    """The record's clock when the run began."""
+    """The raw timestamp at which the run began."""
     duration_ns: int
     operations: pd.DataFrame
     """One row per operation, ordered by intended_ns. The columns are process, seq, f, key, value, seen, node, error,
@@ -68,7 +68,7 @@ class RunModel:
     answered. An unanswered operation ends with the run, as info."""
     faults: tuple[FaultResult, ...]
     final_faults: tuple[FaultResult, ...]
-    """What the run itself does after the load, such as the final power cut: index -1, kind ``final power``."""
+    """Unplanned faults that the harness injects after the workload, such as a power cut (index -1, kind ``final power``)."""
     learned: pd.DataFrame
     """One row each time a learner learned a slot: time_ns, agent, incarnation, slot, value_id, ballot."""
     values: tuple[tuple[Command, ...], ...]
@@ -76,7 +76,7 @@ class RunModel:
     covered: dict[str, int]
     """Learner -> the highest slot of a snapshot that it installed."""
     protocol: tuple[ProtocolEvent, ...]
-    """Decided and trace rows of all agents, by time."""
+    """The rows in decided/ and trace/ of all agents, in time order."""
     agents: tuple[str, ...]
     warnings: tuple[str, ...]
     shrink: ShrinkFacts | None = None
@@ -84,7 +84,7 @@ class RunModel:
     commands: dict[tuple[int, int], int] = field(default_factory=dict)
     """(process, seq) -> row of ``operations``."""
     fault_rows: tuple[FaultEvent, ...] = ()
-    """Faults and the harness's notes, on the record's clock."""
+    """Fault events and the harness's notes, with raw timestamps (``started_ns`` is not subtracted)."""
 
     @property
     def is_black_box(self) -> bool:
@@ -119,7 +119,7 @@ class RunModel:
 
     @cached_property
     def logs(self) -> Logs:
-        """What the nodes printed, on the run's clock."""
+        """What the nodes printed, with times since the run began."""
         began_ns = next((int(row.evidence["began_ns"]) for row in self.notes("load")), self.started_ns)
         return Logs(self.directory, began_ns - self.started_ns)
 
@@ -138,7 +138,7 @@ class RunModel:
         return f"n{number + (cluster.get('deployment') != 'maelstrom')}" if self.is_black_box and number >= 0 else ""
 
     def fault_spans(self, begin_ns: int, end_ns: int) -> list[tuple[FaultResult, int, int]]:
-        """The faults that were active at some point in this time, each with its begin and end."""
+        """The faults that were active at some point in this interval, each with its start and end time."""
         spans = (
             (fault, fault.begin_ns, self.duration_ns if fault.end_ns is None else fault.end_ns)
             for fault in self.all_faults
@@ -148,7 +148,7 @@ class RunModel:
 
     @cached_property
     def availability_by_kind(self) -> dict[str, Availability]:
-        """For ``reads`` and ``writes``."""
+        """Availability of reads and of writes, keyed by ``reads`` and ``writes``."""
         table = self.operations
         columns = (table["intended_ns"], table["end_ns"], table["outcome"] == "ok", table["reads"])
         rows = zip(*(column.tolist() for column in columns), strict=True)
@@ -354,7 +354,7 @@ def _shown_value(asked: Any, end: Operation | None) -> Any:
 
 
 def _final_faults(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:
-    """One for each kind of final fault that began."""
+    """The faults injected after the workload, one for each kind that began."""
     kinds = list(dict.fromkeys(row.kind for row in edges if row.fault < 0 and row.edge == "begin"))
     return tuple(
         msgspec.structs.replace(fault, kind=f"final {kind}", describe=f"final {fault.describe}")
@@ -364,7 +364,7 @@ def _final_faults(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[Fa
 
 
 def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:
-    """Faults as the nemesis recorded them: those of a run that has not been checked yet, and the final ones."""
+    """Build fault results from the nemesis's events. Used for unchecked runs, and for the faults after the workload."""
     begins = {row.fault: row for row in edges if row.edge == "begin"}
     ends = {row.fault: row for row in edges if row.edge == "end"}
     done = np.sort(operations.loc[operations["outcome"] == "ok", "end_ns"].to_numpy())
@@ -449,6 +449,6 @@ def takes_down(kind: str) -> bool:
 
 
 def device(kind: str) -> str:
-    """process, link, disk or clock; ``other`` for kinds without their own colour, and for unknown ones."""
+    """The category of a fault kind, such as process, link, disk or clock; ``other`` if it is unknown or has no colour."""
     known = KINDS.get(kind.removeprefix("final "))
     return known.device if known and known.device in DEVICE_COLOURS else "other"

@@ -30,7 +30,7 @@ class Moment:
 
 
 def moments(model: RunModel) -> tuple[Moment, ...]:
-    """Ordered by time. The built-in Paxos has a trace instead."""
+    """The run's events in time order. Empty for the built-in Paxos, whose report shows a trace instead."""
     if not model.is_black_box:
         return ()
     lines = [Line(line.time_ns, line.source, line.text) for line in model.logs.lines]

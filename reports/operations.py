@@ -1,4 +1,4 @@
-"""A violation's operations, and others on its key, as bars over time. Each has its own row, so labels never overlap."""
+"""A violation's operations, and others on the same key, as bars over time. Each has its own row, so labels never overlap."""
 
 import math
 from collections.abc import Callable
@@ -24,7 +24,7 @@ TICK_ROOM = 40
 
 @dataclass(frozen=True)
 class OperationBar:
-    """From the invocation to the completion. An operation with an unknown outcome has an open end."""
+    """A bar from an operation's invocation to its completion. An operation with an unknown outcome has an open end."""
 
     x: float
     y: float
@@ -39,7 +39,7 @@ class OperationBar:
 
 @dataclass(frozen=True)
 class ContextBar:
-    """A fault or a leadership. ``device``: that of the fault, or ``leader``."""
+    """A fault or a leadership. ``device`` selects the colour: the fault's category, or ``leader``."""
 
     x: float
     y: float
@@ -60,7 +60,7 @@ class OperationDiagram:
     bars: tuple[OperationBar, ...]
     ticks: tuple[tuple[float, str], ...]
     left_out: int
-    """Other operations on the key in that time that are not drawn."""
+    """How many other operations on the key fall in the diagram's interval but are not drawn."""
     context: tuple[ContextBar, ...] = ()
     faults_left_out: int = 0
 
@@ -130,7 +130,7 @@ def _fitted(x: float, label: str) -> float:
 def _context(
     model: RunModel, violation: Violation, begin: int, end: int, x: Callable[[int], float]
 ) -> tuple[list[tuple[str, float]], list[ContextBar]]:
-    """A row for the leader, if the system names one, and one for each fault in this time, the likely causes first."""
+    """A row for the leader, if the system names one, and one per fault in the interval (preferring likely causes)."""
     lanes: list[tuple[str, float]] = []
     bars: list[ContextBar] = []
     terms = [bar for bar in leader_lane(model).bars if bar.begin_ns < end and bar.end_ns > begin]
@@ -153,7 +153,7 @@ def _context(
 
 
 def time_ticks(begin_ns: int, end_ns: int) -> list[tuple[int, str]]:
-    """At most seven round times. Steps below a millisecond count from the first tick, to keep the labels short."""
+    """At most seven round times. Ticks less than 1 ms apart are labelled as offsets, to keep the labels short."""
     rough = max(1.0, (end_ns - begin_ns) / 6)
     power = 10 ** math.floor(math.log10(rough))
     step = int(next(factor * power for factor in (1, 2, 5, 10) if factor * power >= rough))

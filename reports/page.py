@@ -3,10 +3,10 @@
 Rules
 -----
 * Nothing is fetched: the content-security policy allows only this page's own script and style, by their hashes.
-* Where a server forbids even these (Jenkins does), the same style and the pictures are taken from the files beside the page.
+* If a server forbids inline content (Jenkins does), the style and the pictures are loaded from files next to the page.
 * Untrusted text is escaped by the templates, after ``wording.shown`` has made it one harmless line.
 * Without JavaScript, static pictures replace the interactive timeline.
-* A part that cannot be made becomes a warning on the page. The verdict stays what ``results.json`` says.
+* A section that cannot be built becomes a warning on the page. The verdict stays what ``results.json`` says.
 """
 
 from __future__ import annotations
@@ -206,7 +206,7 @@ def violations(results: Results) -> Iterable[tuple[str, Violation]]:
 
 
 def _shrunk_run(model: RunModel) -> RunModel | None:
-    """The recorded run of the plan that this one was shrunk to, if it was."""
+    """The recorded run of the shrunk plan; None if this run's plan was not shrunk."""
     directory = model.directory / SHRUNK_RUN
     if not (directory / SHRINK_FACTS).is_file():
         return None
@@ -217,7 +217,7 @@ def _shrunk_run(model: RunModel) -> RunModel | None:
 def _findings(
     model: RunModel, part: Callable[[str, Callable[[], Any]], Any], rules: int = RULES_AT_MOST
 ) -> tuple[list[Finding], int]:
-    """One finding per rule, starting with the rule that was shrunk, and the number of rules left out."""
+    """Returns one finding per violated rule, and the number of rules left out. The rule that shrinking preserved is first."""
     groups: dict[tuple[str, str], list[Violation]] = {}
     for check, violation in violations(model.results) if model.results else ():
         groups.setdefault((check, violation.rule), []).append(violation)
@@ -297,7 +297,7 @@ def _outcome_counts(model: RunModel) -> dict[str, int]:
 
 
 def reproduce(model: RunModel) -> dict[str, str]:
-    """The command that reproduces the run, and the versions behind it."""
+    """The command that reproduces the run, with the harness version and a summary of the plan."""
     faults = model.plan.get("faults")
     return {
         "command": model.results.reproduce if model.results else f"torture check {model.directory}",

@@ -13,7 +13,7 @@ PICTURES: dict[str, Callable[[RunModel], bytes | None]] = {
     "availability.png": availability_png,
     "spacetime.png": spacetime_png,
 }
-"""Name -> the picture, or None for a run that has no such picture."""
+"""File name -> the function that draws it. The function returns None if the run has no such picture."""
 
 
 def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:

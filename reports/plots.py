@@ -1,10 +1,10 @@
-"""The pictures of a run over time: timeline.png, latency.png, availability.png. Each stands alone in a pull request.
+"""The pictures of a run over time: timeline.png, latency.png, availability.png. Each is readable without the report.
 
 Rules
 -----
 * matplotlib's object interface only, no global figure. The same run gives the same bytes: files contain no date or version.
 * The title shows the verdict, name and seed; axes have units; legends have counts; windows scale with the run.
-* Untrusted text is ASCII with escapes: the bundled font has few glyphs.
+* Untrusted text is escaped to ASCII, because the bundled font has few glyphs.
 """
 
 import io
@@ -155,7 +155,7 @@ def figure_with_header(
 
 
 def png_bytes(figure: Figure) -> bytes:
-    """The figure as a palette PNG without date or version: a third of the size. Maximum coverage keeps rare colours."""
+    """The figure as a palette PNG (a third of the size) without date or version. MAXCOVERAGE keeps rare colours."""
     pixels, target = io.BytesIO(), io.BytesIO()
     figure.savefig(pixels, format="raw", dpi=DPI)
     size = figure.canvas.get_width_height()
@@ -166,7 +166,7 @@ def png_bytes(figure: Figure) -> bytes:
 
 
 def _latency_ms(operations: pd.DataFrame) -> Floats:
-    """At least 1 µs, so that it fits on a logarithmic axis."""
+    """Latencies in ms, raised to at least 1 µs so that they fit on a logarithmic axis."""
     latency_ns: Floats = operations["latency_ns"].to_numpy(np.float64)
     return np.maximum(latency_ns, 1_000) / 1e6
 
@@ -403,7 +403,7 @@ def _fault_name(fault: FaultResult) -> str:
 
 
 def _shade(panel: Axes, lanes: list[Lane]) -> None:
-    """Shade the periods with faults, once per device, so that overlapping faults are not darker."""
+    """Shade the periods with faults, once per fault category, so that overlapping faults are not darker."""
     for name, spans in shaded(lanes).items():
         for begin, end in spans:
             panel.axvspan(begin / 1e9, end / 1e9, color=DEVICE_COLOURS[name], alpha=0.11, linewidth=0, zorder=0.5)
@@ -428,8 +428,7 @@ def _empty(panel: Axes, words: str) -> None:
 
 
 def _label_decades(axis: Axis, label: Callable[[float, object], str]) -> None:
-    """Label a logarithmic axis at powers of ten; also at 2 and 5 if it spans under two decades, and everywhere if under
-    half."""
+    """Label a log axis at powers of ten. Add 2 and 5 if it spans under two decades, and 2 to 9 if under half a decade."""
 
     def between(value: float, index: object) -> str:
         low, high = sorted(axis.get_view_interval())

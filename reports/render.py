@@ -19,8 +19,8 @@ class Rendered(list[Path]):
 def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: bool = True) -> Rendered:
     """Write every report of the run into its directory; the page compares it with ``baseline``, another run, if given.
 
-    What cannot be made or written becomes a warning, here and on the page; only a directory that is not there raises
-    (NotADirectoryError).
+    A report that cannot be built or written becomes a warning, in the result and on the page. Raises only NotADirectoryError,
+    if the directory does not exist.
     """
     model = load(directory)
     compared = None if baseline is None else load(baseline)

@@ -1,5 +1,5 @@
-"""The report's section on the search: the faults injected at each *site* (a log line, file operation or source line at
-which a fault can be triggered), and the progress over a campaign. A *strike* is one fault injected at a site."""
+"""The report's section on the guided fault search: the faults injected at each *site* (a log line, file operation or source
+line at which a fault can be triggered), and the progress over a campaign. A *strike* is one fault injected at a site."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -34,9 +34,9 @@ class Curve:
     name: str
     total: int
     recent: int
-    """What the last quarter of the runs has added."""
+    """How much ``total`` grew during the last quarter of the runs."""
     points: str
-    """For an SVG polyline."""
+    """The ``points`` attribute of an SVG polyline."""
 
 
 @dataclass(frozen=True)
@@ -44,7 +44,7 @@ class Reached:
     episodes: int
     columns: tuple[str, ...]
     rows: tuple[SiteRow, ...]
-    """File sites first; within each group, those with the fewest faults first."""
+    """File operations first, then the other sites. Within each group, the sites with the fewest faults come first."""
     lines_known: int
     lines_stalled: int
     stimuli: tuple[tuple[str, int], ...]

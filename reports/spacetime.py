@@ -46,11 +46,11 @@ _PAUSE_NS = 20_000_000
 _SLOT_KINDS = frozenset({"propose", "accepted", "chosen"})
 _BALLOT_KINDS = frozenset({"prepare", "promised", "leader", "step_down"})
 _EXECUTION = ("exactly-once/", "decision/", "applied-order/")
-"""Rules about what was executed: the steps that execute are drawn too."""
+"""Prefixes of the rules about command execution. For their violations, ``applied`` steps are drawn too."""
 _AT_THE_END = ("durability/", "liveness/")
 SLOTS_AT_MOST = 3
 _REPORTS = {"Promise": "promised", "Accepted": "accepted"}
-"""Message -> what must be durable before it is sent."""
+"""Message name -> the kind of event that must be durable before the message is sent."""
 _DRAWN: dict[str, tuple[str, str]] = {
     "prepare": ("triangle", "prepare"),
     "promised": ("diamond", "promise"),
@@ -66,7 +66,7 @@ _DRAWN: dict[str, tuple[str, str]] = {
     FAULT: ("bolt", ""),
     VERDICT: ("burst", "violation"),
 }
-"""Kind of event -> its mark and its word."""
+"""Kind of event -> (marker shape, label)."""
 
 
 @dataclass(frozen=True)
@@ -113,7 +113,7 @@ class Arrow:
 
 @dataclass(frozen=True)
 class Durable:
-    """What is on an agent's disk from here on. ``x``: the middle of the lane; the text is to its left."""
+    """A "disk" note: a promise or vote that must be durable from here on. It is drawn left of ``x``, the lane's middle."""
 
     x: float
     y: float
@@ -211,19 +211,19 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
 
 
 def first_diagram(model: RunModel) -> Diagram | None:
-    """The first violation of the run that can be drawn."""
+    """The diagram of the run's first violation that can be drawn."""
     diagrams = (diagram(model, violation) for check in model.checks for violation in check.violations[:3])
     return next(filter(None, diagrams), None)
 
 
 def run_time(model: RunModel, time_ns: int) -> int:
-    """Convert a time in the results to time since the run began. Some checkers leave it on the record's clock."""
+    """Convert a time in the results to time since the run began. Some checkers report raw timestamps instead."""
     on_clock = model.started_ns > model.duration_ns and time_ns >= model.started_ns
     return time_ns - model.started_ns if on_clock else time_ns
 
 
 def _slots(model: RunModel, violation: Violation) -> tuple[int, ...]:
-    """The slot of the violation, and the others in which the command that it names was chosen."""
+    """The violation's slot, and any other slots in which the violation's command was chosen."""
     found = [] if violation.slot is None else [violation.slot]
     named = violation.details.get("operation")
     if isinstance(named, list | tuple) and len(named) == 2:
@@ -315,7 +315,7 @@ def _time(item: ProtocolEvent) -> int:
 def _first_sent(model: RunModel) -> dict[tuple[str, Ballot, int], int] | None:
     """(agent, ballot, slot; 0 for a promise) -> when it was first sent; None if the network recorded nothing.
 
-    An acceptor also sends to itself: its own promise when it leads, its own vote when it learns the value.
+    Messages to oneself count too: an acceptor's promise counts as sent when it leads, and its vote when it learns the value.
     """
     acceptors = {item.agent for item in model.protocol if item.event.kind == "promised"}
     found: dict[tuple[str, Ballot, int], int] = {}
@@ -356,7 +356,7 @@ def _durable(
     rows: tuple[int, int],
     slots: tuple[int, ...],
 ) -> tuple[Durable, ...]:
-    """The promises and votes that are drawn, at the first message that reports them."""
+    """A "disk" note for each drawn promise and vote, placed at the first message that reports it."""
     found = []
     for item in wanted:
         kind, ballot = item.event.kind, item.event.ballot
@@ -376,7 +376,7 @@ def _durable(
 def _remarks(
     model: RunModel, wanted: Sequence[ProtocolEvent], sent_at: Mapping[tuple[str, Ballot, int], int] | None
 ) -> tuple[list[Remark], Reader]:
-    """A remark on each wanted step. All others up to the last one are only remembered."""
+    """A remark on each step in ``wanted``. The steps in between only update the ``Reader``'s state."""
     acceptors = {item.agent for item in model.protocol if item.event.kind in ("promised", "accepted")}
     reader = Reader(len(acceptors), sent_at)
     explained = {id(item) for item in wanted}
@@ -452,7 +452,7 @@ def time_scale(times: Sequence[int], ys: Sequence[float]) -> Callable[[int], flo
 def fault_bands(
     model: RunModel, xs: dict[str, float], lane_width: float, scale: Callable[[int], float], begin: int, end: int
 ) -> tuple[Band, ...]:
-    """Faults that took effect on these lanes within the rows."""
+    """Shaded bands for the faults that took effect on these lanes between ``begin`` and ``end``."""
     found: list[Band] = []
     for fault in model.all_faults:
         until = end + 1 if fault.end_ns is None else fault.end_ns

@@ -1,12 +1,12 @@
-"""The numbers of reports and of the gate: windows, recovery, and comparisons with few false alarms.
+"""Statistics for reports and the regression gate: time windows, recovery times, and comparisons with few false alarms.
 
 Rules
 -----
-* The unit is the run, or the fault; never the operation, since operations of one run are not independent.
+* The sampling unit is the run or the fault, never the operation, since operations of one run are not independent.
 * If nothing succeeds after a fault, its recovery time is unknown but longer than the run (right-censored): it ranks as
   infinite.
-* A difference counts only if its whole interval lies beyond a limit named beforehand. Several metrics share one error
-  probability (Holm).
+* A difference counts only if its whole confidence interval exceeds a threshold chosen in advance. Several metrics share one
+  error probability (Holm's correction).
 """
 
 import functools
@@ -50,8 +50,7 @@ def censored_quantile(times: Iterable[float | None], at: float) -> float | None:
 
 
 class RatioInterval(msgspec.Struct, frozen=True):
-    """The ratio of new code to old, with its bootstrap interval. It is ``worse`` only if the whole interval exceeds 1 +
-    ``floor``."""
+    """A metric's ratio, new code / old, with a bootstrap interval. ``worse``: the whole interval exceeds 1 + ``floor``."""
 
     ratio: float
     low: float
@@ -99,7 +98,7 @@ def paired_mean_ratio(
     resamples: int = 4000,
     seed: int = 0,
 ) -> RatioInterval:
-    """Like ``paired_ratio``, with the geometric mean. For many uncensored pairs, of which a change may affect only a few."""
+    """Like ``paired_ratio``, with the geometric mean. Suits many uncensored pairs of which only a few may change."""
     _check_pairs(base, head)
     logs = np.array([_log_ratio(before, after) for before, after in zip(base, head, strict=True)])
     means = _weights(len(logs), resamples, seed) @ logs / len(logs)
@@ -115,10 +114,10 @@ def pooled_ratio(
     resamples: int = 4000,
     seed: int = 0,
 ) -> RatioInterval:
-    """A share of all pairs together, head / base, where larger is worse; each value is (part, whole).
+    """The ratio head / base of a proportion pooled over all pairs; larger is worse. Each value is (count, total).
 
-    For shares that are 0 in many pairs. Half a part is added to both sides, so that 0 can be compared. The bootstrap is
-    over pairs. Raises ValueError for unequal or fewer than 5 pairs, or if a side holds nothing.
+    Use it for proportions that are 0 in many pairs. 0.5 is added to both pooled counts, so that 0 can be compared. The
+    bootstrap is over pairs. Raises ValueError for unequal or fewer than 5 pairs, or if one side's total is 0.
     """
     _check_pairs(base, head)
     before, after = np.array(base, dtype=np.float64), np.array(head, dtype=np.float64)
@@ -165,7 +164,7 @@ def _interval(estimate: float, logs: Floats, floor: float, confidence: float, pa
 
 
 def sign_test(base_only: int, head_only: int) -> float:
-    """One-sided p-value that head shows something more often than base, from the pairs in which only one of them did."""
+    """One-sided p-value that an event is more frequent in head than in base, from the pairs in which only one side had it."""
     trials = base_only + head_only
     at_least = sum(math.comb(trials, count) for count in range(head_only, trials + 1))
     return float(at_least / 2**trials)
@@ -185,7 +184,7 @@ def _log_ratio(before: float | None, after: float | None) -> float:
 
 
 def _median_of_rows(rows: Floats) -> Floats:
-    """Lower and upper middle averaged; infinities survive, opposite ones cancel."""
+    """The median of each sorted row. It may be infinite; if the two middle values are -inf and +inf, it is 0."""
     size = rows.shape[1]
     lower, upper = rows[:, (size - 1) // 2], rows[:, size // 2]
     with np.errstate(invalid="ignore"):

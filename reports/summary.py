@@ -1,6 +1,6 @@
 """The verdict in Markdown, for pull requests and step summaries, and as GitHub annotations.
 
-Untrusted text cannot inject markup: sentences are escaped, values go into code spans, and mentions are defused.
+Untrusted text cannot inject markup: sentences are escaped, values go into code spans, and @-mentions are disabled.
 """
 
 import re

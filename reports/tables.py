@@ -113,7 +113,7 @@ class Coverage:
     cells: tuple[tuple[str, tuple[int, ...]], ...]
     """(kind of fault, how often it took effect on each agent)"""
     empty: tuple[str, ...]
-    """Kinds used here, with the agents that they never hit."""
+    """For each fault kind in this run, a phrase that names the agents that it never hit."""
     unused: tuple[str, ...]
     """The fault kinds that this run did not use."""
     checks: tuple[tuple[str, str, str, str], ...]
@@ -185,7 +185,7 @@ def _successes_under_faults(model: RunModel, landed: list[FaultResult]) -> int:
 
 
 _IN_THE_TABLE = ("by_type", "by_f", "operations")
-"""Counts that the table of operations shows better."""
+"""Counts that are omitted because the table of operations already shows them."""
 _COUNT_WORDS = {
     "clients": "clients",
     "slots": "slots decided",
@@ -210,7 +210,7 @@ def environment_rows(model: RunModel) -> list[tuple[str, str]]:
 
 
 def _flat(data: dict[str, Any], prefix: str = "") -> list[tuple[str, str]]:
-    """Nested names joined by dots; values in a line."""
+    """Flatten a nested dictionary to (dotted name, value as one line of text)."""
     rows: list[tuple[str, str]] = []
     for name, value in data.items():
         label = f"{prefix}{shown(name, 40)}"

@@ -2,8 +2,8 @@
 
 Rules
 -----
-* Every operation that did not succeed is kept, and every slow one; the rest is thinned evenly in time. The page says "N of
-  M". Only if those alone exceed ``POINTS_AT_MOST`` are they thinned too.
+* Every operation that did not succeed is kept, and every slow one; the rest are sampled evenly in time, and the page says "N of
+  M". Unsuccessful and slow operations are sampled too only if they alone exceed ``POINTS_AT_MOST``.
 * Columns are encoded as base64 of little-endian numbers: a third of the size of JSON, and no parsing of untrusted text.
 """
 
@@ -23,7 +23,7 @@ from reports.wording import joined, shown
 
 POINTS_AT_MOST = 24_000
 ORDINARY_AT_MOST = 8_000
-"""Ordinary (ok and not slow) operations that are shown."""
+"""The most ordinary (successful and not slow) operations to show."""
 SLOW_QUANTILE = 0.99
 """A successful operation is slow if it took longer than this quantile of them all."""
 NAMES_AT_MOST = 400
@@ -56,7 +56,7 @@ def sample(model: RunModel) -> Sample:
 
 
 def _thinned(rows: npt.NDArray[np.int64], limit: int) -> npt.NDArray[np.int64]:
-    """At most ``limit`` of them, evenly spread."""
+    """At most ``limit`` rows, evenly spread."""
     if len(rows) <= limit:
         return rows
     return rows[np.linspace(0, len(rows) - 1, limit).astype(np.int64)] if limit else rows[:0]
@@ -65,7 +65,7 @@ def _thinned(rows: npt.NDArray[np.int64], limit: int) -> npt.NDArray[np.int64]:
 def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
     """Plain data for the page's script. Times are microseconds since the run began; absent numbers are null.
 
-    The columns of points count in units of ``unit_us``, 1 µs unless the run is longer than 71 minutes.
+    Times in ``points`` are in units of ``unit_us``, which is 1 µs unless the run is longer than 71 minutes.
     """
     table = model.operations
     width = window_width_ns(model.duration_ns)

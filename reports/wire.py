@@ -1,11 +1,12 @@
 """The space-time diagram of a black-box run: the messages around a violation, with log lines and syncs on each node's lane.
 
-A backend that sees the traffic writes ``trace/wire.jsonl``, one JSON array per line, with times on the record's clock::
+A backend that sees the traffic writes ``trace/wire.jsonl``, one JSON array per line, with raw timestamps::
 
     ["message", sent_ns, delivered_ns or null if lost, source, target, bytes, preview]
     ["sync", begin_ns, end_ns, node, file]
 
-The diagram shows the violation's own events, and for each of them an equal share of the nearest messages, syncs and log lines.
+The diagram shows the violation's own events, and divides the remaining rows equally among them to show nearby messages, syncs
+and log lines.
 """
 
 import re
@@ -74,7 +75,7 @@ class _Focus:
         return self.begin_ns - NEAR_NS <= time_ns <= self.end_ns
 
     def rank(self, item: _Item) -> tuple[bool, bool, bool, int]:
-        """Lowest first: what mentions the violation, what happened during the event, what concerns its node."""
+        """Sort key: prefer items that mention the violation's values, then those during this event, then those on its node."""
         gap = max(0, self.begin_ns - item.time_ns, item.time_ns - self.end_ns)
         return not item.notable, gap > 0, self.node not in (item.lane, item.target), gap or self.end_ns - item.time_ns
 

@@ -1,8 +1,7 @@
 """Formats times, counts and untrusted values for reports.
 
-Keys, values and error texts are whatever a client or a faulty system wrote: markup, control characters, text that runs
-from right to left, megabytes. ``shown`` makes any of them one harmless line; escaping for HTML, XML or Markdown comes
-on top.
+Keys, values and error texts are whatever a client or a faulty system wrote: markup, control characters, text that runs from
+right to left, megabytes. ``shown`` makes any of them one harmless line; callers must still escape it for HTML, XML or Markdown.
 """
 
 import json
@@ -57,7 +56,7 @@ def _visible(character: str) -> str:
 
 
 def span(ns: float | None) -> str:
-    """A length of time with three digits: ``1.24 s``, ``50 ms``, ``0 s``; None = ``never``."""
+    """A duration with three significant digits: ``1.24 s``, ``50 ms``, ``0 s``; None = ``never``."""
     if ns is None or ns != ns or ns == float("inf"):
         return "never"
     for unit, name in _STEPS:
@@ -74,7 +73,7 @@ def _three_digits(number: float) -> str:
 
 
 def instant(ns: int | None) -> str:
-    """A time of the run, in seconds with milliseconds: ``12.340 s``."""
+    """A time since the run began, in seconds with milliseconds: ``12.340 s``."""
     return "—" if ns is None else f"{ns / 1e9:.3f} s"
 
 
@@ -104,7 +103,7 @@ def joined(names: Sequence[str], last: str = "and") -> str:
 
 
 def backend_name(world: str) -> str:
-    """The backend's current name for the ``world`` that results.json has."""
+    """Translate the ``world`` field of results.json to the backend name that users see."""
     return {"boxed": "boxes", "free": "processes", "simulated": "simulator"}.get(world, world)
 
 

@@ -15,7 +15,7 @@ from paxos_impl.messages import EXPIRED, Command, Reply, Value, client_address
 from paxos_impl.sessions import APPLIED, DUPLICATE, Outcome, StateMachine
 
 FORGET_EVERY = 64
-"""Sessions drop old, large results at every multiple of this slot."""
+"""Sessions drop old, large results once every this many slots."""
 _encode = msgspec.msgpack.Encoder().encode
 
 

@@ -22,12 +22,12 @@ class CatchUpClient(Component):
         """The highest commit index that any node has reported. ``commit_source`` is that node."""
         self.commit_source = -1
         self.asked = 0
-        """How many peers were asked in turn."""
+        """The number of requests made in the current rotation through the peers. It selects the next peer."""
         self.learned_when_asked = 0
         self.pages_received = 0
         """Pages of chosen values received since the last request."""
         self.progress_ns = 0
-        """When missing data last arrived, or a peer that has it became known."""
+        """When this learner last received missing data, or learned of a peer that has it."""
         self.on_timer("catch_up", self.on_catch_up_due)
 
     def is_behind(self) -> bool:
@@ -54,13 +54,13 @@ class CatchUpClient(Component):
         self.progress_ns = self.context.now_ns
 
     def on_catch_up_due(self) -> None:
-        """Ask one peer after the other, once a retransmission interval, until nothing is missing."""
+        """Ask one peer after the other, one per retransmission interval, until nothing is missing."""
         if self.is_behind() and not self.fetcher.retry():
             self.ask_next_peer()
 
     def ask_next_peer(self) -> None:
-        """Non-members get no Accepts, and must fetch every value. In strict rotation they would mostly ask each other, so
-        they return to the leader as long as they make progress."""
+        """Non-members get no Accepts, and must fetch every value. In strict rotation they would mostly ask each other, so they
+        keep asking the leader as long as they make progress."""
         learned = self.chosen.learned
         if learned > self.learned_when_asked and self.config.collapsed and self.node not in self.local.members().latest:
             self.asked = 0

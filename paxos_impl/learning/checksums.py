@@ -13,8 +13,8 @@ Rules (Paxos Made Live, section 6.2)
 * Snapshots are taken at checksum slots, and are written or sent **only after a majority has confirmed the checksum**. Damage
   therefore never survives a restart. The exception is the snapshot with which a node rejoins after losing its disk. Damage
   in that one is detected at the next decree, unless a majority has fetched it by then.
-* Logs therefore cannot be compacted without such a majority. A classic cluster needs three learners to tolerate a long
-  outage of one.
+* Logs therefore cannot be compacted without such a majority. With separate roles, tolerating a long outage of one learner takes
+  three.
 
 With ``checksum_every`` 0, nothing is compared and snapshots are used immediately.
 """
@@ -65,7 +65,7 @@ class Checksums(Component):
         self.reported: dict[int, dict[int, int]] = {}
         """Slot -> learner -> checksum of its state after that slot."""
         self.undecided = 0
-        """The last slot whose own checksum no majority has confirmed or refuted yet; 0: none."""
+        """The slot of this learner's last checksum, if no majority has confirmed or refuted it yet; otherwise 0."""
         self.confirmed: list[int] = []
         """The latest slots whose checksum a majority confirmed."""
         self.damaged = 0
@@ -95,8 +95,8 @@ class Checksums(Component):
             self.begin_checksum()
 
     def is_needed_for(self, slot: int) -> bool:
-        """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it. A member that
-        has lost its memory could not lead in their place, so it does not wait for two differing checksums."""
+        """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it. That takes two
+        differing checksums, or just one if this member has lost its disk and so cannot take over as leader."""
         cannot_lead = self.context.forgot and self.node in self.checksum_voters()
         return len(set(self.reported.get(slot, {}).values())) > (0 if cannot_lead else 1)
 
@@ -131,7 +131,7 @@ class Checksums(Component):
         self.compare(summing.slot)
 
     def awaits_checksums(self) -> bool:
-        """Whether this or a slower learner may be computing a checksum. It uses time, since reads may take no slots."""
+        """Whether this or a slower learner may be computing a checksum. Uses a timer, since reads may not advance the log."""
         return self.scans.summing is not None or (self.undecided > 0 and "slower_sums" in self.context.timers)
 
     def last_checksum(self) -> int:
@@ -188,7 +188,7 @@ class Checksums(Component):
         return next((one for one, count in counts.items() if count > len(voters) // 2), None)
 
     def checksum_voters(self) -> Collection[int]:
-        """Whose majority counts: the current members, since a removed node may never return, or all classic learners."""
+        """The nodes whose checksums count: the current members (removed nodes may be gone), or all separate learners."""
         return self.applier.machine.members.latest if self.config.collapsed else self.config.learners
 
     def on_comparison_due(self) -> None:

@@ -20,7 +20,7 @@ class ChosenValues(Component):
         self.decided: dict[int, Value] = {}
         """Chosen values above ``floor``."""
         self.votes: dict[int, tuple[Ballot, Value]] = {}
-        """This node's votes. In a collapsed replica this is its acceptor's dictionary."""
+        """This node's votes. With co-located roles, this dictionary is shared with the acceptor."""
         self.floor = 0
         """Slots up to this are compacted: a snapshot covers them."""
         self.learned = 0
@@ -54,11 +54,11 @@ class ChosenValues(Component):
         return vote[0] == ballot
 
     def on_second_value(self, slot: int, known: Value, value: Value) -> None:
-        """At most one value is chosen in a slot (PMS section 2.1). An agent that sees two stops."""
+        """At most one value is chosen in a slot (PMS section 2.1). An agent that sees a second value stops."""
         raise ProtocolViolation(f"slot {slot}: {_brief(known)} is chosen, and now {_brief(value)} too")
 
     def log_chosen(self, slot: int, value: Value) -> None:
-        """Log the chosen value if the log has another value for this slot, or none. Classic learners keep no log."""
+        """Log the chosen value if the log has another value for this slot, or none. Separate learners keep no log."""
         if not self.config.collapsed or self.recovering:
             return
         vote = self.votes.get(slot)

@@ -71,7 +71,7 @@ class SnapshotFetcher(Component):
         self.pages_of, self.pages = (-1, 0), {}
 
     def may_install(self, slot: int) -> bool:
-        """Only a snapshot that covers more than what is learned is installed. An older one would undo applied slots."""
+        """A snapshot is installed only if it goes beyond the learned slots. An older one would undo applied slots."""
         return slot > self.chosen.learned
 
     def same_snapshot(self, source: int, slot: int) -> bool:
@@ -100,7 +100,7 @@ class SnapshotFetcher(Component):
         return missing
 
     def page_wait_ns(self) -> int:
-        """When a page counts as lost. Pages of a large snapshot queue up, and early retries would fill the link."""
+        """A page's timeout. It is longer for a large snapshot, whose pages queue up: early retries would fill the link."""
         large = self.page_count * self.config.page_bytes > LARGE_BYTES
         return max(self.config.retransmit_ns, self.config.election_timeout_ns if large else 0)
 

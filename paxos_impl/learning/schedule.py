@@ -30,14 +30,14 @@ class SnapshotSchedule(Component):
         self.checksums = checksums
         self.snapshots = snapshots
         self.turns_waited = 0
-        """How many checksum decrees have passed at which a large snapshot was due but it was another process's turn."""
+        """How many checksum decrees in a row this process has let pass, waiting for its turn to take a large snapshot."""
 
     def take_snapshot_if_due(self, slot: int) -> None:
         snapshots = self.snapshots
         if not self.config.collapsed:
             snapshots.applied_bytes += value_bytes(self.chosen.decided[slot])
         if self.chosen.recovering and snapshots.is_large():
-            return  # its checkpoint would hold the rest of the log that is being read
+            return  # a checkpoint taken now would have to include the rest of the log being replayed
         due = self.wants_snapshot(slot)
         if due and snapshots.is_large():
             self.turns_waited = self.turns_waited + 1 if self.config.checksum_every and self.is_outgrown() else 0

@@ -30,7 +30,7 @@ class CatchUpServer(Component):
         self.catching_up: dict[int, int] = {}
         """Lagging peer that has sent a request since the last compaction -> the slot up to which it has everything."""
         self.kept_above: int | None = None
-        """The last compaction spared the values above this slot for lagging peers."""
+        """The last compaction kept the values above this slot for lagging peers."""
 
     # -- chosen values ------------------------------------------------------------------------------------------------
 
@@ -96,11 +96,11 @@ class CatchUpServer(Component):
             self.set_timer("kept", SILENT_TIMEOUTS * self.config.election_timeout_ns + size * READING_NS_PER_BYTE)
 
     def begin_compaction(self, previous_slot: int) -> None:
-        """Spare what lagging peers will request, back to the previous snapshot."""
+        """Keep the values that lagging peers will request, but none from before the previous snapshot."""
         self.kept_above = max(previous_slot, min(self.catching_up.values())) if self.catching_up else None
         self.catching_up = {}
 
     def cut_slot(self) -> int:
-        """Values a little below the snapshot are kept for peers that are a little behind, and more for lagging ones."""
+        """The slot to compact up to: ``keep_slots`` before the snapshot, or lower if a lagging peer still needs the values."""
         slot = max(0, self.snapshots.slot - self.config.keep_slots)
         return slot if self.kept_above is None else min(self.kept_above, slot)

@@ -41,20 +41,20 @@ class Snapshots(Component):
         self.durable_slot = 0
         """Slots up to this are covered by a checkpoint that survives a power cut."""
         self.installed_slot = 0
-        """The slot of the last snapshot from a peer. ``installed_over`` is what was learned before it."""
+        """The slot of the last snapshot from a peer. ``installed_over`` is the last slot learned before installing it."""
         self.installed_over = 0
         self.logged_before = 0
         """``logged_bytes`` when the last snapshot was taken."""
         self.taken_bytes = 0
         """The size of the last large snapshot, even if it is not confirmed yet."""
         self.applied_bytes = 0
-        """The total size of applied values, in the classic deployment."""
+        """The total size of applied values. Counted only with separate roles."""
         self.on_timer("snapshot", self.on_piece_due)
 
     # -- sizes --------------------------------------------------------------------------------------------------------
 
     def logged_bytes(self) -> int:
-        """The bytes chosen so far. A classic learner has no log, so it counts what it applied."""
+        """The bytes chosen so far. A separate learner process has no log, so it counts what it applied."""
         return self.context.log.end if self.config.collapsed else self.applied_bytes
 
     def grown_bytes(self) -> int:
@@ -106,7 +106,7 @@ class Snapshots(Component):
             self.unconfirmed = (slot, data, digest)
 
     def is_usable(self, slot: int) -> bool:
-        """A snapshot is usable at once without checksums, or if its checksum was confirmed while it was encoded."""
+        """A snapshot is usable at once if checksums are off, or if its checksum was confirmed while it was being encoded."""
         return not self.config.checksum_every or slot in (*self.checksums.confirmed, self.extra_slot)
 
     def on_confirmed(self, slot: int) -> None:
@@ -127,7 +127,7 @@ class Snapshots(Component):
         self.data, self.installed_slot, self.installed_over = data, self.slot, learned_before
         self.logged_before = self.logged_bytes()
         self.trace("installed", None, self.applier.applied, None, self.digest_if_small())
-        # After a discarded state, the checkpoint on disk may be newer.
+        # If a damaged state was discarded, the checkpoint on disk may be newer than this snapshot.
         self.checkpoint_wanted = self.applier.applied > self.durable_slot
 
     def note_recovered(self, data: bytes) -> None:
@@ -141,7 +141,7 @@ class Snapshots(Component):
     # -- writing ------------------------------------------------------------------------------------------------------
 
     def write_checkpoint(self) -> None:
-        """A classic learner logs only checkpoints. After a restart it asks the others for what came later."""
+        """A separate learner process writes only checkpoints. After a restart it fetches later values from its peers."""
         slot = self.slot
         self.context.log.start_checkpoint(Checkpoint(slot, self.data, NO_BALLOT, 0, slot, (), (), slot, 0))
 

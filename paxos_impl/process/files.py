@@ -1,16 +1,15 @@
-"""The file port on a real directory. It publishes in the panel what a power cut would undo.
+"""The ``Files`` interface on a real directory. It publishes what a power cut would undo in the panel (shared memory).
 
 Rules
 * Bytes count as durable when fdatasync has returned *and* the new size is published, before any message relies on them.
-* A change of names is published before it is made. A file that it destroys is kept in ``.limbo`` until the directory is
-  synced, so that the change can be undone.
+* A create, rename or remove is published before it is made. A file that it destroys is kept in ``.limbo`` until the directory
+  is synced, so that the change can be undone.
 * Sizes are tracked by inode, because a file keeps its bytes when it is renamed.
 * A busy log is **padded** with zeros, which appends overwrite: a sync that need not update the size is a third faster. The
-  panel records where the padding begins. Only the newest segment is padded, so without a panel it is truncated as a torn
-  tail.
+  panel records where the padding begins. Only the newest segment is padded, so if the panel is lost, recovery truncates the
+  padding as a torn tail.
 
-Faults injected through ``Word``: a full disk (an append writes half its bytes), a failing sync (its data is lost), slow
-syncs.
+Faults injected through the panel: a full disk (an append writes half its bytes), a failing sync (its data is lost), slow syncs.
 """
 
 from __future__ import annotations
@@ -69,7 +68,7 @@ def read_disk_record(panel: Panel) -> DiskRecord:
 
 
 def publish(panel: Panel, record: DiskRecord) -> None:
-    """Publish the whole record. The words of the last sync stay consistent with it until they are cleared."""
+    """Publish the whole record. ``SYNCED_BYTES`` overrides it, so that word is updated first and disabled afterwards."""
     words = panel.words
     if words[Word.SYNCED_INODE]:
         words[Word.SYNCED_BYTES] = record.durable.get(words[Word.SYNCED_INODE], 0)
@@ -109,7 +108,7 @@ def unlink_without_waiting(path: Path) -> None:
 
 
 class RealFiles:
-    """Implements ``paxos_impl.files.Files``, continuing the previous incarnation's record."""
+    """Implements ``paxos_impl.files.Files``, starting from the ``DiskRecord`` that the previous incarnation left."""
 
     def __init__(self, directory: Path, panel: Panel, on_append: Callable[[], None] | None = None) -> None:
         self.directory = directory
@@ -139,7 +138,7 @@ class RealFiles:
         self._sizes[name] = status.st_size
         self._inodes[name] = status.st_ino
 
-    # -- the port -----------------------------------------------------------------------------------------------------
+    # -- the Files interface ------------------------------------------------------------------------------------------
 
     def names(self) -> list[str]:
         return sorted(path.name for path in self.directory.iterdir() if not path.name.startswith("."))
@@ -266,7 +265,7 @@ class RealFiles:
             self.panel.words[Word.PADDED_INODE] = 0
 
     def _change(self, what: str, name: str, new: str = "", *, in_the_way: str) -> None:
-        """Publish a change of names, then move aside the file that it destroys. A rename links it instead, to stay atomic."""
+        """Publish a directory change, then move the file it destroys to ``.limbo``. A rename hard-links it, to stay atomic."""
         if what == "create" or self._padded in (name, new):
             self._end_padding()
         aside = ""

@@ -2,9 +2,10 @@
 
 Rules
 * Events are batched: all available frames are handled before the log is written and synced once.
-* Received messages are handled before timers, and agents before clients, because a busy machine may have a large backlog.
+* Received messages are handled before timers, and agents' messages before clients', because a busy machine may have a large
+  backlog.
 * Messages that need not wait for the sync (above all, a leader's Accepts) are sent before it. Postponed work comes last.
-* The trace is written before the batch's messages are sent, so any step that a peer has seen is in the record.
+* The trace is written before the batch's messages are sent, so every step that a peer has seen is recorded.
 * A storage fault or a safety violation ends the process with its own exit code, and its message is recorded.
 * An undecodable request is refused, and any other undecodable message counts as lost.
 * The process ends when its supervisor dies or its mailbox is closed.
@@ -46,7 +47,7 @@ from paxos_impl.replica import Replica
 
 FRAMES_AT_ONCE = 512
 LONGEST_HOLD_S = 5.0
-"""An agent held at a watched event continues after this time if the supervisor never releases it."""
+"""The supervisor can hold an agent at chosen events, like breakpoints. If never released, it continues after this time."""
 
 EXIT_STOPPED = 0
 EXIT_CRASHED = 1
@@ -68,7 +69,7 @@ _SENT_KINDS: dict[type, str] = {
     Accepted: "sent_accepted",
 }
 _PANEL_KINDS = frozenset({"chosen", "applied", "installed", "leader", "members"})
-"""The events that update the panel."""
+"""The events that update the panel, the memory shared with the supervisor."""
 _LOG_LINES = {
     "state_damaged": "a majority has a different state after slot {slot}: this one is damaged and is being replaced",
     "state_doubted": "states differ after slot {slot}, and no majority agrees on one. Start the replicas that are down, or "

@@ -1,8 +1,8 @@
 """Panel: shared memory between an agent's process and its supervisor. It outlives the process.
 
-It holds what messages cannot carry because the agent may be paused or dead: clock offset and rate, disk faults, watched
-events, progress, and which bytes are durable. The last lets the harness emulate a power cut after SIGKILL, which by itself
-loses no data.
+It holds what messages cannot carry because the agent may be paused or dead: clock offset and rate, disk faults, watched events,
+progress, and the disk record (which bytes are durable). With that record the harness emulates a power cut after SIGKILL, which
+by itself loses no data.
 
 Each word is a signed 64-bit number, accessed atomically. The disk record alternates between two buffers, so a process
 killed while writing leaves the previous one intact.
@@ -72,7 +72,7 @@ class Word:
     WATCHED = 7
     """A bit mask of the events at which the agent reports and waits."""
     GO = 8
-    """The number of the last report after which the agent may continue."""
+    """The agent waits after its n-th report (counted in ``REPORTS``) until this word is at least n."""
 
     REPORTS = 16
     LED_NS = 17
@@ -149,7 +149,7 @@ class Panel:
         return duration_ns * RATE_ONE // rate if self.words[Word.CLOCK_VERSION] else duration_ns
 
     def set_clock(self, *, jump_ns: int, rate: float) -> None:
-        """From now on the clock is ahead by ``jump_ns`` more and runs at ``rate``."""
+        """Move the agent's clock forward by ``jump_ns``, and run it at ``rate`` from now on."""
         words = self.words
         read_ns = self.now_ns()
         words[Word.CLOCK_VERSION] += 1

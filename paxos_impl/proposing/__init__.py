@@ -1,1 +1,1 @@
-"""The parts of a proposer. ``paxos_impl/proposer.py`` connects them, and ``phases.py`` is the Paxos of the papers."""
+"""The parts of a proposer. ``paxos_impl/proposer.py`` connects them, and ``phases.py`` has the textbook algorithm."""

@@ -39,7 +39,7 @@ from paxos_impl.proposing.slots import Slots
 
 REQUESTS_KEPT = 1024
 ANSWER_TIMEOUTS = 5
-"""Election timeouts within which a live operator learns that its change is done."""
+"""A live operator is assumed to learn that its change is done within this many election timeouts."""
 
 
 class Changes(Component):
@@ -65,7 +65,7 @@ class Changes(Component):
         self.applied_by: dict[int, tuple[int, int]] = {}
         """Agent -> (applied slot, time of the report), for the agents that answer this leader."""
         self.beat_of: dict[int, int] = {}
-        """Agent -> the last heartbeat that it answered; ``NO_BEAT`` if it abstains."""
+        """Agent -> the last heartbeat that it answered; ``NO_BEAT`` if it has lost its disk and does not vote."""
         self.commits: deque[tuple[int, int]] = deque()
         """(time, commit index) of each heartbeat in the last election timeout."""
         self.unanswered: tuple[ChangeMembers, int] | None = None
@@ -74,7 +74,7 @@ class Changes(Component):
         """(operator, seq) -> the last heartbeat before this leader first saw the request."""
 
     def on_join(self, source: int, message: Join) -> None:
-        """A node that lost its memory asks for readmission, which takes a decree. A non-member only announces itself."""
+        """A node that lost its disk asks for readmission, which takes a decree. A non-member only announces itself."""
         members = self.local.members().latest
         if source not in members:
             self.newcomers[source] = message.since
@@ -151,7 +151,7 @@ class Changes(Component):
         return BUSY, "proposed"
 
     def would_undo(self, members: Membership) -> bool:
-        """Whether these members undo a change before its operator has heard of it. Both would retry forever."""
+        """Whether this membership undoes a change whose operator still awaits the reply. Two operators could loop forever."""
         if self.unanswered is None:
             return False
         request, since_ns = self.unanswered
@@ -182,7 +182,7 @@ class Changes(Component):
         )
 
     def can_vote(self, node: int, members: Membership) -> bool:
-        """A node that lost its memory votes only after its readmission, which needs a quorum without it."""
+        """A node that lost its disk votes only after its readmission, which needs a quorum without it."""
         return node in members and self.beat_of.get(node) != NO_BEAT
 
     def knows_latest_members(self) -> bool:

@@ -34,7 +34,7 @@ class PromiseCollector(Component):
         self.earlier_pages: dict[int, EarlierPages] = {}
         """Acceptor -> its pages for the last ballot that it answered. Cleared when any node leads."""
         self.promised_in: dict[int, int] = {}
-        """Acceptor -> the incarnation in which it gave its latest promise. Only if members may change."""
+        """Acceptor -> the incarnation in which it gave its latest promise. Used only if the membership can change."""
 
     def begin(self) -> None:
         self.book = self.make_book()

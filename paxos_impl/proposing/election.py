@@ -25,7 +25,7 @@ from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARI
 from paxos_impl.proposing.quorums import Quorums
 
 MAX_BACKOFF = 4
-"""A wait is below twice this many election timeouts, so ten timeouts without faults suffice to elect a leader."""
+"""The largest backoff factor. A wait lasts under twice this many election timeouts, so ten fault-free ones elect a leader."""
 
 
 class Election(Component):
@@ -72,7 +72,7 @@ class Election(Component):
         return 1 + int(self.context.draw() * min(MAX_BACKOFF, 1 << min(self.failures, MAX_BACKOFF)))
 
     def follow(self, ballot: Ballot) -> None:
-        """The leader of ``ballot`` was heard. Called for every Heartbeat, and in a collapsed replica for every Accept."""
+        """The leader of ``ballot`` was heard. Called for every Heartbeat, and with co-located roles for every Accept."""
         leadership = self.leadership
         if ballot == leadership.leader_ballot:
             if leadership.state == FOLLOWING:
@@ -119,7 +119,8 @@ class Election(Component):
         self.step_down("phase 1 took an election timeout")
 
     def ask_for_pre_votes(self) -> None:
-        """A node that was away must not raise its round before a quorum would promise (Ongaro's thesis, section 9.6)."""
+        """A node raises its round only if a quorum would promise, since it may be partitioned (Ongaro's thesis, section
+        9.6)."""
         self.leadership.state = POLLING
         self.pre_votes = set()
         self.polled = self.leadership.next_ballot()
@@ -133,7 +134,7 @@ class Election(Component):
         return -1 if learned is None else learned
 
     def on_pre_vote_reply(self, source: int, message: PreVoteReply) -> None:
-        """A granted pre-vote counts although it names a higher round: phase 1 then takes a round above that one."""
+        """A granted pre-vote counts even if the acceptor has promised a higher round: phase 1 then uses a round above that."""
         self.leadership.note_round(message.promised)
         if self.counts_pre_vote(message):
             self.pre_votes.add(source)
@@ -145,7 +146,7 @@ class Election(Component):
         return self.leadership.state == POLLING and message.granted and message.ballot == self.polled
 
     def has_pre_votes(self) -> bool:
-        """A quorum would promise, and is not about to grant a lease to a candidate that this node has just backed."""
+        """A quorum would promise. With leases, this node must also not have just promised another candidate's ballot."""
         return self.quorums.could_elect(self.pre_votes) and not (
             self.config.reads == BY_LEASE and self.local.backs_another()
         )

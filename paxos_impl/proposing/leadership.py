@@ -1,4 +1,4 @@
-"""Leadership: this node's ballot, how far it has got with that ballot, and which node leads.
+"""Leadership: this node's ballot, its state in the election, and which node leads.
 
 Rules (The Part-Time Parliament, section 2.3)
 * **Next ballot**: a round above every round seen, with this node's id. A node never uses another node's ballot.
@@ -61,7 +61,7 @@ class Leadership(Component):
         return self.leader if self.leader != self.node else -1
 
     def may_lead(self) -> bool:
-        """A leader needs a sound state, because it answers clients from it (Paxos Made Live, section 6.2)."""
+        """A leader's state must not be damaged or in doubt: it answers clients from it (Paxos Made Live, section 6.2)."""
         return self.local.is_sound()
 
     def begin_as_new_member(self) -> None:
@@ -72,7 +72,7 @@ class Leadership(Component):
     # -- the log ------------------------------------------------------------------------------------------------------
 
     def is_log_long(self) -> bool:
-        """A classic proposer logs only rounds, so a checkpoint of the last round can replace the whole log."""
+        """A separate proposer process logs only rounds, so a checkpoint of the last round can replace the whole log."""
         return self.rounds_logged > self.config.rounds_kept
 
     def compact_log(self) -> None:

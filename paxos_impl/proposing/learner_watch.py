@@ -1,12 +1,12 @@
 """Learner watch: the progress of each learner, and the chosen values that a proposer keeps for them.
 
-It matters in the classic deployment, where learners are separate processes that store only snapshots.
+It is needed with separate roles (the ``classic`` deployment), where learners are processes that store only snapshots.
 
 Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
 * Slots are **stable** when a majority of the reachable learners has them in durable snapshots. The leader keeps all later
   values for learners that miss them. If one learner is left, its disk alone has these slots until another one is back.
-* Snapshots of a large state are rare, and a new leader would fetch and propose again all that was chosen since. So its phase
-  1 **skips the slots that a learner has applied**, if that learner has just reported them.
+* Snapshots of a large state are rare, and a new leader would fetch and propose again everything chosen since the last one. So
+  its phase 1 **skips the slots that a learner has applied**, if that learner has just reported them.
 * That learner may restart, or be gone. If a learner **cannot get such a slot from any peer**, the leader begins phase 1
   again, for all slots that are not stable.
 """
@@ -50,7 +50,7 @@ class LearnerWatch(Component):
         self.applied = {one: (slot, at_ns - by_ns) for one, (slot, at_ns) in self.applied.items()}
 
     def known_prefix(self) -> int:
-        """Slots up to this need no phase 1: they are chosen and learned here (collapsed), or learners have them (classic)."""
+        """Slots up to this need no phase 1: this node has learned them or, with separate roles, a learner has."""
         learned = self.local.learned()
         return max(self.stable, self.applied_by_a_learner()) if learned is None else learned
 

@@ -5,10 +5,11 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
   long promise arrives in pages, and counts only when it is complete.
 * **P2c**: in each slot, propose the value of the highest-ballot vote reported. Only a slot without any reported vote is free.
 * **Gaps** below the highest reported slot are closed with no-ops before anything new is proposed after them.
-* A new command takes the next slot above everything known, but none further than ``window`` from the first open one.
+* A new command takes the next slot above everything known, at most ``window`` slots beyond the commit index.
 * Proposals in flight, inherited ones included, are also bounded **in bytes**, because heartbeats queue behind them.
 * A slot is **chosen** when a quorum of acceptors, counted by sender, has accepted it in this ballot.
-* **Retransmission** repeats the same value in the same slot and ballot. Of large values, only the first few are resent.
+* **Retransmission** repeats the same value in the same slot and ballot. If values are large, only the first few slots are
+  resent.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Proposal, Slots
 
 RECOVERY_WINDOW = 64
-"""The most inherited slots in flight. They were all open before, so a small window would only slow the failover."""
+"""The limit on in-flight slots inherited from earlier leaders. They are already open, so a low limit only slows failover."""
 FLIGHT_BYTES = 1 << 18
 """No new slot is started while the values in flight have this many bytes."""
 REPEATED_BYTES = 1 << 16

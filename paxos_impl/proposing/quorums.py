@@ -5,9 +5,9 @@ by decree (``members.py``).
 
 Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
 * A quorum is counted among the **members of its slot**. Phase 1 needs a quorum in every membership whose slots it covers.
-* A message counts for the member that its sender was at the time, never for a later one.
-* A node that is not a member of any open slot **does not campaign**. A removed member may still have to, because someone
-  must close the slots before the removal takes effect.
+* A node readmitted after losing its disk is a new member: messages from its earlier incarnations do not count for it.
+* A node that is not a member of any open slot **does not campaign**. A removed member may still campaign, because the slots
+  before its removal takes effect must still be chosen.
 * A leader must hear from a quorum of the members of its first open slot.
 """
 

@@ -12,8 +12,8 @@ Rules (Ongaro's thesis, section 6.4)
 
 These reads need no session, and do not keep one alive. Reads inside a MultiOp go through the log with their command.
 
-``Config.reads`` selects the mode. It needs the collapsed deployment, because a proposer without a learner has no state to
-read.
+``Config.reads`` selects the mode. Bypassing the log needs co-located roles, because a proposer without a learner has no state
+to read.
 """
 
 from __future__ import annotations
@@ -107,12 +107,12 @@ class Reads(Component):
         )
 
     def needs_heartbeat(self) -> bool:
-        """Nothing in flight can confirm the oldest waiting read."""
+        """No heartbeat or proposal was sent since the oldest waiting read arrived, so no reply can confirm that read."""
         first = next(iter(self.waiting.values()), None)
         return first is not None and first.beat == self.followers.beat and first.slot == self.slots.next_slot
 
     def answer_reads(self) -> None:
-        """Answer in order of arrival. A later read never needs less, so stop at the first that must wait."""
+        """Answer in order of arrival. Stop at the first read that must wait, because all later ones must wait too."""
         if not self.leadership.may_lead():
             return
         while self.waiting:

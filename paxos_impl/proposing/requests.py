@@ -3,7 +3,7 @@
 Rules (Paxos Made Simple, section 3)
 * A command is refused ("not leader") only if this leader never proposed it. A command that the store cannot execute is
   refused by every leader.
-* A retry of a command that waits or is in flight adds nothing.
+* A retry of a queued or in-flight command is ignored.
 * Waiting commands are proposed in batches, in their order of arrival.
 """
 
@@ -36,7 +36,7 @@ class Requests(Component):
         self.leadership = leadership
         self.queue: deque[Command] = deque()
         self.in_progress: dict[int, int] = {}
-        """Client -> number of its latest command that waits or is in flight."""
+        """Client -> the sequence number of its latest command that is queued or in flight."""
 
     def screen(self, source: int, command: Command) -> bool:
         """Answer a command that is invalid, misdirected or already executed. Returns whether it is new work."""
@@ -66,8 +66,8 @@ class Requests(Component):
         return problem
 
     def is_in_progress(self, command: Command) -> bool:
-        """A retry of a command that waits or is in flight adds nothing, nor does a late copy of an earlier one.
-        (Otherwise copies of two commands of one client, arriving in turn, would each look new and fill the queue.)"""
+        """A retry of a queued or in-flight command is ignored, and so is a late copy of an earlier one. (Otherwise copies of
+        two commands of one client, arriving in turn, would each look new and fill the queue.)"""
         return command.seq <= self.in_progress.get(command.client, -1)
 
     def reply(self, command: Command, status: str, result: Any = None) -> None:

@@ -35,7 +35,7 @@ class Slots(Component):
         self.first_slot = 1
         """Phase 1 covers slots from here on."""
         self.last_open = 0
-        """The last slot that phase 1 found open."""
+        """The last slot that phase 1 found open, that is, possibly used by an earlier leader."""
         self.next_slot = 1
         """The first slot that is free for new commands."""
         self.inherited: deque[tuple[int, Value]] = deque()
