@@ -106,16 +106,17 @@ class ChainedScheduler(Scheduler):
     def _poll_leader(self, *, now: bool) -> None:
         awaited = self._triggers.watched_kinds | self._end_triggers.watched_kinds
         lazily = awaited.isdisjoint((FAILOVER, "leader")) and (
-            self.plan.virtual.lazy_leader or not self._fault_is_near()
+            self.plan.virtual.lazy_leader or not self._leader_matters()
         )
         if (now or lazily != self._polls_lazily) and isinstance(self.backend, LeaderHost):
             self._polls_lazily = lazily
             self.backend.poll_leader(lazily)
 
-    def _fault_is_near(self) -> bool:
-        """Whether a fault may soon choose its targets, for which the leader must be known."""
+    def _leader_matters(self) -> bool:
+        """Whether the leader may be changing, or a fault may soon need it to choose its targets."""
         soon_ns = self.backend.now_ns() + LOOK_AHEAD_NS
-        return bool(self._triggers.waiting()) or any(time_ns <= soon_ns for time_ns in self._starts_ns())
+        changing = bool(self._active) or self.backend.leader() is None
+        return changing or bool(self._triggers.waiting()) or any(time_ns <= soon_ns for time_ns in self._starts_ns())
 
     def _starts_ns(self) -> list[int]:
         return [time_ns for time_ns, edge, _ in self._due if edge == BEGIN] + [window[0] for window in self._windows]

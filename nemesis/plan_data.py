@@ -235,9 +235,9 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     disk_mb: int = 4096
     """The size of each node's disk."""
     lazy_leader: bool = False
-    """Poll for the leader less often. The system's `leader` is always called every 2 s, when an event has ended a fault, after
-    a verification, and up to 20 times a second while a fault waits for a new leader. Unless this is set, it is also called up
-    to 20 times a second before each fault."""
+    """Poll for the leader less often. The system's `leader` is always called once a second, when an event has ended a fault,
+    after a verification, and up to 20 times a second while a fault waits for a new leader. Unless this is set, it is also
+    called that often before and during each fault, and while no node leads."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

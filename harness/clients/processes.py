@@ -45,7 +45,7 @@ NO_LEADER_S = 0.05
 PRECISION = 0.1
 """While there is no leader, the polling interval grows to this fraction of the time since the last leader change."""
 UNSETTLED_S = 0.5
-LAZY_S = 2.0
+LAZY_S = 1.0
 """The interval if the harness polls the leader on demand. Frequent polls would be a third of a virtual-time run's cost."""
 IDLE_S = 5.0
 """The interval between reports when nothing changes. If sending one fails, the harness has exited."""

@@ -1,7 +1,7 @@
 """Priority-based reordering: while messages on a slow link wait, several steps happen on the fast ones.
 
-Every directed link has a random priority; the lower, the slower. At a few random moments the priorities of one agent's
-links change. A bug that depends on few orderings needs only a few changes. (After probabilistic concurrency testing,
+Two to eight directed links get a random priority, which sets their delay. Each link's priority changes at a few random
+moments. A bug that depends on few orderings needs only a few changes. (After probabilistic concurrency testing,
 Burckhardt et al., ASPLOS 2010. Priorities are expressed as delays of links, because a plan is data that every backend can
 execute.)
 """
