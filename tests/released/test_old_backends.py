@@ -2,7 +2,6 @@
 
 from harness.worlds.lockstep.world import LockstepWorld
 from harness.worlds.simulated.world import SimulatedWorld, simulate
-
 from nemesis.plan import MILLISECOND, Plan
 
 PLAN = Plan(duration_ns=400 * MILLISECOND, settle_ns=400 * MILLISECOND)

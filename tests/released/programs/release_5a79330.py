@@ -3,12 +3,11 @@
 from pathlib import Path
 
 from harness.campaign import Task, run_task
-from harness.results import read_results
-from harness.simulated_run import write_simulated_run
-
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.history import History, Op
 from harness.checkers.linearizability.models import Illegal, Model
+from harness.results import read_results
+from harness.simulated_run import write_simulated_run
 from nemesis.plan import SECOND, Cluster, Plan
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.agent import Household

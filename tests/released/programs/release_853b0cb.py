@@ -3,16 +3,15 @@
 from pathlib import Path
 
 from harness.checkers.formats.files import read_history
-from harness.worlds.process_world import WorldError
-from nemesis.conductor import Conductor
-from nemesis.patient_conductor import PatientConductor
-
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.models import Register
 from harness.search.campaign import RunRow
 from harness.systems.system import System
 from harness.workloads.workload import Request, Workload
+from harness.worlds.process_world import WorldError
+from nemesis.conductor import Conductor
 from nemesis.faults.fault import Kind
+from nemesis.patient_conductor import PatientConductor
 
 
 class MyStore(System):
