@@ -70,7 +70,7 @@ def test_a_promise_reports_the_last_vote_of_every_slot_asked_for(cluster: Any) -
     assert promise == Promise((5, 0), 2, True, 0, (PastVote(3, (2, 1), Y, False),))
 
 
-def test_a_chosen_value_is_reported_as_chosen_also_without_a_vote(cluster: Any) -> None:
+def test_promise_reports_a_chosen_value_even_if_the_acceptor_never_voted_for_it(cluster: Any) -> None:
     cluster.inject((1, 1, 2, Learn(1, (X,), 1)))
     assert answer(cluster, Prepare((5, 0), 1)).votes == (PastVote(1, NO_BALLOT, X, True),)
 
@@ -143,7 +143,7 @@ class TestClassic:
         told = [(packet.target, packet.message) for packet in cluster.under_way(source=2)]
         assert told == [(0, Accepted((1, 0), 1)), (5, Vote((1, 0), 1, X)), (6, Vote((1, 0), 1, X))]
 
-    def test_the_log_is_cut_at_stable_slots_and_keeps_the_rest(self, cluster: Any) -> None:
+    def test_compaction_drops_stable_slots_and_preserves_later_votes(self, cluster: Any) -> None:
         for slot in range(1, 7):
             cluster.inject((0, 1, 2, Accept((1, 0), slot, X, 0)))
         cluster.inject((0, 1, 2, Heartbeat((1, 0), 1, 6, 3)))

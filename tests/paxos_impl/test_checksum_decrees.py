@@ -18,7 +18,7 @@ def led_by_0(hand_cluster, client, **options):
 
 
 @pytest.mark.parametrize("reads", ["index", "lease"])
-def test_damage_is_noticed_though_no_read_takes_a_slot(hand_cluster, client, reads):
+def test_corruption_is_repaired_under_a_read_only_load_that_uses_no_slots(hand_cluster, client, reads):
     cluster, session = led_by_0(hand_cluster, client, checksum_every=5, reads=reads)
     cluster.agent(0).learner.machine.store.data["k"] = "damaged"
     for seq in range(1, 20):
@@ -27,7 +27,7 @@ def test_damage_is_noticed_though_no_read_takes_a_slot(hand_cluster, client, rea
     assert "k" not in cluster.agent(0).learner.machine.store.data
 
 
-def test_a_replica_compares_its_state_though_another_is_many_decrees_ahead(hand_cluster, client):
+def test_replica_still_confirms_checksums_when_a_peer_is_many_checksums_ahead(hand_cluster, client):
     cluster, session = led_by_0(hand_cluster, client, checksum_every=1)
     for slot in range(100, 200):
         cluster.inject((1, 1, 2, StateChecksum(slot, 0)))
@@ -37,7 +37,7 @@ def test_a_replica_compares_its_state_though_another_is_many_decrees_ahead(hand_
     assert cluster.agent(2).learner.checksums.confirmed == cluster.agent(0).learner.checksums.confirmed != []
 
 
-def test_empty_replica_resolves_the_doubt_of_two_with_large_states(hand_cluster, client):
+def test_wiped_replica_breaks_the_checksum_tie_between_two_replicas_with_large_states(hand_cluster, client):
     cluster, session = led_by_0(hand_cluster, client, checksum_every=5, founded=True, by_decree=True)
     cluster.kill(2)
     for seq in range(1, 70):
@@ -81,7 +81,9 @@ def test_reads_trigger_no_checksum_decree_while_slower_replicas_compute(hand_clu
 
 
 @pytest.mark.parametrize("leader_is_ahead", [False, True])
-def test_replicas_in_doubt_at_different_slots_find_a_common_one(hand_cluster, client, leader_is_ahead):
+def test_replicas_with_mismatches_at_different_slots_compare_checksums_at_a_common_slot(
+    hand_cluster, client, leader_is_ahead
+):
     cluster, session = led_by_0(hand_cluster, client, checksum_every=1000)
     cluster.pass_time(30 * MILLISECOND)
     learners = [cluster.agent(one).learner for one in range(3)]

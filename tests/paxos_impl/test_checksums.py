@@ -89,7 +89,7 @@ def test_a_damaged_replica_answers_nobody(writers: Any, client: int) -> None:
     assert [answer.status for answer in answers + one.cluster.replies if isinstance(answer, Reply)] == ["busy"]
 
 
-def test_two_differing_states_leave_both_in_doubt(writers: Any) -> None:
+def test_two_replicas_with_differing_checksums_stop_leading_until_a_third_breaks_the_tie(writers: Any) -> None:
     one = writers()
     one.write(4)
     one.cluster.kill(2)
@@ -154,7 +154,7 @@ def sum_of(machine: StateMachine) -> int:
     return summing.total
 
 
-def test_checksum_covers_every_entry_and_ignores_order() -> None:
+def test_checksum_includes_every_entry_and_ignores_order() -> None:
     machine = machine_with(3000)
     total = sum_of(machine)
     machine.store.data = dict(reversed(list(machine.store.data.items())))

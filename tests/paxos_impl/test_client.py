@@ -195,7 +195,7 @@ def test_late_refusals_of_an_earlier_operation_do_not_count() -> None:
     assert run_out(client).type == "info"
 
 
-def test_an_expired_session_is_uncertain_and_the_next_operation_opens_another() -> None:
+def test_expired_session_makes_the_outcome_indeterminate_and_the_client_opens_a_new_one() -> None:
     """Regression: the client kept using the expired session, and never got an answer again."""
     client = session()
     client.invoke(0, "write", "k", "v")

@@ -97,7 +97,7 @@ def _leaders(cluster: Any) -> list[int]:
     ]
 
 
-def test_a_node_that_only_one_other_hears_does_not_disturb_the_leader(hand_cluster: Any) -> None:
+def test_node_cut_off_from_the_leader_alone_does_not_depose_it(hand_cluster: Any) -> None:
     """A bridge: 1 hears both, 0 and 2 do not hear each other. The leader 0 has its quorum, 2 must wait."""
     cluster = hand_cluster()
     cluster.start()

@@ -69,7 +69,7 @@ def sent(session: ClientSession) -> Command:
     return message.command
 
 
-def test_a_client_asks_for_the_epoch_once_and_all_attempts_name_it() -> None:
+def test_client_fetches_the_epoch_once_and_sends_it_with_every_attempt() -> None:
     session = session_of(0, 1)
     assert sent(session).f == WHICH_EPOCH
     assert session.on_reply(0, 0, Reply(CLIENT, EPOCH_QUERY_SEQ, BUSY)) is None, "the leader has not begun it yet"
@@ -94,6 +94,6 @@ def test_operation_without_a_known_epoch_is_a_definite_failure() -> None:
     assert ended.type == "fail"
 
 
-def test_a_client_leaves_a_malformed_guard_to_the_leader() -> None:
+def test_client_does_not_fetch_the_epoch_for_a_malformed_guard() -> None:
     for guard in ([["epoch", ""]], [[]], 5):
         assert not needs_epoch(Command(CLIENT, 1, 1, "multi", "", [[], []], guard))

@@ -29,7 +29,7 @@ def machine(keys: int) -> StateMachine:
 
 
 @pytest.mark.parametrize("keys", [0, 14, 15, 70_000])
-def test_snapshot_in_pieces_ignores_later_writes(keys: int) -> None:
+def test_incremental_snapshot_ignores_later_writes(keys: int) -> None:
     state, other = machine(keys), machine(0)
     digest = state.digest()
     image = ImageInPieces(state, 7, 99)
@@ -45,7 +45,7 @@ def test_snapshot_in_pieces_ignores_later_writes(keys: int) -> None:
 
 
 @pytest.mark.parametrize("slot", [7, 300, 70_000])
-def test_a_checkpoint_in_pieces_has_the_same_bytes(slot: int) -> None:
+def test_incremental_checkpoint_has_the_same_bytes_as_one_written_at_once(slot: int) -> None:
     """The bytes in the log do not depend on whether the checkpoint was written in pieces."""
     checkpoint = Checkpoint(
         slot, b"s" * 1_500_000, (3, 1), 5, 2, ((slot + 1, (1, 0), ()),), ((slot + 2, ()),), 4, 12345
@@ -65,7 +65,7 @@ def snapshots(cluster: Any) -> list[tuple[int, int]]:
     return [(agent, slot) for agent, kind, _, slot, _, _ in cluster.trace if kind == "snapshot"]
 
 
-def test_replicas_with_a_large_state_snapshot_in_turn_and_compact(hand_cluster: Any, client: int) -> None:
+def test_replicas_with_a_large_state_stagger_their_snapshots_and_compact(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster(snapshot_every=20, keep_slots=0)
     cluster.start()
     cluster.elect(0)

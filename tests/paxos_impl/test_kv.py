@@ -38,7 +38,7 @@ def test_compare_and_set_returns_the_value_found() -> None:
 
 
 @pytest.mark.parametrize("f", ["write", "cas"])
-def test_a_chosen_command_does_not_change_with_the_store(f: str) -> None:
+def test_updating_the_store_does_not_mutate_a_chosen_command(f: str) -> None:
     """The log keeps the command for replicas that missed it. Regression: the store shared a written list with the command,
     so a later append changed the log, and a replica saw two values in one slot."""
     store = KeyValueStore()
@@ -50,7 +50,7 @@ def test_a_chosen_command_does_not_change_with_the_store(f: str) -> None:
 
 
 @pytest.mark.parametrize("f", ["read", "cas"])
-def test_a_result_does_not_change_with_the_store(f: str) -> None:
+def test_updating_the_store_does_not_mutate_an_earlier_result(f: str) -> None:
     """Sessions, snapshots and replies in flight hold the result. Regression: a compare-and-set returned the live list, so a
     retry was answered with a later state."""
     store = KeyValueStore()
@@ -96,7 +96,7 @@ operations = st.tuples(
 
 
 @given(before=st.lists(operations), after=st.lists(operations))
-def test_a_restored_store_continues_as_the_original(before: list[Any], after: list[Any]) -> None:
+def test_restored_store_behaves_like_the_original(before: list[Any], after: list[Any]) -> None:
     original, restored = KeyValueStore(), KeyValueStore()
     run(restored, "write", "left over", "x")
     for operation in before:

@@ -41,7 +41,7 @@ def serve(hand_cluster, client):
     return lambda *shape, **settings: Served(hand_cluster(*shape, **settings), client)
 
 
-def test_frozen_entries_are_shared_and_unchanged():
+def test_frozen_view_of_the_store_is_not_copied_and_ignores_later_writes():
     store = KeyValueStore()
     store.write("a", "1")
     live = store.data
@@ -74,7 +74,7 @@ def test_the_first_election_timeout_counts_from_the_end_of_recovery(hand_cluster
     assert cluster.node(1).deadline_ns() == before_ns + 2000 * MILLISECOND
 
 
-def test_a_long_promise_continues_after_its_acceptor_restarted(serve):
+def test_phase_1_completes_if_an_acceptor_restarts_during_a_multi_page_promise(serve):
     served = serve()
     cluster = served.cluster
     cluster.cut = {(0, 1)}
@@ -91,7 +91,7 @@ def test_a_long_promise_continues_after_its_acceptor_restarted(serve):
     assert not cluster.violations
 
 
-def test_a_large_state_with_checksums_rejoins_under_load(serve):
+def test_wiped_replica_rejoins_under_load_with_a_large_state_and_checksums(serve):
     served = serve(by_decree=True, founded=True, checksum_every=150, snapshot_every=150, keep_slots=10)
     served.fill(130)
     served.keep_writing(900)
@@ -101,7 +101,7 @@ def test_a_large_state_with_checksums_rejoins_under_load(serve):
     assert not served.cluster.node(2).context.forgot
 
 
-def test_state_counts_as_large_while_its_first_snapshot_is_unconfirmed(serve):
+def test_state_is_treated_as_large_while_its_first_snapshot_is_unconfirmed(serve):
     served = serve(checksum_every=1000)
     served.fill(8)
     learner = served.cluster.agent(0).learner
@@ -111,7 +111,7 @@ def test_state_counts_as_large_while_its_first_snapshot_is_unconfirmed(serve):
     assert learner.snapshots.is_large()
 
 
-def test_classic_learners_that_skipped_different_decrees_compare_again(serve):
+def test_separate_learners_resume_comparing_checksums_after_skipping_different_decrees(serve):
     served = serve(Cluster(deployment="classic"), checksum_every=5, snapshot_every=20)
     cluster = served.cluster
     first, second = cluster.configs[0].learners
@@ -124,7 +124,7 @@ def test_classic_learners_that_skipped_different_decrees_compare_again(serve):
         assert cluster.agent(first).applier.applied - cluster.agent(first).checksums.confirmed[-1] < 60
 
 
-def test_the_log_is_bounded_by_bytes_with_checksums_too(serve, monkeypatch):
+def test_log_size_limit_in_bytes_also_holds_with_checksums_enabled(serve, monkeypatch):
     monkeypatch.setattr(schedule, "LONGEST_LOG_BYTES", 1 << 20)
     served = serve(checksum_every=5, snapshot_every=10_000, keep_slots=0)
     for _ in range(60):
@@ -144,7 +144,7 @@ def test_restart_does_not_count_compacted_bytes_towards_a_snapshot(serve, monkey
     assert served.cluster.agent(1).learner.snapshots.slot == 500
 
 
-def test_learner_missing_a_slot_again_restarts_its_wait(serve):
+def test_leader_restarts_its_wait_when_a_learner_requests_a_skipped_slot_again(serve):
     cluster = serve(Cluster(deployment="classic")).cluster
     leader, learner = cluster.agent(0), cluster.configs[0].learners[0]
     leader.slots.first_slot = 10
@@ -170,13 +170,13 @@ def test_request_with_too_many_empty_strings_is_refused(serve):
     assert serve().ask("cas", "k", "v", [""] * 300_000).status == "malformed"
 
 
-def test_epoch_key_is_ordinary_without_epochs(serve):
+def test_epoch_key_is_an_ordinary_key_when_epochs_are_disabled(serve):
     served = serve()
     served.ask("write", EPOCH_KEY, "x")
     assert served.ask("multi", "", [[], []], [["epoch", "", 0]]).status == "ok"
 
 
-def test_a_late_confirmation_does_not_replace_the_snapshot_of_a_rejoin(serve):
+def test_late_checksum_confirmation_does_not_replace_the_snapshot_taken_for_a_rejoin(serve):
     served = serve(by_decree=True, founded=True, checksum_every=50, snapshot_every=20, keep_slots=2)
     cluster, lost, inject = served.cluster, [StateChecksum, Join], served.cluster.inject
     served.keep_writing(60)
@@ -205,7 +205,7 @@ def test_a_leader_waits_for_the_checksums_of_slower_replicas(serve):
     assert set(sorted(leader.checksums.reported)[-4:-1]) <= set(leader.checksums.confirmed)
 
 
-def test_values_after_a_large_snapshot_are_kept_while_a_peer_fetches_it(serve):
+def test_values_after_a_large_snapshot_are_retained_while_a_peer_fetches_it(serve):
     served = serve(snapshot_every=5, keep_slots=0)
     served.cluster.kill(2)
     learner = served.cluster.agent(0).learner

@@ -150,7 +150,9 @@ def test_learners_recover_slots_above_their_snapshots(hand_cluster: Any, client:
         assert not cluster.violations
 
 
-def test_learner_below_the_leaders_kept_slots_gets_a_peers_snapshot(hand_cluster: Any, client: int) -> None:
+def test_learner_behind_the_leaders_retained_slots_catches_up_from_a_peers_snapshot(
+    hand_cluster: Any, client: int
+) -> None:
     shape = Cluster("classic", proposers=2, acceptors=3, learners=3)
     cluster = hand_cluster(shape, snapshot_every=4, keep_slots=0)
     cluster.start(0, 1, 2, 3, 4, 5, 6)

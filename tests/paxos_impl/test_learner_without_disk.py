@@ -4,7 +4,7 @@ from nemesis.plan import MILLISECOND, Cluster
 from paxos_impl.messages import Command
 
 
-def test_a_snapshot_that_is_known_to_be_lost_makes_no_slot_stable(hand_cluster, client):
+def test_snapshot_lost_with_a_learners_disk_does_not_make_slots_stable(hand_cluster, client):
     cluster = hand_cluster(Cluster(deployment="classic"), founded=True, snapshot_every=10, keep_slots=2)
     cluster.start()
     cluster.elect(0)

@@ -77,7 +77,7 @@ def test_old_leaders_lease_does_not_cancel_a_new_one(cluster: Any) -> None:
     assert not promises(cluster, 2, 1)
 
 
-def test_a_lease_counts_from_when_the_heartbeat_was_sent(cluster: Any, client: int) -> None:
+def test_lease_period_starts_when_the_heartbeat_was_sent(cluster: Any, client: int) -> None:
     cluster.now_ns += LEASE_NS
     cluster.fire(0, "heartbeat")
     cluster.deliver(kind=Heartbeat)

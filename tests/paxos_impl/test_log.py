@@ -48,7 +48,7 @@ def sync(log: Log, disk: SimulatedDisk) -> int | None:
     return sync(log, disk) if log.pending else slot
 
 
-def test_truncated_tail_never_follows_new_records() -> None:
+def test_truncated_records_do_not_reappear_after_new_ones_if_the_truncation_is_undone() -> None:
     """A power cut may undo an unsynced truncation, although bytes appended after it are kept. An old record then follows
     the new one. It is intact, but the votes that its commit index relies on are gone."""
     disk = SimulatedDisk()
@@ -69,7 +69,7 @@ def test_truncated_tail_never_follows_new_records() -> None:
     assert RoundRecord(3) not in records
 
 
-def test_truncation_before_a_kill_and_first_sync_stays_safe() -> None:
+def test_truncated_records_do_not_reappear_after_a_kill_before_the_first_sync() -> None:
     """The process that truncated the log is killed before its first sync. The next one finds nothing to truncate, but must
     still sync."""
     disk = SimulatedDisk()
@@ -391,7 +391,7 @@ def crash_points() -> Iterator[int]:
 STEPS = list(crash_points())
 
 
-def test_crash_test_has_enough_steps() -> None:
+def test_crash_test_scenario_has_more_than_forty_crash_points() -> None:
     assert len(STEPS) > 40
 
 

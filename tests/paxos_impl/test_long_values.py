@@ -24,7 +24,7 @@ def slots_sent(cluster: Any, target: int) -> list[int]:
     return [packet.message.slot for packet in cluster.lose(kind=Accept, target=target)]
 
 
-def test_few_large_values_are_in_flight_and_only_the_first_is_resent(hand_cluster: Any, client: int) -> None:
+def test_leader_limits_large_values_in_flight_and_resends_only_the_first(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(0)
@@ -78,7 +78,7 @@ def test_inherited_slots_are_limited_by_bytes(classic: Any) -> None:
     assert slots_sent(classic, 2) == [1, 2, 3, 4, 5], "the opening of the session, and four long values"
 
 
-def test_a_classic_leader_sends_as_many_pages_as_a_learner_waits_for(classic: Any) -> None:
+def test_separate_proposer_sends_a_full_batch_of_catch_up_pages(classic: Any) -> None:
     classic.inject((LEARNERS[0], 1, 0, CatchUp(1)))
     assert len(classic.under_way(kind=Learn)) == classic.configs[0].pages_at_once > 1
 

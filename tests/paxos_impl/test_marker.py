@@ -69,7 +69,7 @@ def test_marker_file_size_is_bounded() -> None:
     assert opened(disk, 2, 9999).durable == 9999
 
 
-def test_full_disk_only_makes_the_marker_lag() -> None:
+def test_failed_marker_write_on_a_full_disk_does_not_break_later_writes() -> None:
     disk = SimulatedDisk()
     disk.found()
     marker = opened(disk, 1)

@@ -17,7 +17,7 @@ from paxos_impl.operator import ChangeRequest, Operator
 HEARTBEAT_NS, ELECTION_NS = 20_000_000, 100_000_000
 
 
-def test_replacement_takes_effect_a_window_later() -> None:
+def test_member_replacement_takes_effect_one_window_of_slots_later() -> None:
     members = Members((0, 1, 2), window=4)
     decree = Change(add=3, since=0, remove=2, of=0).decree(client=7, seq=1)
     assert (decree.key, Change.read(decree)) == ("+3 -2", Change(3, 0, 2, 0))
@@ -141,7 +141,7 @@ def test_removed_leader_steps_down_and_does_not_campaign(grown: Any, client: int
     assert grown.violations == []
 
 
-def test_unaware_removed_node_gets_no_pre_vote(grown: Any, client: int) -> None:
+def test_node_unaware_of_its_removal_is_refused_a_pre_vote(grown: Any, client: int) -> None:
     grown.cut = {(one, 2) for one in (0, 1, 3, 4)} | {(2, one) for one in (0, 1, 3, 4)}
     assert ask(grown, 0, client, remove=2).status == "ok"
     grown.kill(0)
@@ -192,7 +192,7 @@ def apart(some: tuple[int, ...], others: tuple[int, ...]) -> set[tuple[int, int]
 
 
 @pytest.mark.parametrize("rejoins", [False, True])
-def test_node_that_forgot_a_later_leader_confirms_no_read(hand_cluster: Any, client: int, rejoins: bool) -> None:
+def test_wiped_node_does_not_confirm_reads_for_a_deposed_leader(hand_cluster: Any, client: int, rejoins: bool) -> None:
     """With an empty disk, the node knows only the founders and believes that it is not a member. It has lost its promise
     too."""
     cluster = hand_cluster(Cluster(nodes=3, spares=1), founded=True, by_decree=True, window=4, reads="index")
@@ -217,7 +217,7 @@ def test_node_that_forgot_a_later_leader_confirms_no_read(hand_cluster: Any, cli
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_the_only_member_is_replaced_though_its_successor_misses_the_decree(
+def test_sole_member_is_replaced_even_if_its_successor_misses_the_decree(
     hand_cluster: Any, client: int, restarts: bool
 ) -> None:
     """After a restart the old member knows the decree, but not that its own last slots are chosen."""
@@ -267,7 +267,7 @@ def serves(cluster: Any, client: int) -> bool:
 
 
 @pytest.mark.parametrize("waited_ns", [0, 3 * ELECTION_NS])
-def test_a_spare_that_lost_its_disk_is_not_added_if_its_vote_is_needed_at_once(
+def test_wiped_spare_is_not_added_if_the_quorum_would_need_its_vote_immediately(
     grown: Any, client: int, waited_ns: int
 ) -> None:
     grown.kill(2)

@@ -14,7 +14,7 @@ from paxos_impl.parts import CORRECT
 HEARTBEAT_NS, ELECTION_NS = 20_000_000, 100_000_000
 
 
-def test_a_decree_is_in_force_a_window_later() -> None:
+def test_readmission_decree_takes_effect_one_window_of_slots_later() -> None:
     members = Members((0, 1, 2), window=4)
     assert members.admit(10, 1, 7)
     assert members.at(13) == {0: 0, 1: 0, 2: 0}
@@ -57,7 +57,7 @@ def test_a_replica_that_lost_its_disk_votes_again_after_a_decree(hand_cluster: A
     assert cluster.violations == []
 
 
-def test_readmitted_node_reports_no_earlier_slot_as_free(hand_cluster: Any, client: int) -> None:
+def test_readmitted_node_does_not_report_slots_before_its_readmission_as_free(hand_cluster: Any, client: int) -> None:
     """It has no votes there, and a snapshot from a peer takes the chosen values away before the log is cut."""
     cluster = hand_cluster(founded=True, by_decree=True, window=4)
     cluster.start()
@@ -132,7 +132,9 @@ def test_paused_candidate_cannot_use_a_promise_from_before_a_disk_loss(hand_clus
     assert cluster.violations == []
 
 
-def test_rejoining_after_one_observed_round_is_unsafe(hand_cluster: Any, client: int) -> None:
+def test_voting_again_after_disk_loss_without_a_decree_lets_two_values_be_chosen(
+    hand_cluster: Any, client: int
+) -> None:
     """The candidate still has the old promise, so it takes the slot for free and gets the vote of the same replica."""
     parts = replace(CORRECT, acceptor=VotesAgain)
     cluster = paused_candidate(hand_cluster, client, parts=parts)

@@ -17,7 +17,7 @@ def multi(guard: list[Any], then: list[Any], otherwise: list[Any] | None = None)
     return Command(1, 1, 1, "multi", "", [then, otherwise or []], guard)
 
 
-def test_the_guard_chooses_one_of_two_lists() -> None:
+def test_guard_selects_the_success_or_the_failure_branch() -> None:
     store = KeyValueStore()
     take = multi([["at-least", "a", 3]], [["add", "a", -3], ["add", "b", 3]], [["read", "a", None]])
     assert store.execute(take) == [False, [None]]
@@ -38,7 +38,7 @@ def test_guard_can_test_absence_presence_and_value() -> None:
     assert store.execute(multi([["is", "x", "1"], ["not", "x", None]], []))[0]
 
 
-def test_an_answer_does_not_change_when_the_list_grows() -> None:
+def test_multi_op_read_result_is_not_mutated_by_a_later_append() -> None:
     store = KeyValueStore()
     answer = store.execute(multi([], [["append", "l", "1"], ["read", "l", None], ["append", "l", "2"]]))
     assert answer == [True, [1, ["1"], 2]]

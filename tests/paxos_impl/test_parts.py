@@ -99,11 +99,11 @@ def state_parts(context, use_snapshot=None, discard_state=None):
 
 
 @pytest.mark.parametrize("role", [CORRECT.acceptor, CORRECT.proposer, CORRECT.learner, CORRECT.replica])
-def test_no_role_is_more_than_two_classes_below_agent(role):
+def test_role_classes_are_at_most_two_inheritance_levels_below_agent(role):
     assert role.__mro__.index(Agent) <= 2
 
 
-def test_phases_do_not_mention_optional_features():
+def test_phases_module_does_not_mention_optional_features():
     assert not re.findall("lease|member|checksum|decree|epoch", Path(phases_module.__file__).read_text().lower())
 
 
@@ -145,7 +145,7 @@ def test_skipping_slots_drops_their_proposals():
     assert (slots.commit, list(slots.proposals)) == (3, [4])
 
 
-def test_collector_resumes_after_the_pages_of_a_failed_ballot():
+def test_new_ballot_requests_only_the_promise_pages_that_the_failed_ballot_did_not_get():
     leadership, _, collector, _ = voting_parts(make_context())
     leadership.begin_ballot()
     collector.add(1, Promise((1, 0), 1, False, 0, (PastVote(4, (0, 1), NO_OP, False),)))
@@ -154,7 +154,7 @@ def test_collector_resumes_after_the_pages_of_a_failed_ballot():
     assert (collector.prepare_for(1), collector.prepare_for(2)) == (Prepare((2, 0), 1, (1, 0), 5), Prepare((2, 0), 1))
 
 
-def test_each_proposal_is_counted_among_its_own_members_in_any_order():
+def test_votes_for_each_proposal_are_counted_against_that_proposals_membership():
     *_, quorums = voting_parts(make_context(by_decree=True))
     small, large = Proposal(NO_OP, 0, {0: 0}), Proposal(NO_OP, 0, dict.fromkeys(range(5), 0))
     small.accepted_by, large.accepted_by = {0}, {0, 1}
@@ -176,7 +176,7 @@ def test_election_begins_phase_1_after_a_quorum_of_pre_votes():
     assert begun
 
 
-def test_followers_fall_silent_after_an_election_timeout():
+def test_leader_loses_quorum_contact_after_an_election_timeout_without_replies():
     context = make_context()
     leadership, _, _, quorums = voting_parts(context)
     followers = Followers(context, leadership, quorums)
@@ -195,7 +195,7 @@ def test_stable_slot_needs_a_majority_of_learners():
     assert learners.note_durable(2, 5) and learners.stable_slot() == 5
 
 
-def test_requests_screen_out_retries_and_refuse_only_waiting_commands():
+def test_request_queue_ignores_retries_and_refuses_only_unproposed_commands():
     context = make_context()
     requests = Requests(context, voting_parts(context, LEADING)[0])
     assert requests.screen(0, WRITE)
@@ -215,7 +215,7 @@ def test_due_checksum_decree_precedes_the_batch(slot, busy, first):
     assert OwnDecrees(context, leadership, slots, requests, lambda: busy).next_batch()[0].f == first
 
 
-def test_lease_counts_from_the_heartbeat():
+def test_lease_period_starts_at_the_heartbeat():
     context = make_context(reads="lease")
     leadership, _, _, quorums = voting_parts(context)
     leases = Leases(context, Followers(context, leadership, quorums))
@@ -265,7 +265,7 @@ def test_chosen_values_close_gaps_and_never_change():
         chosen.add(2, None, NO_OP)
 
 
-def test_applier_answers_only_if_asked_and_reloads_its_snapshot():
+def test_applier_can_suppress_client_replies_and_reload_its_own_snapshot():
     context = make_context()
     first, second = (Applier(context, StateMachine(KeyValueStore(), 8)) for _ in range(2))
     first.execute(1, (Command(CLIENT, 0, 0, "open", ""),), answers_clients=False)
@@ -306,7 +306,7 @@ def test_snapshot_waits_for_its_checksum():
     assert snapshots.slot == 1 and snapshots.checkpoint_wanted
 
 
-def test_small_state_is_saved_at_regular_slots():
+def test_small_state_is_snapshotted_at_regular_slot_intervals():
     context, taken = make_context(snapshot_every=2), []
     chosen, applier, checksums, snapshots = state_parts(context)
     schedule = SnapshotSchedule(context, chosen, applier, checksums, snapshots)

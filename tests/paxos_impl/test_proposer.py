@@ -37,7 +37,7 @@ def page(start: int, slots: list[int], *, last: bool, floor: int = 0) -> Promise
 # -- promises in pages ------------------------------------------------------------------------------------------------
 
 
-def test_promise_counts_when_its_pages_cover_every_slot() -> None:
+def test_promise_is_complete_once_its_pages_include_every_slot() -> None:
     book = PromiseBook()
     book.first_slot = 5
     book.add(0, page(8, [8, 9], last=True))
@@ -47,7 +47,7 @@ def test_promise_counts_when_its_pages_cover_every_slot() -> None:
     assert sorted(book.votes) == [5, 7, 8, 9]
 
 
-def test_mixed_pages_of_two_promises_leave_no_slot_uncovered() -> None:
+def test_mixed_pages_of_two_promises_leave_no_slot_unreported() -> None:
     """An acceptor that has compacted its log splits its second answer into different pages; slots 11 to 20 are still
     missing. Regression: pages were counted instead of joined by slot, so no-ops were proposed over chosen values."""
     book = PromiseBook()
@@ -121,7 +121,9 @@ def test_a_new_leader_waits_for_all_pages(hand_cluster: Any) -> None:
 # -- slots that an acceptor has cut -----------------------------------------------------------------------------------
 
 
-def test_window_limits_open_slots_and_waiting_commands_share_the_next(hand_cluster: Any, client: int) -> None:
+def test_window_limits_open_slots_and_waiting_commands_are_batched_into_the_next_slot(
+    hand_cluster: Any, client: int
+) -> None:
     """Pipelining and batching: slots are opened without waiting for the one before, until the window is full."""
     cluster = hand_cluster(window=2, batch_commands=3)
     cluster.start()
@@ -169,7 +171,9 @@ def test_leader_repeats_phase_1_after_proposing_in_a_compacted_slot(hand_cluster
 
 
 @pytest.mark.parametrize("told_by", ["acceptor", "learners"])
-def test_classic_proposer_leaves_compacted_slots_to_the_learners(hand_cluster: Any, client: int, told_by: str) -> None:
+def test_separate_proposer_drops_its_proposals_for_compacted_slots(
+    hand_cluster: Any, client: int, told_by: str
+) -> None:
     cluster = hand_cluster(Cluster(deployment="classic", proposers=1, acceptors=3, learners=1))
     cluster.start()
     cluster.elect(0)
@@ -249,7 +253,9 @@ def test_classic_proposers_log_is_bounded_and_keeps_its_round(hand_cluster: Any)
     assert cluster.nodes[0].agent.leadership.next_ballot() > (rounds, 0)
 
 
-def test_no_slot_is_further_than_the_window_from_the_first_open_one(hand_cluster: Any, client: int) -> None:
+def test_leader_never_proposes_more_than_a_window_beyond_the_first_unchosen_slot(
+    hand_cluster: Any, client: int
+) -> None:
     """Paxos Made Simple, section 3. Regression: chosen slots after a lost Accept made room for ever more slots."""
     cluster = hand_cluster(window=4)
     cluster.start()
@@ -323,7 +329,7 @@ def test_next_ballot_reuses_the_last_ballots_pages(hand_cluster: Any) -> None:
     assert cluster.violations == []
 
 
-def test_an_acceptor_that_has_voted_since_reports_everything_again(hand_cluster: Any) -> None:
+def test_acceptor_resends_all_promise_pages_if_it_voted_since_the_last_ballot(hand_cluster: Any) -> None:
     cluster = slow_phase_1(hand_cluster)
     cluster.deliver(kind=Prepare)
     cluster.deliver(kind=Promise)

@@ -9,7 +9,7 @@ from paxos_impl.messages import Command
 HEARTBEAT_NS = 20_000_000
 
 
-def test_a_checkpoint_always_holds_state_and_round(hand_cluster: Any, client: int) -> None:
+def test_checkpoint_always_contains_the_state_and_the_round(hand_cluster: Any, client: int) -> None:
     """Other nodes' snapshots must not compact this replica's log, or in the end no node would have the state."""
     cluster = hand_cluster(snapshot_every=4, keep_slots=8)
     cluster.start()

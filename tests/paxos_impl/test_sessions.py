@@ -88,7 +88,7 @@ def test_sessions_are_part_of_the_snapshot_in_order_of_use() -> None:
     assert append(other, 2, two, 1).how == EXPIRED
 
 
-def test_stored_result_does_not_change_with_the_store() -> None:
+def test_updating_the_store_does_not_mutate_a_cached_result() -> None:
     """A failed compare-and-set on a list saw the list of that moment; a replica restored from a snapshot answers the same."""
     state, other = machine(), machine()
     session = open_(state, 7, 1)
@@ -118,7 +118,7 @@ def test_read_results_are_not_stored_and_retries_read_again() -> None:
     assert state.execute(7, 0, read) == Outcome(DUPLICATE, OK, [1, 2])
 
 
-def test_a_long_list_that_a_failed_compare_and_set_found_is_not_kept() -> None:
+def test_session_does_not_cache_the_large_result_of_a_failed_cas() -> None:
     state = machine()
     session = open_(state, 7, 1)
     state.store.data["l"] = ["x" * 60_000] * 2
@@ -132,13 +132,13 @@ def in_epochs(session: int, *epochs: int) -> Command:
     return Command(7, 1, session, "multi", "", [[["write", "k", "v"]], []], [["epoch", "", one] for one in epochs])
 
 
-def test_every_epoch_test_in_a_guard_counts() -> None:
+def test_guard_is_refused_if_any_of_its_epoch_conditions_fails() -> None:
     state = machine()
     state.begin_epoch(5)
     assert state.execute(9, 0, in_epochs(open_(state, 7, 6), 5, 3)).status == "new_epoch"
 
 
-def test_refused_command_is_not_executed_when_its_epoch_begins() -> None:
+def test_command_refused_for_a_future_epoch_is_not_executed_once_that_epoch_begins() -> None:
     state = machine()
     early = in_epochs(open_(state, 7, 1), 5)
     assert state.execute(2, 0, early).status == "new_epoch"

@@ -41,7 +41,7 @@ def write(client: int, seq: int, session: int, value: str) -> Command:
 # -- the open points --------------------------------------------------------------------------------------------------
 
 
-def test_collapsed_process_plays_all_roles(hand_cluster: Any, client: int) -> None:
+def test_co_located_replica_acts_as_proposer_acceptor_and_learner(hand_cluster: Any, client: int) -> None:
     cluster = hand_cluster()
     cluster.start()
     cluster.elect(1)

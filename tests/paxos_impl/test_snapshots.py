@@ -62,7 +62,7 @@ def test_snapshot_pages_in_flight_are_bounded(lagging: Any) -> None:
     assert lagging.agent(2).applied_slot() == 25
 
 
-def test_snapshot_pages_may_arrive_in_any_order(lagging: Any) -> None:
+def test_snapshot_is_installed_whatever_order_its_pages_arrive_in(lagging: Any) -> None:
     tell_commit(lagging)
     for _ in range(400):
         for packet in reversed(lagging.under_way()):
@@ -79,7 +79,7 @@ def test_an_installed_snapshot_survives_a_power_cut(lagging: Any) -> None:
     assert lagging.agent(2).applied_slot() >= 20
 
 
-def test_crash_between_install_and_checkpoint_loses_nothing_reported(lagging: Any) -> None:
+def test_snapshot_install_is_not_reported_as_durable_before_its_checkpoint(lagging: Any) -> None:
     """Until its checkpoint is durable, the log does not claim the slots that the snapshot covers."""
     tell_commit(lagging)
     while lagging.agent(2).learner.snapshots.installed_slot == 0:
@@ -136,7 +136,7 @@ def test_silent_peer_is_replaced_by_the_next(lagging: Any) -> None:
     assert lagging.agent(2).applied_slot() == 25
 
 
-def test_two_senders_at_once_do_not_hinder_each_other(lagging: Any) -> None:
+def test_snapshot_transfer_completes_with_two_concurrent_senders(lagging: Any) -> None:
     """Regression: a page from one sender discarded those of the other, and the transfer never ended."""
     tell_commit(lagging)
     lagging.inject((2, 1, 1, CatchUp(1)))

@@ -94,11 +94,11 @@ PLANS = sorted(Path(__file__).parent.glob("*.json"))
 
 
 @pytest.mark.parametrize("path", PLANS, ids=[path.stem for path in PLANS])
-def test_a_plan_that_once_failed(path: Path) -> None:
+def test_plan_that_once_failed_now_passes(path: Path) -> None:
     assert simulate(load_plan(path)).violations == [], WHAT_WENT_WRONG[path.stem]
 
 
-def test_each_plan_says_what_went_wrong() -> None:
+def test_each_regression_plan_has_a_description_of_its_bug() -> None:
     assert {path.stem for path in PLANS} == set(WHAT_WENT_WRONG)
 
 
@@ -115,7 +115,7 @@ class _GivesUp(Proposer):
         pass
 
 
-def test_leaders_that_give_up_for_what_learners_know_still_do_so_for_ever_in_its_plan() -> None:
+def test_stored_plan_still_catches_leaders_that_step_down_over_slots_the_learners_know() -> None:
     plan = load_plan(Path(__file__).parent / "leaders-give-up-for-what-learners-know.json")
     world = Simulation(plan, parts=replace(CORRECT, proposer=_GivesUp))
     assert [violation.rule for violation in world.run().violations] == ["liveness/unsettled"]
@@ -128,7 +128,7 @@ class _SleepsLong(Election):
         return 1 if self.failures == 0 else min(8, 1 + int(self.context.draw() * (1 << min(self.failures, 3))))
 
 
-def test_a_backoff_of_eight_still_outlasts_the_time_to_settle_in_its_plan() -> None:
+def test_stored_plan_still_catches_an_excessive_election_backoff() -> None:
     plan = load_plan(Path(__file__).parent / "backoff-outlasts-the-time-to-settle.json")
     world = Simulation(plan, parts=replace(CORRECT, election=_SleepsLong))
     assert {violation.rule for violation in world.run().violations} == {"election/idle", "liveness/unsettled"}
@@ -142,13 +142,13 @@ class _TakesCopies(Requests):
         return self.in_progress.get(command.client) == command.seq
 
 
-def test_late_copies_of_commands_still_fill_the_queue_in_its_plan() -> None:
+def test_stored_plan_still_catches_duplicate_commands_filling_the_queue() -> None:
     plan = load_plan(Path(__file__).parent / "late-copies-of-commands-fill-the-queue.json")
     world = Simulation(plan, parts=replace(CORRECT, requests=_TakesCopies))
     assert "liveness/no-progress" in [violation.rule for violation in world.run().violations]
 
 
-def test_a_leader_stays_as_long_as_what_it_lacks_keeps_coming() -> None:
+def test_leader_does_not_step_down_while_a_slow_snapshot_transfer_makes_progress() -> None:
     """The near miss of ``leader-waits-for-what-is-gone``: the node that has cut its log is slow, page after page, not gone."""
     plan = load_plan(Path(__file__).parent / "leader-waits-for-what-is-gone.json")
     slow = Fault(

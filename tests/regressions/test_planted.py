@@ -18,7 +18,7 @@ def broken(plan: Plan, mutant: str) -> set[str]:
 
 
 @pytest.mark.parametrize("path", PLANS, ids=[path.stem for path in PLANS])
-def test_a_planted_bug_dies_in_its_plan_and_the_unmodified_code_does_not(path: Path) -> None:
+def test_stored_plan_fails_with_its_planted_bug_and_passes_without_it(path: Path) -> None:
     plan = load_plan(path)
     assert simulate(plan).violations == []
     assert broken(plan, path.stem.partition("-")[0])

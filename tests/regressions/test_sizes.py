@@ -57,36 +57,36 @@ def broken(plan: Plan, rules: str) -> set[str]:
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, ())) for name in MENDED], ids=list(MENDED))
-def test_clients_are_served_whatever_the_sizes(name: str) -> None:
+def test_stored_plans_with_large_values_and_states_have_no_liveness_violation(name: str) -> None:
     assert broken(plan_of(name), LIVENESS) == set(), MENDED[name]
 
 
 @pytest.mark.parametrize("name", FORGOTTEN)
-def test_what_was_forgotten_is_not_voted_on_again(name: str) -> None:
+def test_stored_plans_in_which_a_replica_loses_data_have_no_violation(name: str) -> None:
     assert broken(plan_of(name), "") == set(), FORGOTTEN[name]
 
 
 @pytest.mark.parametrize(("name", "bug"), [("a-lost-disk-votes-again", "S04"), ("a-damaged-vote-is-cast-again", "M10")])
-def test_without_its_marker_the_replica_votes_again(name: str, bug: str) -> None:
+def test_replica_without_its_data_loss_marker_lets_two_values_be_chosen(name: str, bug: str) -> None:
     assert broken(replace(plan_of(name), mutant=Plant(bug)), TWO_VALUES) == {TWO_VALUES}
 
 
-def test_without_snapshots_the_same_load_is_served() -> None:
+def test_large_state_plan_passes_with_snapshots_disabled() -> None:
     plan = plan_of("snapshots-of-a-large-state")
     assert broken(replace(plan, limits=replace(plan.limits, snapshot_every=0)), "") == set()
 
 
-def test_with_a_faster_link_the_killed_leader_is_followed() -> None:
+def test_large_values_failover_plan_passes_with_unlimited_bandwidth() -> None:
     plan = plan_of("phase-1-with-large-values")
     assert plan.costs is not None
     assert broken(replace(plan, costs=replace(plan.costs, link_bytes_per_second=0)), "") == set()
 
 
 @pytest.mark.slow
-def test_with_both_learners_alive_the_killed_leader_is_followed() -> None:
+def test_learner_death_failover_plan_passes_if_both_learners_stay_alive() -> None:
     plan = plan_of("phase-1-after-a-learner-died")
     assert broken(replace(plan, faults=plan.faults[1:]), "") == set()
 
 
-def test_all_plans_are_tried() -> None:
+def test_every_stored_size_plan_is_used_by_a_test() -> None:
     assert {*MENDED, *FORGOTTEN} == {path.stem for path in SIZES.iterdir()}

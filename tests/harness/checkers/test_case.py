@@ -42,7 +42,7 @@ def test_unpairable_events_are_reported() -> None:
     ]
 
 
-def test_command_chosen_again_at_the_end_of_the_log_is_not_executed_twice(builder: RunBuilder) -> None:
+def test_duplicate_command_in_unapplied_slots_is_not_treated_as_executed_twice(builder: RunBuilder) -> None:
     """No learner applied those slots, so none tells what it skipped."""
     first = builder.operate(1, "write", "k", "x")
     second = builder.invoke(1, "write", "k", "y")

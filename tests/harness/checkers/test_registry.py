@@ -375,7 +375,7 @@ def test_history_with_unpairable_events_is_detected(good: Any) -> None:
 
 
 @pytest.mark.parametrize(("told", "fine"), [("a", True), ("b", True), ("c", False)])
-def test_read_chosen_twice_may_return_the_value_at_either_position(good: Any, told: str, fine: bool) -> None:
+def test_read_chosen_twice_can_return_the_value_at_either_log_position(good: Any, told: str, fine: bool) -> None:
     """A read that is asked for again is read again, and the client takes the answer that comes first."""
     good.operate(5, "write", "again", "a")
     read = good.invoke(6, "read", "again")

@@ -82,14 +82,14 @@ def test_requests_are_translated_to_single_key_operations(
     assert judged(tmp_path, [*report, get(9, "a", wrong)]) is Verdict.FAIL
 
 
-def test_revoking_a_lease_may_delete_its_keys(tmp_path: Path) -> None:
+def test_revoking_a_lease_is_translated_to_possible_deletes_of_its_keys(tmp_path: Path) -> None:
     revoked = row(2, {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": 7}}, {"LeaseRevoke": {}})
     for end in (None, "1"):
         assert judged(tmp_path, [txn(1, put_step("a", "1", 7)), revoked, get(3, "a", end)]) is Verdict.PASS
     assert judged(tmp_path, [txn(1, put_step("a", "1")), revoked, get(3, "a", None)]) is Verdict.FAIL
 
 
-def test_indeterminate_conditional_transaction_may_affect_each_of_its_keys(tmp_path: Path) -> None:
+def test_indeterminate_conditional_transaction_is_a_possible_write_to_each_of_its_keys(tmp_path: Path) -> None:
     asked = {
         "Conditions": [{"Key": "c", "ExpectedRevision": 1}],
         "OperationsOnSuccess": [put_step("a", "1"), put_step("b", "2")],

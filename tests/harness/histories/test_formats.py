@@ -359,7 +359,7 @@ def test_init_option_with_an_unsuitable_model_is_a_user_error(tmp_path: Path) ->
             check_file(path, model="multi-register", init=parse_init(init))
 
 
-def test_illegal_history_suggests_interpretations_that_make_it_legal(tmp_path: Path) -> None:
+def test_report_of_an_illegal_history_suggests_options_that_would_make_it_legal(tmp_path: Path) -> None:
     path = write(tmp_path / "h.edn", one_by_one(("read", "nil", "0"), ("write", "1", "1")))
     assert check_file(path).violations[0].details["legal_if"] == ["it began with 0 (--init 0)"]
     path = write(tmp_path / "h.edn", one_by_one(("write", "1", "1"), ("read", "nil", "nil")))
@@ -382,7 +382,7 @@ def test_clients_can_have_string_names(tmp_path: Path) -> None:
     assert check_file(path).verdict is Verdict.FAIL
 
 
-def test_operation_may_complete_after_an_info_event(tmp_path: Path) -> None:
+def test_completion_after_an_info_event_is_accepted(tmp_path: Path) -> None:
     text = edn_of(
         ("invoke", "write", "1", "0"),
         ("info", "write", ":timeout", "0"),
@@ -538,7 +538,7 @@ def test_client_that_continues_after_a_crash_gets_a_note(tmp_path: Path) -> None
     assert "in flight" in history.notes[0]
 
 
-def test_keyed_values_are_distinguished_from_values_that_are_pairs(tmp_path: Path) -> None:
+def test_key_value_pairs_are_distinguished_from_register_values_that_are_pairs(tmp_path: Path) -> None:
     def judged(*lines: str) -> Verdict:
         path = tmp_path / "history.edn"
         path.write_text("\n".join(lines))
@@ -679,7 +679,7 @@ def test_counter_operations_that_return_the_count_are_checked(
         assert "previous value" in result.violations[0].details["legal_if"][0]
 
 
-def test_read_reply_without_a_key_is_taken_as_the_whole_value(tmp_path: Path) -> None:
+def test_read_result_without_its_key_is_parsed_as_the_value_of_the_requested_key(tmp_path: Path) -> None:
     calls = [("add", f"[0 {value}]", f"[0 {value}]") for value in range(3)]
     path = write(tmp_path / "h.edn", one_by_one(*calls, ("read", "[0 nil]", "[0 1 2]")))
     assert check_file(path).verdict is Verdict.PASS

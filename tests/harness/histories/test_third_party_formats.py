@@ -81,7 +81,7 @@ def put(path: Path, text: str) -> Path:
 
 
 @pytest.mark.parametrize("notation", NOTATIONS)
-def test_each_third_party_notation_is_read_and_its_wrong_result_is_found(tmp_path: Path, notation: str) -> None:
+def test_each_third_party_notation_passes_a_correct_result_and_fails_a_wrong_one(tmp_path: Path, notation: str) -> None:
     for found, expected in ((2, Verdict.PASS), (9, Verdict.FAIL)):
         result = check_file(put(tmp_path / "history", NOTATIONS[notation].replace("@", str(found))))
         assert result.verdict is expected, result.summary
@@ -100,7 +100,7 @@ def test_field_present_on_only_some_lines_is_not_part_of_the_value(tmp_path: Pat
     assert [op.key for op in read_history(put(tmp_path / "h.edn", keyed)).ops] == [None, 5]
 
 
-def test_broadcast_may_arrive_late_but_must_not_be_lost(tmp_path: Path) -> None:
+def test_late_broadcast_delivery_passes_but_a_lost_one_fails(tmp_path: Path) -> None:
     text = "".join(
         f"{client}\t:{type_}\t:{f}\t{value}\n"
         for client, f, asked, told in ((0, "broadcast", 1, 1), (1, "read", "nil", "[]"), (1, "read", "nil", "@"))
@@ -116,7 +116,7 @@ def test_strings_with_spaces_in_a_log_are_read(tmp_path: Path) -> None:
     assert check_file(put(tmp_path / "history.txt", text % "c")).verdict is Verdict.FAIL
 
 
-def test_echo_is_found_inside_the_whole_reply_body(tmp_path: Path) -> None:
+def test_echo_check_extracts_the_echoed_text_from_a_full_reply_body(tmp_path: Path) -> None:
     asked, answered = '"a b"', '{:type "echo_ok" :echo "%s"}'
     text = f"0\t:invoke\t:echo\t{asked}\n0\t:ok\t:echo\t{answered}\n"
     assert check_file(put(tmp_path / "h.edn", text % "a b")).verdict is Verdict.PASS
@@ -168,7 +168,7 @@ def test_uncheckable_history_is_refused_with_advice(tmp_path: Path, text: str, w
         read_history(put(tmp_path / "h.csv", text))
 
 
-def test_register_whose_reads_return_all_written_values_is_refused_as_ambiguous(tmp_path: Path) -> None:
+def test_register_history_whose_reads_return_sets_is_refused_as_ambiguous(tmp_path: Path) -> None:
     text = "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\t#{1}\n"
     path = put(tmp_path / "history.txt", text)
     with pytest.raises(ValueError, match="--names write=add"):

@@ -145,12 +145,12 @@ def test_ambiguous_failed_cas_is_refused_only_if_it_changes_the_verdict(save: An
     assert check_file(path, fails="unknown").verdict is Verdict.PASS
 
 
-def test_key_not_found_reads_as_nil(save: Any) -> None:
+def test_key_not_found_reply_is_parsed_as_a_nil_read(save: Any) -> None:
     missing = {"op": "get", "result": {"found": False, "value": ""}}
     assert check_file(save(missing | {"key": "other"}, put("a"), missing)).verdict is Verdict.FAIL
 
 
-def test_written_json_document_is_kept_as_one_value(save: Any) -> None:
+def test_written_json_document_is_parsed_as_a_single_value(save: Any) -> None:
     old, new = {"status": "error", "n": 1}, {"status": "ok", "n": 2}
     writes = [{"op": "put", "value": old}, {"op": "put", "value": new}]
     assert check_file(save(*writes, {"op": "get", "result": new})).verdict is Verdict.PASS
@@ -216,7 +216,7 @@ def test_explanation_quotes_the_text_that_was_read(tmp_path: Path) -> None:
     assert "left" in conclusion and "right" in conclusion and '""' not in conclusion
 
 
-def test_client_names_are_kept_in_a_history_without_invocations(tmp_path: Path) -> None:
+def test_violation_shows_the_original_client_id_in_a_history_without_invocations(tmp_path: Path) -> None:
     result = checked(tmp_path, "{:type :ok :process 41 :f :txn :value [[:r :x 3]]}")
     assert result.violations[0].operations[0]["process"] == 41
 

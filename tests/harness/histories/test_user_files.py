@@ -138,7 +138,7 @@ def test_fields_and_functions_can_be_mapped_by_options(tmp_path: Path) -> None:
         read_history(path, fields={"op": "wat"})
 
 
-def test_duration_needs_a_known_start_or_end_time(tmp_path: Path) -> None:
+def test_latency_column_is_refused_unless_the_timestamp_is_mapped_to_start_or_end(tmp_path: Path) -> None:
     text = "client,op,value,ts,latency_ms\n0,write,1,0.010,5\n1,read,1,0.020,5\n"
     path = put(tmp_path / "h.csv", text)
     with pytest.raises(FormatError, match="did the operation begin or end at 'ts'"):
@@ -147,7 +147,7 @@ def test_duration_needs_a_known_start_or_end_time(tmp_path: Path) -> None:
     assert (first.call, first.ret) == (5_000_000, 10_000_000)
 
 
-def test_conflicting_orders_get_a_note_on_which_was_used(tmp_path: Path) -> None:
+def test_note_says_which_order_was_used_if_line_order_and_timestamps_conflict(tmp_path: Path) -> None:
     lines = STALE.splitlines()
     swapped = put(tmp_path / "swapped.edn", "\n".join(lines[2:] + lines[:2]))
     history = read_history(swapped)
@@ -173,7 +173,7 @@ def test_history_without_successful_operations_is_inconclusive(tmp_path: Path) -
     assert "no operation succeeded" in result.summary
 
 
-def test_successes_during_faults_are_counted(tmp_path: Path) -> None:
+def test_stats_report_how_many_operations_succeeded_during_faults(tmp_path: Path) -> None:
     lines = EDN.splitlines()
     nemesis = "{:type :info, :f :%s, :value nil, :process :nemesis}"
     lines[1:1] = [nemesis % "start-partition"] * 2
@@ -202,7 +202,7 @@ def test_records_inside_log_lines_are_read(tmp_path: Path) -> None:
     assert verdict(put(tmp_path / "app.log", "\n".join(lines))) is Verdict.FAIL
 
 
-def test_numbers_read_back_as_strings_count_as_equal(tmp_path: Path) -> None:
+def test_number_read_back_as_a_string_equals_the_written_number(tmp_path: Path) -> None:
     rows = [
         {"type": t, "process": 0, "f": f, "value": v}
         for f, v in (("write", 1), ("read", "1"))
@@ -314,7 +314,7 @@ def test_thousands_separators_are_parsed(text: str, ns: int) -> None:
     assert to_ns(text, 1000) == ns
 
 
-def test_keys_with_preexisting_values_need_init_any(tmp_path: Path) -> None:
+def test_violation_caused_by_preexisting_values_suggests_the_init_any_option(tmp_path: Path) -> None:
     rows = [{"op": "read", "key": key, "result": found, "start": 1, "end": 2} for key, found in (("x", 1), ("y", 2))]
     path = put(tmp_path / "h.jsonl", "\n".join(map(json.dumps, rows)))
     assert "--init any" in check_file(path).violations[0].details["legal_if"][0]

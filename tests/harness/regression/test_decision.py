@@ -78,7 +78,7 @@ def test_same_code_with_other_random_seeds_is_no_regression(base: list[Figures],
     assert [one.decision for one in compare_virtual(base, head).findings] == ["same"] * 5
 
 
-def test_equal_figures_are_no_regression_and_counted(base: list[Figures]) -> None:
+def test_identical_measurements_are_no_regression_and_are_noted_as_identical(base: list[Figures]) -> None:
     found = compare_virtual(base, base)
     assert [one.decision for one in found.findings] == ["same"] * 5
     assert found.notes == ("200 of 200 plans ran exactly as in the base",)
@@ -87,14 +87,14 @@ def test_equal_figures_are_no_regression_and_counted(base: list[Figures]) -> Non
 @pytest.mark.parametrize(
     ("metric", "field"), [(RECOVERY, "recovery_ns"), (P99, "p99_ns"), (MESSAGES, "messages")], ids=str
 )
-def test_twenty_percent_loss_is_found_only_in_its_metric(
+def test_twenty_percent_degradation_is_reported_only_for_the_affected_metric(
     base: list[Figures], head: list[Figures], metric: str, field: str
 ) -> None:
     found = compare_virtual(base, [with_more(field, 1.2)(one) for one in head])
     assert found.having("worse") == [metric]
 
 
-def test_twenty_percent_more_lost_operations_is_found(base: list[Figures], head: list[Figures]) -> None:
+def test_twenty_percent_more_lost_operations_is_a_regression(base: list[Figures], head: list[Figures]) -> None:
     worse = [Figures(*(*_fields(one)[:-1], one.wanted - round(1.2 * (one.wanted - one.succeeded)))) for one in head]
     assert compare_virtual(base, worse).having("worse") == [LOST]
 
@@ -106,24 +106,26 @@ def _fields(one: Figures) -> tuple[int, ...]:
 
 
 @pytest.mark.parametrize(("field", "factor"), [("recovery_ns", 1.03), ("p99_ns", 1.03), ("messages", 1.01)])
-def test_loss_below_the_limit_is_no_regression(
+def test_degradation_below_the_threshold_is_no_regression(
     base: list[Figures], head: list[Figures], field: str, factor: float
 ) -> None:
     assert compare_virtual(base, [with_more(field, factor)(one) for one in head]).having("worse") == []
 
 
-def test_a_gain_is_reported_and_is_no_regression(base: list[Figures], head: list[Figures]) -> None:
+def test_improvement_is_reported_and_is_no_regression(base: list[Figures], head: list[Figures]) -> None:
     found = compare_virtual(base, [with_more("recovery_ns", 0.7)(one) for one in head])
     assert found.having("better") == [RECOVERY]
     assert found.having("worse") == []
 
 
-def test_loss_must_affect_most_plans_to_be_a_regression(base: list[Figures], head: list[Figures]) -> None:
+def test_degradation_must_affect_most_plans_to_be_a_regression(base: list[Figures], head: list[Figures]) -> None:
     few = [with_more("recovery_ns", 2.0)(one) if place < 6 else one for place, one in enumerate(head)]
     assert compare_virtual(base, few).having("worse") == []
 
 
-def test_plans_that_never_recover_are_counted_plan_by_plan(base: list[Figures], head: list[Figures]) -> None:
+def test_failures_to_recover_are_compared_with_the_baseline_plan_by_plan(
+    base: list[Figures], head: list[Figures]
+) -> None:
     def never(figures: list[Figures], plans: int) -> list[Figures]:
         from msgspec.structs import replace
 
@@ -145,7 +147,7 @@ def test_plans_without_values_are_omitted_and_too_few_are_inconclusive(base: lis
     assert found[P99].decision == "same"
 
 
-def test_noisy_figures_are_inconclusive() -> None:
+def test_noisy_measurements_are_inconclusive() -> None:
     base, head = plan_figures(Random(1), 3.0)[:12], plan_figures(Random(2), 3.0)[:12]
     found = by_name(compare_virtual(base, head))
     assert found[RECOVERY].decision == "unknown"
@@ -167,7 +169,7 @@ def runs(random: Random, noise: float, slower: float = 1.0, count: int = 12) -> 
     return [WallFigures(near(20_000) / slower, near(0.7e6) * slower, near(2e6) * slower) for _ in range(count)]
 
 
-def test_wall_time_finds_twenty_percent_and_no_false_loss() -> None:
+def test_wall_time_comparison_detects_a_twenty_percent_slowdown_with_few_false_alarms() -> None:
     random = Random(3)
     seen = [compare_wall(runs(random, 0.03), runs(random, 0.03, 1.2)).having("worse") for _ in range(40)]
     cried = [compare_wall(runs(random, 0.03), runs(random, 0.03)).having("worse") for _ in range(40)]
@@ -181,7 +183,7 @@ def test_wall_time_is_inconclusive_when_base_is_noisy() -> None:
     assert "base against base shows" in found.findings[0].sentence
 
 
-def test_loss_far_beyond_the_noise_is_detected() -> None:
+def test_slowdown_far_beyond_the_noise_is_detected() -> None:
     assert len(compare_wall(runs(Random(4), 0.3), runs(Random(5), 0.3, 5.0)).having("worse")) == 3
 
 
@@ -222,7 +224,7 @@ def result(*decisions: tuple[str, bool], **more: object) -> GateResult:
         ),
     ],
 )
-def test_violation_outranks_loss_and_loss_outranks_inconclusive(
+def test_verdict_prefers_violation_over_regression_over_inconclusive(
     found: GateResult, code: int, verdict: str, words: str
 ) -> None:
     assert (found.exit_code, found.verdict) == (code, verdict)

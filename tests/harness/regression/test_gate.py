@@ -84,7 +84,7 @@ def test_baseline_matches_the_stored_plans() -> None:
     assert BASELINE.stat().st_size < 40_000
 
 
-def test_plans_are_stored_without_loss_and_without_defaults(tmp_path: Path) -> None:
+def test_stored_plans_round_trip_and_omit_default_values(tmp_path: Path) -> None:
     drawn = generate_plans()[::20]
     write_plans(drawn, tmp_path / "plans.jsonl")
     assert read_plans(tmp_path / "plans.jsonl") == drawn
@@ -132,7 +132,7 @@ def test_a_bad_baseline_says_how_to_write_one(tmp_path: Path, text: str | None, 
 # What it finds.
 
 
-def test_unchanged_code_gives_identical_figures(stored: tuple[Path, Path]) -> None:
+def test_unchanged_code_gives_identical_measurements(stored: tuple[Path, Path]) -> None:
     result = gate(*stored)
     assert (result.exit_code, result.schedules) == (0, 2 * PLAN_COUNT)
     assert result.comparisons[0].notes == (f"{PLAN_COUNT} of {PLAN_COUNT} plans ran exactly as in the base",)
@@ -148,14 +148,14 @@ def test_doubled_election_timeout_is_a_regression(plans: list[Plan], measured: M
     assert {RECOVERY, P99} & set(found.having("worse"))
 
 
-def test_other_salts_of_the_same_code_raise_no_alarm(plans: list[Plan], measured: Measurement) -> None:
+def test_same_code_with_other_seeds_is_no_regression(plans: list[Plan], measured: Measurement) -> None:
     again = measure_all(plans, range(2, 4))
     found = compare_virtual(measured.figures, again.figures)
     assert found.having("worse") == []
     assert found.notes == (f"0 of {PLAN_COUNT} plans ran exactly as in the base",)
 
 
-def test_violation_exits_with_1_and_its_run_is_kept(stored: tuple[Path, Path], tmp_path: Path) -> None:
+def test_violation_exits_with_1_and_its_run_is_saved(stored: tuple[Path, Path], tmp_path: Path) -> None:
     result = gate(*stored, store=tmp_path / "store", mutant=Plant("P01", hash_of(find("P01"))))
     assert result.exit_code == 1
     kept = Path(result.broken[0].run_directory)
@@ -166,14 +166,14 @@ def test_violation_exits_with_1_and_its_run_is_kept(stored: tuple[Path, Path], t
     )[: len([one for one in result.broken if one.run_directory])]
 
 
-def test_baseline_of_other_plans_is_inconclusive(stored: tuple[Path, Path], plans: list[Plan]) -> None:
+def test_baseline_recorded_for_different_plans_is_inconclusive(stored: tuple[Path, Path], plans: list[Plan]) -> None:
     write_plans([replace(plan, seed=plan.seed + 100) for plan in plans], stored[0])
     result = gate(*stored)
     assert result.exit_code == 3
     assert "renew it with --write-baseline" in result.sentence
 
 
-def test_only_the_plan_of_a_hanging_run_is_kept(plans: list[Plan], tmp_path: Path) -> None:
+def test_hanging_run_saves_only_its_plan(plans: list[Plan], tmp_path: Path) -> None:
     from harness.record.figures import NOTHING
 
     hung = Measurement(((Measured(NOTHING, "harness/hang", "it did not end"),),))

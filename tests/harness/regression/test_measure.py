@@ -33,7 +33,7 @@ def test_fault_without_a_later_success_never_recovered() -> None:
     assert recoveries([(210, 600)], [100, 700], until_ns=650) == ([], 1)
 
 
-def test_episodes_end_at_the_final_heal_and_omit_permanent_faults() -> None:
+def test_fault_episodes_end_at_the_final_heal_and_omit_permanent_faults() -> None:
     rows = [
         event("begin", 0, 0),
         event("begin", 1, 10),
@@ -57,7 +57,7 @@ def test_fault_free_run_loses_no_operation_and_needs_few_messages() -> None:
     assert 2 * MS < figures.p99_ns < 400 * MS
 
 
-def test_measuring_twice_gives_the_same() -> None:
+def test_measuring_a_plan_twice_gives_identical_results() -> None:
     assert measure(KILL) == measure(KILL)
 
 
@@ -72,7 +72,7 @@ def test_a_broken_rule_is_reported() -> None:
     assert measure(replace(KILL, mutant=Plant("P01", hash_of(find("P01"))))).rule
 
 
-def test_pooling_sums_the_figures() -> None:
+def test_pooling_measurements_sums_each_field() -> None:
     one = Figures(1, 2, 3, 0, 5, 1, 7, 8, 9, 10)
     assert pooled([one, one]) == Figures(2, 4, 6, 0, 10, 2, 14, 16, 18, 20)
     assert pooled([]) == NOTHING

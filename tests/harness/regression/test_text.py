@@ -31,14 +31,14 @@ def broken() -> GateResult:
     return GateResult("v1", "v2", 3, (Broken("plan 1, salt 0", "agreement/two-values", EVIL, "store/x"),), ())
 
 
-def test_the_terminal_reports_every_metric_and_how_it_was_decided(worse: GateResult) -> None:
+def test_terminal_report_shows_every_metric_with_its_verdict(worse: GateResult) -> None:
     text = "\n".join(lines(worse))
     assert "600 runs checked, 0 broke a rule" in text
     assert "✕ recovery time" in text and "worse: +4" in text
     assert "wall clock, advisory" in text and "✕ time per operation" in text
 
 
-def test_the_terminal_reports_how_to_run_a_broken_plan_again(broken: GateResult) -> None:
+def test_terminal_report_shows_how_to_rerun_a_failing_plan(broken: GateResult) -> None:
     text = "\n".join(lines(broken))
     assert "torture replay store/x" in text
     assert "\x1b" not in text

@@ -82,7 +82,7 @@ def folders(result: CampaignResult) -> set[str]:
 
 
 @pytest.mark.parametrize("remote", [False, True])
-def test_every_failure_is_repeated_and_only_the_first_is_kept(tmp_path: Path, remote: bool) -> None:
+def test_every_failing_run_is_rerun_and_only_the_first_is_saved(tmp_path: Path, remote: bool) -> None:
     executor = (lambda: local_executor(1)) if remote else None
     result = campaign(tmp_path, StandIn(every_third_fails), 9, make_executor=executor)
     assert (result.verdict, result.failures, result.reruns, result.mismatches) == ("FAIL", 3, 3, ())
@@ -91,7 +91,7 @@ def test_every_failure_is_repeated_and_only_the_first_is_kept(tmp_path: Path, re
     assert result.situations == {"failover": 4, "never": 0}
 
 
-def test_repeat_all_repeats_every_run(tmp_path: Path) -> None:
+def test_repeat_all_option_reruns_every_run(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails), 9, repeat_all=True)
     assert (result.runs, result.failures, result.reruns, result.mismatches) == (9, 3, 9, ())
 
@@ -101,7 +101,7 @@ def test_fail_fast_ends_a_campaign_at_its_first_failure(tmp_path: Path) -> None:
     assert (result.runs, result.failures, result.reruns) == (1, 1, 1)
 
 
-def test_in_real_time_nothing_is_repeated_and_more_failures_are_kept(tmp_path: Path) -> None:
+def test_real_time_campaign_reruns_nothing_and_saves_several_failures(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails, deterministic=False), 9)
     assert (result.reruns, result.digest, len(folders(result))) == (0, "", 3)
 
@@ -150,7 +150,7 @@ def needs_two_faults_and_luck(plan: Plan) -> str:
 
 
 @pytest.mark.parametrize("deterministic", [True, False])
-def test_shrinking_finds_the_two_faults_and_keeps_the_kind_of_failure(deterministic: bool) -> None:
+def test_shrinking_isolates_the_two_necessary_faults_and_preserves_the_violated_rule(deterministic: bool) -> None:
     runner = StandIn(needs_two_faults_and_luck, deterministic=deterministic)
     results = [Shrinker(noisy_plan(seed), 400, runner=runner).shrink() for seed in range(5)]
     assert all(needs_two_faults_and_luck(one.plan) == one.rule == LOST for one in results)

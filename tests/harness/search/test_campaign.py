@@ -167,7 +167,7 @@ def test_fixed_options_apply_to_every_generated_plan() -> None:
     assert (plan.duration_ns, plan.settle_ns, plan.workload) == (350_000_000, 1_300_000_000, load)
 
 
-def test_failures_are_grouped_by_rule_and_the_first_of_each_is_kept_and_checked(tmp_path: Path) -> None:
+def test_failures_are_grouped_by_rule_and_the_first_of_each_group_is_saved_and_checked(tmp_path: Path) -> None:
     tasks = [small(0), failing(1), failing(2), small(3)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=1)
     assert (result.failures, result.verdict, result.exit_code) == (2, Verdict.FAIL, 1)
@@ -183,7 +183,9 @@ def test_failures_are_grouped_by_rule_and_the_first_of_each_is_kept_and_checked(
     assert cluster.rule in {violation.rule for check in judged.checks for violation in check.violations}
 
 
-def test_worker_crash_is_a_failure_and_other_results_are_kept(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
+def test_worker_crash_is_a_failure_and_other_results_are_preserved(
+    tmp_path: Path, planted: Callable[[str], Plant]
+) -> None:
     tasks = [small(seed, planted("DIES") if seed == 11 else None) for seed in range(24)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=2)
     assert result.runs == 24

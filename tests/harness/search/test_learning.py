@@ -19,7 +19,7 @@ needs_virtual_time = pytest.mark.skipif(bool(why_not()), reason="needs virtual t
 
 @pytest.mark.slow
 @pytest.mark.parametrize("backend", ["virtual", "boxes"])
-def test_file_and_log_sites_trigger_faults(backend, tmp_path):
+def test_file_operations_and_log_lines_can_trigger_faults(backend, tmp_path):
     if why := why_not() if backend == "virtual" else abilities().boxes or abilities().disks:
         pytest.skip(why)
     faults = [
@@ -50,7 +50,7 @@ def test_campaign_learns_the_steps_of_a_compaction_and_injects_faults_between_th
 
 @pytest.mark.slow
 @needs_virtual_time
-def test_a_campaign_continues_with_its_memory_options_and_next_seed(campaign, tmp_path):
+def test_resumed_campaign_reuses_its_learned_sites_options_and_next_seed(campaign, tmp_path):
     first = Path(campaign.directory)
     second = Path(harness.simulate(resume=first, runs=2, jobs=2, duration="2s", store=tmp_path).directory)
     rows = [json.loads(line) for line in (second / "rows.jsonl").read_text().splitlines()]
@@ -64,22 +64,22 @@ def test_a_campaign_continues_with_its_memory_options_and_next_seed(campaign, tm
 
 @pytest.mark.nightly
 @needs_virtual_time
-def test_the_shrunk_failure_names_its_site(campaign):
+def test_summary_of_a_shrunk_failure_names_the_fault_injection_site(campaign):
     assert "lost power" in (summary := harness.shrink(campaign.clusters[0].directory, confirm=0).summary)
     assert "`" in summary
 
 
 @pytest.mark.nightly
 @needs_virtual_time
-def test_the_correct_store_passes(tmp_path):
+def test_campaign_on_the_correct_store_passes(tmp_path):
     assert harness.simulate(STORE, runs=10, faults="power,kill", store=tmp_path).verdict == "PASS"
 
 
-def test_a_directory_without_a_search_cannot_be_continued(tmp_path):
+def test_directory_without_saved_search_state_cannot_be_resumed(tmp_path):
     with pytest.raises(UserError, match=r"search\.json is missing"):
         harness.simulate(resume=tmp_path, runs=1, store=tmp_path)
 
 
-def test_a_summary_names_nodes_and_sites():
+def test_fault_summary_names_the_nodes_and_injection_sites():
     stall, kill = Fault("stall", "it", trigger="agent n2 line:txn.go:55"), Fault("kill", "it", trigger="fault:strike")
     assert narrative([(stall, ["n2"]), (kill, ["n2"])]) == "n2 stalled at `txn.go:55`, then was killed"

@@ -22,7 +22,7 @@ def twice_or_death(number: int) -> int:
     return 2 * number
 
 
-def test_every_call_returns_and_a_worker_crash_fails_only_a_few() -> None:
+def test_worker_crash_fails_only_a_few_calls_and_the_rest_return_results() -> None:
     answered, lost = {}, []
     with Pool[int](partial(local_executor, 2)) as pool:
         for number, result in pool.run(((number, twice_or_death, number) for number in range(40)), jobs=2):

@@ -70,7 +70,7 @@ FINE = Try("", "", "d1")
         (result_of(Try("", "", ""), world="free", rule="vote/forgotten"), 3),
     ],
 )
-def test_exit_codes(result: ReplayResult, exit_code: int) -> None:
+def test_each_replay_outcome_has_the_right_exit_code(result: ReplayResult, exit_code: int) -> None:
     assert result.exit_code == exit_code
 
 
@@ -94,7 +94,7 @@ def test_a_failed_run_is_reproduced_in_the_simulator_and_in_lockstep(tmp_path: P
         assert result.tries[0].digest == result.recorded_digest
 
 
-def test_a_run_that_passed_is_reproduced_if_it_passes(tmp_path: Path) -> None:
+def test_replay_of_a_passing_run_is_a_reproduction_if_it_passes_again(tmp_path: Path) -> None:
     assert write_simulated_run(plan_of(), tmp_path).verdict is not Verdict.FAIL
     result = replay(tmp_path)
     assert result.recorded_rule == ""
@@ -142,7 +142,7 @@ def test_run_that_killed_a_worker_is_replayed_in_a_separate_process(tmp_path: Pa
         assert (result.exit_code, result.reproduced) == (0, 1)
 
 
-def test_real_time_replay_is_compared_by_its_results(tmp_path: Path) -> None:
+def test_real_time_replay_is_compared_by_violated_rule_instead_of_digest(tmp_path: Path) -> None:
     timing = Timing(
         heartbeat_ns=30 * MILLISECOND,
         election_timeout_ns=200 * MILLISECOND,
@@ -163,7 +163,7 @@ def test_real_time_replay_is_compared_by_its_results(tmp_path: Path) -> None:
     assert (result.exit_code, len(result.tries)) == (0, 1)
 
 
-def test_a_plan_in_virtual_time_is_stretched_to_real_time() -> None:
+def test_timeouts_of_a_simulated_plan_are_scaled_up_for_real_time_replay() -> None:
     assert in_real_time(plan_of()).timing.scale == 2.0
     slow = msgspec.structs.replace(plan_of(), timing=Timing(election_timeout_ns=300 * MILLISECOND))
     assert in_real_time(slow).timing.scale == 1.0

@@ -75,7 +75,7 @@ def test_shrinking_reduces_the_run_as_well_as_the_faults() -> None:
     assert small.duration_ns < plan.duration_ns
 
 
-def test_every_accepted_step_breaks_the_rule_and_passes_on_the_unmodified_code() -> None:
+def test_every_shrink_step_still_fails_with_the_planted_bug_and_passes_without_it() -> None:
     steps: list[Plan] = []
     plan = plan_of(*FORGETS, mutant="A02")
     result = shrink(plan, progress=lambda smaller, replays: steps.append(smaller))
@@ -194,7 +194,7 @@ def test_generated_regression_test_is_valid_python_for_any_message() -> None:
 
 
 @pytest.mark.parametrize(("bug", "share_left"), [("A02", 0.0), ("D09", 1.0)])
-def test_malformed_requests_stay_only_if_the_bug_needs_them(bug: str, share_left: float) -> None:
+def test_shrinking_removes_malformed_requests_unless_the_bug_needs_them(bug: str, share_left: float) -> None:
     result = shrink(plan_of(mutant=bug, workload=Workload(malformed=1.0)))
     assert result.rule
     assert result.plan.workload.malformed == share_left

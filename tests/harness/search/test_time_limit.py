@@ -76,7 +76,7 @@ print("in time")
 
 
 @pytest.mark.parametrize("in_a_thread", [False, True])
-def test_the_time_in_which_a_process_is_stopped_does_not_count(in_a_thread: bool) -> None:
+def test_time_spent_suspended_does_not_count_toward_the_limit(in_a_thread: bool) -> None:
     program = STOPS_ITSELF.format(in_a_thread=in_a_thread)
     process = subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True)
     os.waitid(os.P_PID, process.pid, os.WSTOPPED)

@@ -17,7 +17,9 @@ from harness.examples import my_store
 pytestmark = pytest.mark.nightly
 
 
-def test_find_replay_shrink_and_fix(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bug_in_a_user_store_is_found_replayed_shrunk_and_fixed_end_to_end(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     if why_not():
         pytest.skip(why_not())
     monkeypatch.chdir(tmp_path)

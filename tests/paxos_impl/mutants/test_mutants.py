@@ -140,7 +140,7 @@ def test_a_bad_file_is_reported_by_its_name_and_what_is_wrong(tmp_path: Path, te
         find(f"{file}:X1")
 
 
-def test_bug_may_have_two_classes_and_renamed_classes(tmp_path: Path) -> None:
+def test_planted_bug_can_replace_two_classes_even_if_they_are_renamed(tmp_path: Path) -> None:
     file = tmp_path / "two.py"
     second = FIRST.replace("Acceptor", "Proposer").replace("One", "Two").replace("may_promise", "is_quorum")
     file.write_text(HEAD + "from paxos_impl.proposer import Proposer\n" + FIRST + second + "Kept, One = One, None\n")
@@ -148,7 +148,7 @@ def test_bug_may_have_two_classes_and_renamed_classes(tmp_path: Path) -> None:
     assert [place for place, _ in one.classes] == ["proposer", "acceptor"]
 
 
-def test_mutant_may_define_helper_methods(tmp_path: Path) -> None:
+def test_mutant_with_helper_methods_is_accepted(tmp_path: Path) -> None:
     file = tmp_path / "helped.py"
     file.write_text(HEAD + FIRST + "    def helper(self): return 1\n")
     (one,) = find(f"{file}:X1")

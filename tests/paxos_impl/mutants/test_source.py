@@ -73,7 +73,9 @@ def hashes(tmp_path: Path, text: str) -> dict[str, str]:
         ("Three = ", "if SECRET == 7:\n    Acceptor.role = 'acceptor'\nThree = ", {"X1", "X2", "M3", "M4"}),
     ],
 )
-def test_source_hash_changes_only_for_dependent_bugs(tmp_path: Path, old: str, new: str, changed: set[str]) -> None:
+def test_source_edit_changes_only_the_hashes_of_the_bugs_that_depend_on_it(
+    tmp_path: Path, old: str, new: str, changed: set[str]
+) -> None:
     before, after = hashes(tmp_path, OWN), hashes(tmp_path, OWN.replace(old, new, 1))
     assert OWN.count(old) >= 1
     assert {name for name in before if before[name] != after[name]} == changed
@@ -83,6 +85,6 @@ def test_bugs_from_one_factory_have_different_hashes(tmp_path: Path) -> None:
     assert len(set(hashes(tmp_path, OWN).values())) == 4
 
 
-def test_bundled_bug_hash_covers_its_classes() -> None:
+def test_hash_of_a_bundled_bug_is_computed_from_its_class_source() -> None:
     (one,) = find("A01")
     assert text_of((one.classes[0][1],)) == inspect.getsource(one.classes[0][1])

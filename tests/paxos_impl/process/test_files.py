@@ -73,7 +73,7 @@ def test_durable_sizes_survive_the_process(files: RealFiles, panel: Panel) -> No
     again.close()
 
 
-def test_changes_of_names_are_pending_until_the_directory_is_synced(files: RealFiles) -> None:
+def test_directory_changes_are_pending_until_the_directory_is_synced(files: RealFiles) -> None:
     files.create("a")
     files.rename("a", "b")
     files.create("c")
@@ -110,7 +110,9 @@ def test_create_empties_an_old_file(files: RealFiles) -> None:
     assert durable(files, "a") == 0
 
 
-def test_next_incarnation_resumes_files_and_record(files: RealFiles, tmp_path: Path, panel: Panel) -> None:
+def test_next_incarnation_sees_the_files_and_pending_directory_changes_of_the_last(
+    files: RealFiles, tmp_path: Path, panel: Panel
+) -> None:
     files.create("log")
     files.append("log", b"abc")
     files.sync("log")
@@ -126,7 +128,7 @@ def test_next_incarnation_resumes_files_and_record(files: RealFiles, tmp_path: P
     assert sorted(path.name for path in again.limbo.iterdir()) == ["1", "2"]
 
 
-def test_a_full_disk_leaves_half_of_the_bytes(files: RealFiles, panel: Panel) -> None:
+def test_append_to_a_full_disk_writes_half_of_the_bytes_and_fails(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     panel.words[Word.DISK_FULL] = 1
     with pytest.raises(OSError, match="no space"):

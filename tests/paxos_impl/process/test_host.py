@@ -188,7 +188,7 @@ class SetClock(Panel):
         return self.clock_ns
 
 
-def test_messages_precede_timers_and_agents_precede_clients(tmp_path: Path) -> None:
+def test_host_handles_messages_before_timers_and_peers_before_clients(tmp_path: Path) -> None:
     """On a busy machine, messages and timers are both due when the agent runs. Timers first would cost a leader each time."""
     config = Config(0, "replica", ("r0", "r1", "r2"), (0, 1, 2), (0, 1, 2), (0, 1, 2), True)
     request = encode_frames(FIRST_CLIENT_ADDRESS, 0, (0,), (Request(Command(CLIENT, 0, 0, "open", "")),))

@@ -276,7 +276,7 @@ def test_all_available_frames_are_received_up_to_the_limit(pair: tuple[SeqQueue,
         mailbox.receive_all(4)
 
 
-def test_a_mailbox_waits_for_the_first_frame_only(pair: tuple[SeqQueue, SeqQueue]) -> None:
+def test_mailbox_blocks_only_until_the_first_frame_arrives(pair: tuple[SeqQueue, SeqQueue]) -> None:
     near, far = pair
     mailbox = Mailbox(near, 1, 1)
     assert mailbox.receive_all(4, timeout_ms=1) == []

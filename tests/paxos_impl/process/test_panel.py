@@ -30,7 +30,7 @@ def test_clock_can_jump_forward_and_back(panel: Panel) -> None:
     assert abs(panel.now_ns() - time.monotonic_ns()) < SECOND
 
 
-def test_a_fast_clock_gains_time_and_keeps_it(panel: Panel) -> None:
+def test_clock_stays_ahead_after_a_period_of_running_fast(panel: Panel) -> None:
     panel.set_clock(jump_ns=0, rate=1000.0)
     assert panel.real_ns(SECOND) == SECOND // 1000
     began = time.monotonic_ns()
@@ -62,7 +62,7 @@ def test_a_record_that_does_not_fit_is_refused(panel: Panel) -> None:
         panel.publish_disk(bytes(PANEL_BYTES))
 
 
-def test_words_and_watch_bits_are_distinct() -> None:
+def test_shared_memory_offsets_and_watch_bits_do_not_overlap() -> None:
     places = [place for name, place in vars(Word).items() if name.isupper()]
     assert len(set(places)) == len(places) > 10
     assert max(places) * 8 < 512

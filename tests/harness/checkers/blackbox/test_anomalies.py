@@ -44,7 +44,7 @@ def test_write_that_stays_missing_after_a_crash_is_a_lost_write(run: Run) -> Non
     assert run.violation().details["proof"]
 
 
-def test_write_briefly_missed_by_a_restarted_node_is_not_called_lost(run: Run) -> None:
+def test_write_briefly_missed_by_a_restarted_node_is_a_stale_read_not_a_lost_write(run: Run) -> None:
     run.fault("power", 4.2, 5, *NODES)
     run.op(5.1, "n1", "read", result="old")
     overwrite(run)
@@ -52,7 +52,7 @@ def test_write_briefly_missed_by_a_restarted_node_is_not_called_lost(run: Run) -
     assert run.check("durability").verdict is Verdict.PASS
 
 
-def test_replica_that_catches_up_during_final_reads_has_no_lost_write(run: Run) -> None:
+def test_replica_that_catches_up_during_final_reads_is_not_reported_for_a_lost_write(run: Run) -> None:
     run.op(22, "n2", "read", result="new")
     run.op(22.1, "n1", "read", result="old")
     run.op(22.4, "n1", "read", result="new")
@@ -135,7 +135,9 @@ def test_read_of_an_uncommitted_write_is_reported_as_dirty_read(run: Run, outcom
 
 
 @pytest.mark.parametrize(("found", "anomaly"), [(["a", "b", "b"], "Duplicate"), (["a"], "Lost write")])
-def test_list_violations_are_named_by_anomaly(tmp_path: Path, found: list[str], anomaly: str) -> None:
+def test_violation_in_a_list_history_is_labelled_with_its_anomaly(
+    tmp_path: Path, found: list[str], anomaly: str
+) -> None:
     run = Run(tmp_path, model="kv")
     run.op(1, "n1", "append", "a")
     run.op(2, "n2", "append", "b")

@@ -107,7 +107,7 @@ def test_late_exit_after_an_io_error_is_not_a_violation(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("exits", "rules"), [((6.2,), []), ((6.2, 20.2), ["crash/cannot-restart"])])
-def test_node_may_fail_to_start_once_but_not_permanently(
+def test_one_failed_start_is_tolerated_but_a_node_that_never_starts_again_is_a_violation(
     tmp_path: Path, exits: tuple[float, ...], rules: list[str]
 ) -> None:
     run = Run(tmp_path)

@@ -40,7 +40,9 @@ def test_pass_without_a_failover_explains_how_to_cause_one(tmp_path: Path) -> No
     ("refused_until", "count", "words"),
     [(2, 0, "define leader()"), (4, 1, "1 failover"), (7, 0, failovers.NO_FAILOVER)],
 )
-def test_leaderless_failover_is_detected_from_writes_resuming_during_an_outage(tmp_path, refused_until, count, words):
+def test_failover_without_leader_events_is_inferred_when_writes_resume_during_an_outage(
+    tmp_path, refused_until, count, words
+):
     run = Run(tmp_path)
     run.fault("kill", 2, 6, "n1")
     for tenth in range(10, 80):
@@ -50,7 +52,7 @@ def test_leaderless_failover_is_detected_from_writes_resuming_during_an_outage(t
     assert words in failovers.mention([result])
 
 
-def test_crash_counts_as_during_catch_up_only_before_the_node_serves_a_client(tmp_path: Path) -> None:
+def test_crash_is_classified_as_during_catch_up_only_until_the_node_serves_a_client(tmp_path: Path) -> None:
     run = Run(tmp_path)
     run.note(-1, "leader", "n1")
     for start in (2, 4, 6):

@@ -29,12 +29,12 @@ def test_value_never_dequeued_is_lost() -> None:
     assert [violation.operations[0]["value"] for violation in result.violations] == ["b"]
 
 
-def test_indeterminate_dequeue_may_have_taken_a_missing_value() -> None:
+def test_missing_value_is_not_lost_if_an_indeterminate_dequeue_could_have_taken_it() -> None:
     result = judged(("enqueue", "a", "ok"), ("dequeue", None, "info"), ("dequeue", None, "ok"))
     assert result.verdict is Verdict.PASS
 
 
-def test_indeterminate_enqueue_may_not_have_happened() -> None:
+def test_value_of_an_indeterminate_enqueue_is_not_reported_as_lost() -> None:
     assert judged(("enqueue", "a", "info"), ("dequeue", None, "ok")).verdict is Verdict.PASS
 
 

@@ -32,7 +32,7 @@ def test_node_that_answers_final_reads_has_recovered(states: dict[str, str], ver
     ("time_ns", "evidence", "verdict"),
     [(500, {}, Verdict.PASS), (500, {"bug": "assertion failed"}, Verdict.FAIL), (950, {}, Verdict.FAIL)],
 )
-def test_node_may_exit_during_faults_unless_it_prints_a_bug_line(
+def test_node_exit_during_faults_is_tolerated_unless_the_node_logged_a_bug_message(
     time_ns: int, evidence: dict[str, str], verdict: Verdict
 ) -> None:
     assert verdict_of([FaultEvent(time_ns, "note", -1, "exit", ("n1",), evidence)]) is verdict

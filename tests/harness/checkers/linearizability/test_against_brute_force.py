@@ -174,7 +174,7 @@ def test_every_model_agrees_with_brute_force_on_many_histories(name: str, asks: 
     compare(MODELS[name](FIRST[name]) if name in FIRST else MODELS[name](), asks, 2, histories)
 
 
-def test_zones_decide_most_unambiguous_histories_without_search() -> None:
+def test_zones_engine_checks_most_unambiguous_histories_without_search() -> None:
     """Otherwise the comparison above would be of the search with itself."""
     generator = Generator(3)
     model = CasRegister()
@@ -230,7 +230,7 @@ def test_mutually_dependent_pending_cas_operations_are_handled(engine: Any) -> N
     assert check(History(ops), CasRegister(), engine=engine).legal is True
 
 
-def test_exhausted_budget_gives_no_verdict() -> None:
+def test_checker_gives_no_verdict_when_its_budget_is_exhausted() -> None:
     ops = [Op(i, i, "write", "k", i % 3, None, i, 100 + i) for i in range(12)]
     ops += [Op(20 + i, 20 + i, "read", "k", None, i % 3, 200 + 2 * i, 201 + 2 * i) for i in range(3)]
     result = check(History(ops), CasRegister(), engine="search", steps=10)
@@ -273,7 +273,7 @@ def test_state_cache_is_cleared_while_nothing_is_in_flight(monkeypatch: pytest.M
 
 
 @pytest.mark.parametrize(("model", "asks"), [(CasRegister(), ask_few_values), (MODELS["text"](), ask_text)])
-def test_suffix_from_a_write_of_a_legal_history_is_legal(model: Model, asks: Asks) -> None:
+def test_checking_a_window_of_a_legal_history_never_reports_a_violation(model: Model, asks: Asks) -> None:
     generator = Generator(6)
     told = 0
     for _ in range(300):

@@ -109,25 +109,25 @@ def test_missing_element_is_distinguished_from_wrong_order(
     assert judge(*result.ops, model=model()).legal is False
 
 
-def test_strings_with_unclear_ends_are_quoted() -> None:
+def test_empty_strings_and_strings_with_spaces_are_quoted_in_messages() -> None:
     assert show(append("x 1 y", 0, 1)) == 'append k "x 1 y" by client 0'
     assert show(read("", 0, 1)) == 'read k -> "" by client 0'
     assert show(read(None, 0, 1)) == "read k -> nothing by client 0"
     assert show(read("x", 0, 1)) == "read k -> x by client 0"
 
 
-def test_pending_write_may_take_effect_late_or_never() -> None:
+def test_pending_write_is_allowed_to_take_effect_late_or_never() -> None:
     assert judge(write(1, 0, 1), write(2, 2), read(1, 3, 4), read(2, 5, 6)).legal is True
     assert judge(write(1, 0, 1), write(2, 2), read(1, 3, 4), read(1, 5, 6)).legal is True
     assert judge(write(1, 0, 1), write(2, 2), read(2, 3, 4), read(1, 5, 6)).legal is False
 
 
-def test_equal_times_are_concurrent() -> None:
+def test_operations_that_end_and_begin_at_the_same_time_are_concurrent() -> None:
     assert judge(write(1, 0, 1), write(2, 1, 2), read(1, 3, 4)).legal is True
     assert judge(write(1, 0, 1), write(2, 2, 3), read(1, 4, 5)).legal is False
 
 
-def test_nil_read_is_strict_by_default() -> None:
+def test_read_of_nil_is_checked_strictly_by_default() -> None:
     assert judge(write(1, 0, 1), read(None, 2, 3)).legal is False
     assert judge(write(1, 0, 1), op("read", None, UNKNOWN, 2, 3)).legal is True
 
@@ -141,7 +141,7 @@ def test_unknown_initial_value_is_inferred() -> None:
     assert check(History([read(5, 0, 1), cas(5, 6, 2, 3), read(6, 4, 5)]), model, engine="search").legal is True
 
 
-def test_each_delete_leaves_a_distinct_tombstone() -> None:
+def test_read_of_a_tombstone_that_no_delete_wrote_is_a_phantom_read() -> None:
     dead = (("tombstone", "d1"),)
     ops = [write("a", 0, 1), op("delete", "d1", None, 2, 3), read(dead, 4, 5)]
     assert judge(*ops, model=KeyValue()).legal is True
@@ -217,7 +217,7 @@ def test_append_only_lists_are_checked(contents: list[str], legal: bool) -> None
     assert result.engine == "zones"
 
 
-def test_unread_append_fills_a_gap_in_list_lengths() -> None:
+def test_pending_append_can_explain_a_gap_in_the_reported_list_lengths() -> None:
     second = op("append", "b", 2, 10, 11)
     assert judge(op("append", "x", UNKNOWN, 0), second, model=KeyValue()).legal is True
     assert judge(op("append", "x", UNKNOWN, 12), second, model=KeyValue()).legal is False
@@ -271,7 +271,7 @@ def test_read_of_a_failed_write_is_an_aborted_read() -> None:
     assert failed in result.ops
 
 
-def test_timeout_reported_as_failure_is_suggested_as_client_mistake() -> None:
+def test_hint_suggests_that_the_client_recorded_a_timeout_as_a_failure() -> None:
     history = History([write(1, 0, 1), read(2, 4, 5)], [write(9, 1, 2), write(2, 2, 3)])
     mistake = find_mistake(history, CasRegister(), check(history, CasRegister()))
     assert "write k 2" in mistake
@@ -280,7 +280,7 @@ def test_timeout_reported_as_failure_is_suggested_as_client_mistake() -> None:
     assert find_mistake(honest, CasRegister(), check(honest, CasRegister())) == ""
 
 
-def test_latest_failure_before_the_violation_is_suggested_first() -> None:
+def test_client_mistake_hint_names_the_latest_failed_operation_before_the_violation() -> None:
     failed = [write(1, 4, 5), write(1, 6, 7), write(1, 30, 31)]
     history = History([write(1, 0, 1), write(0, 2, 3), read(1, 20, 21)], failed)
     assert "(operation 6)" in find_mistake(history, CasRegister(), check(history, CasRegister()))
@@ -297,7 +297,7 @@ def test_search_for_client_mistakes_has_a_budget() -> None:
     assert "one or more of the failures" in find_mistake(history, model, result, steps=spent)
 
 
-def test_delete_without_identity_leaves_nil() -> None:
+def test_read_after_a_delete_without_a_tombstone_id_must_return_nil() -> None:
     ops = [write("a", 0, 1), op("delete", None, None, 2, 3)]
     assert judge(*ops, read(None, 4, 5), model=KeyValue()).legal is True
     assert judge(*ops, read("a", 4, 5), model=KeyValue()).legal is False

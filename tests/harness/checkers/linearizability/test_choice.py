@@ -51,7 +51,7 @@ def judge(history: History) -> Any:
     return compare_other_models(history, name, check(history, make_model(name)))
 
 
-def test_disagreeing_models_of_different_objects_give_no_verdict() -> None:
+def test_no_verdict_if_the_candidate_models_for_a_history_disagree() -> None:
     two_at_once = one_by_one(("acquire", None, None), ("acquire", None, None, 1), ("release", None, None))
     result = judge(two_at_once)
     assert result.legal is None
@@ -61,14 +61,14 @@ def test_disagreeing_models_of_different_objects_give_no_verdict() -> None:
     assert "--model unordered-queue or --model fifo-queue" in judge(out_of_order).sentence
 
 
-def test_agreeing_models_of_different_objects_give_their_verdict() -> None:
+def test_verdict_is_given_if_all_candidate_models_for_a_history_agree() -> None:
     assert judge(one_by_one(("acquire", None, None), ("release", None, None))).legal is True
     assert judge(one_by_one(("release", None, None))).legal is False
     assert judge(one_by_one(("enqueue", 1, None), ("dequeue", None, 1))).legal is True
     assert judge(one_by_one(("dequeue", None, 1))).legal is False
 
 
-def test_stronger_or_weaker_model_of_the_same_object_adds_a_note() -> None:
+def test_illegal_history_gets_a_note_if_a_weaker_model_would_accept_it() -> None:
     late = judge(one_by_one(("add", "a", None), ("read", None, []), ("read", None, ["a"])))
     assert late.legal is False
     assert "it is legal: --model stale-set" in late.stats["other_models"][0]

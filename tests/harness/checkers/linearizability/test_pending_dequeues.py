@@ -39,7 +39,7 @@ def queueing(seed: int, count: int, clients: int, unanswered: float, spoilt: boo
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_long_fifo_history_with_pending_dequeues_is_decided_without_search(seed: int) -> None:
+def test_long_fifo_history_with_pending_dequeues_is_checked_without_search(seed: int) -> None:
     result = check(queueing(seed, 3000, 10, 0.05), FifoQueue(), steps=1000)
     assert (result.legal, result.engine) == (True, "values")
 

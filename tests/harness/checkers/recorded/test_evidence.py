@@ -75,7 +75,7 @@ def test_summary_says_why_a_link_fault_affected_no_message(builder: Any) -> None
     assert weigh(builder.case()).summary.endswith(f"fault 0 (drop): {why}")
 
 
-def test_link_fault_without_an_end_event_has_no_evidence(builder: Any) -> None:
+def test_link_fault_without_an_end_event_is_reported_as_having_no_recorded_effect(builder: Any) -> None:
     builder.with_faults(DROP)
     builder.faults.append(FaultEvent(builder.tick(), "begin", 0, "drop", ("r1",), {"links": 4}))
     builder.operate(1, "write", "k", "inside")
@@ -83,7 +83,7 @@ def test_link_fault_without_an_end_event_has_no_evidence(builder: Any) -> None:
 
 
 @pytest.mark.parametrize("met", [0, 3])
-def test_link_fault_overshadowed_by_another_does_not_change_the_verdict(builder: Any, met: int) -> None:
+def test_link_fault_masked_by_another_fault_does_not_change_the_verdict(builder: Any, met: int) -> None:
     """The near miss: three messages got as far as to it, and it let them pass."""
     builder.with_faults(DROP, Fault("partition", target="agent:r1", at_ns=0, duration_ns=10_000_000))
     begin = builder.tick()
@@ -105,7 +105,7 @@ def test_link_fault_overshadowed_by_another_does_not_change_the_verdict(builder:
     assert evidence.check(builder.case(), (drop, partition)).verdict is (Verdict.INCONCLUSIVE if met else Verdict.PASS)
 
 
-def test_link_fault_that_affected_messages_took_effect(builder: Any) -> None:
+def test_link_fault_that_affected_messages_is_reported_as_effective(builder: Any) -> None:
     builder.with_faults(DROP)
     begin_and_end(builder, "drop", {"links": 4}, {"links": 4, "messages": 7, "dropped": 2})
     assert weigh(builder.case()).verdict is Verdict.PASS
@@ -131,7 +131,7 @@ def test_no_success_during_any_fault_is_inconclusive(builder: Any) -> None:
     assert "no operation succeeded" in result.summary
 
 
-def test_evidence_keeps_both_begin_and_end_values_if_they_differ(builder: Any) -> None:
+def test_fault_evidence_records_both_begin_and_end_values_if_they_differ(builder: Any) -> None:
     builder.with_faults(KILL)
     begin_and_end(builder, "kill", {"r1": {"state": "gone", "ms": 3}, "n": 1}, {"r1": {"ms": 9, "pid": 7}, "n": 1})
     (fault,) = evidence.fault_results(builder.case())
@@ -139,7 +139,7 @@ def test_evidence_keeps_both_begin_and_end_values_if_they_differ(builder: Any) -
 
 
 @pytest.mark.parametrize(("length", "verdict"), [(500, Verdict.PASS), (50, Verdict.INCONCLUSIVE)])
-def test_link_fault_on_a_node_that_was_down_throughout_is_overshadowed(
+def test_link_fault_on_a_node_that_was_down_throughout_is_reported_as_masked(
     builder: Any, length: int, verdict: Verdict
 ) -> None:
     """The kill of 500 ms covers the drop, the one of 50 ms does not."""
@@ -165,7 +165,7 @@ def test_link_fault_that_matched_no_link_had_no_effect(builder: Any) -> None:
     assert evidence.check(builder.case(), (fault,)).verdict is Verdict.INCONCLUSIVE
 
 
-def test_only_first_of_two_simulated_partitions_of_one_node_takes_effect(tmp_path: Path) -> None:
+def test_second_of_two_overlapping_partitions_of_one_node_has_no_effect(tmp_path: Path) -> None:
     """So it is in every world: all ask the same ``Links``."""
     faults = tuple(
         Fault("partition", "agent:r2", at_ns=at_ms * MILLISECOND, duration_ns=long_ms * MILLISECOND)
@@ -180,7 +180,7 @@ def test_only_first_of_two_simulated_partitions_of_one_node_takes_effect(tmp_pat
     assert results.verdict is Verdict.PASS
 
 
-def test_fault_triggered_only_by_a_bug_need_not_fire(builder: Any) -> None:
+def test_run_passes_if_a_trigger_that_requires_a_bug_never_fires(builder: Any) -> None:
     waits = Fault("power", target="it", trigger="first would_forget")
     builder.with_faults(waits)
     builder.operate(1, "write", "k", "v")

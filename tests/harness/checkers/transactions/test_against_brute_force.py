@@ -43,7 +43,7 @@ def compare(executions: Executions, count: int, most: int = 4) -> Counter[tuple[
 
 @pytest.mark.parametrize("write", ["append", "w"])
 @pytest.mark.parametrize(("count", "most"), [(500, 4), pytest.param(2500, 5, marks=pytest.mark.slow)])
-def test_unique_values_are_always_decided(write: str, count: int, most: int) -> None:
+def test_checker_always_reaches_a_verdict_if_values_are_unique(write: str, count: int, most: int) -> None:
     tally = compare(Executions(count, write), count, most)
     for level in BRUTE_FORCE:
         assert tally[level, True] > 100
@@ -52,7 +52,7 @@ def test_unique_values_are_always_decided(write: str, count: int, most: int) -> 
 
 
 @pytest.mark.parametrize("write", ["append", "w"])
-def test_repeated_values_are_never_decided_wrongly(write: str) -> None:
+def test_checker_never_gives_a_wrong_verdict_if_values_repeat(write: str) -> None:
     tally = compare(Executions(5, write, repeats=True), 300)
     assert tally["serializable", None] == tally["strict-serializable", None] == 0
 
@@ -70,7 +70,7 @@ def test_unknown_initial_values_never_cause_a_false_alarm(write: str) -> None:
     assert alarms > 20
 
 
-def test_a_long_history_of_a_correct_database_is_decided() -> None:
+def test_checker_reaches_a_verdict_on_a_long_snapshot_isolation_history() -> None:
     history = History(snapshot_database(1, 1500))
     assert check(history, make_model("multi-register", None, "snapshot-isolation")).legal is True
     assert check(history, make_model("multi-register", None, "serializable")).legal is False

@@ -114,7 +114,7 @@ def test_dirty_read_violates_read_committed() -> None:
     assert judgement.broken_by[RC].name == "G1a"
 
 
-def test_pending_transaction_counts_as_committed_if_its_write_was_read() -> None:
+def test_pending_transaction_is_treated_as_committed_if_its_write_was_read() -> None:
     pending = Op(0, 0, "txn", None, (a("x", 1), a("y", 1)), UNKNOWN, 0, NEVER)
     half = Op(1, 1, "txn", None, (), (r("x", (1,)), r("y", None)), 2, 3)
     assert check_levels([pending, half]).broken_by[SI].name == "G-single"

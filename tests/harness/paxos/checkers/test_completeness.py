@@ -46,7 +46,7 @@ def test_reused_ballot_is_not_blamed_on_clocks(good: RunBuilder, replace_row: Ca
     assert check(good.case()).verdict is Verdict.PASS
 
 
-def test_run_with_a_killed_harness_is_unfinished_but_complete(builder: RunBuilder) -> None:
+def test_run_whose_harness_was_killed_is_inconclusive_instead_of_failing(builder: RunBuilder) -> None:
     """One learner had applied the write and the client its answer; the others were killed before they learned of it."""
     command = builder.invoke(1, "write", "k", "a")
     builder.choose(command, by=("r0",))

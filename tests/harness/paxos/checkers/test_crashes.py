@@ -44,7 +44,7 @@ def test_clean_stop_is_not_a_violation(good: Any) -> None:
 @pytest.mark.parametrize(
     ("type_", "kind"), [("StorageFault", "disk_full"), ("StorageFault", "sync_error"), ("LogCorrupted", "corrupt")]
 )
-def test_a_planned_disk_fault_excuses_the_agent_it_hit(good: Any, type_: str, kind: str) -> None:
+def test_planned_disk_fault_excuses_the_exit_of_the_affected_node(good: Any, type_: str, kind: str) -> None:
     fault(good, kind, "r1")
     stop(good, type_)
     result = crashes.check(good.case())
@@ -59,7 +59,7 @@ def test_only_a_corruption_fault_excuses_a_damaged_log(good: Any, kind: str, tar
     assert crashes.check(good.case()).verdict is Verdict.FAIL
 
 
-def test_a_disk_fault_that_came_later_excuses_nothing(good: Any) -> None:
+def test_disk_fault_does_not_excuse_an_earlier_exit(good: Any) -> None:
     stop(good, "LogCorrupted")
     fault(good, "corrupt", "r1")
     assert crashes.check(good.case()).verdict is Verdict.FAIL
@@ -87,7 +87,7 @@ def leave_clients_unanswered(builder: Any) -> int:
     return next(event.time_ns for event in builder.faults if event.kind == "heal")
 
 
-def test_really_full_disk_excuses_missing_progress(good: Any) -> None:
+def test_liveness_is_inconclusive_if_the_host_disk_was_really_full(good: Any) -> None:
     leave_clients_unanswered(good)
     stop(good, "StorageFault", "no space left on device")
     result = liveness.check(good.case())

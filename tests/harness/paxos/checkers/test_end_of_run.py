@@ -134,7 +134,7 @@ def test_learner_lagging_until_the_final_power_cut_is_a_violation(run: Run) -> N
     assert run.rules == {"liveness/not-converged"}
 
 
-def test_learner_with_an_unhealed_fault_may_lag(run: Run) -> None:
+def test_lagging_learner_is_excused_if_its_fault_was_never_healed(run: Run) -> None:
     run.ledger.before_cut = {0: 2, 1: 2, 2: 1}
     run.faults.append(FaultEvent(HEALED + 4 * SECOND, "end", 0, "pause", ("r2",), {}))
     assert run.rules == set()
@@ -150,7 +150,7 @@ def test_learner_with_an_unhealed_fault_may_lag(run: Run) -> None:
     ],
     ids=["the peer", "the target", "who is cut off from many", "one of many"],
 )
-def test_node_at_an_unhealed_link_may_lag(
+def test_lagging_node_is_excused_if_its_link_fault_was_never_healed(
     run: Run, targets: tuple[str, ...], peer: str, lags: int, rules: set[str]
 ) -> None:
     target = f"agent:{','.join(targets)}"
@@ -168,7 +168,9 @@ def test_node_at_an_unhealed_link_may_lag(
         ("x", 2, {"local-reads/value-differs"}),
     ],
 )
-def test_local_read_is_checked_against_its_slot(run: Run, value: str, slot: int, rules: set[str]) -> None:
+def test_local_read_must_match_the_state_at_the_slot_it_reports(
+    run: Run, value: str, slot: int, rules: set[str]
+) -> None:
     for seq, told in ((3, ("y", 2)), (4, (value, slot))):
         run.history.append(
             Operation("invoke", HEALED + 10 * seq, CLIENT, seq, "local-read", "k", None, HEALED + 10 * seq)
@@ -183,7 +185,7 @@ def open_(client: int) -> Command:
     return Command(client, 0, 0, "open", "")
 
 
-def test_possibly_evicted_session_may_expire(run: Run) -> None:
+def test_session_expiry_is_legal_only_if_the_session_could_have_been_evicted(run: Run) -> None:
     plan = Plan(limits=Limits(max_sessions=2))
     late = Command(CLIENT, 3, 1, "read", "k")
     for place, others in enumerate(((8,), (8, 9))):
@@ -196,7 +198,7 @@ def test_possibly_evicted_session_may_expire(run: Run) -> None:
         assert ("sessions/expired-early" in run.rules_under(plan)) == (place == 0)
 
 
-def test_existing_session_is_not_opened_again(run: Run) -> None:
+def test_opening_a_session_twice_is_a_violation(run: Run) -> None:
     for slot in (3, 4):
         run.choose(slot, (open_(8),), HEALED + slot)
         run.observe("applied", 0, HEALED + slot, slot, (), [slot, []])
@@ -216,7 +218,7 @@ def test_uncompacted_logs_are_a_violation(run: Run) -> None:
     assert "liveness/log-not-cut" not in run.rules_under(plan)
 
 
-def test_the_log_of_a_large_state_may_outgrow_its_snapshot(run: Run) -> None:
+def test_log_compaction_check_allows_a_longer_log_if_the_state_is_large(run: Run) -> None:
     plan = Plan(limits=Limits(snapshot_every=10, keep_slots=2))
     run.ledger.before_cut = dict.fromkeys(NAMES, 400)
     for slot in range(3, 401):
@@ -256,7 +258,7 @@ def test_oversized_batch_is_a_violation(run: Run) -> None:
     assert run.rules_under(Plan(limits=Limits(batch_commands=1))) == {"validity/batch-too-long"}
 
 
-def test_acceptors_may_keep_slots_for_an_unreachable_learner() -> None:
+def test_uncompacted_acceptor_log_is_excused_while_a_learner_is_unreachable() -> None:
     plan = Plan(cluster=Cluster(deployment="classic"), limits=Limits(snapshot_every=10, keep_slots=2))
     names = dict(enumerate(("p0", "p1", "a0", "a1", "a2", "l0", "l1")))
     run = Run()

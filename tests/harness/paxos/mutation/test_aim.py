@@ -19,19 +19,19 @@ OWN_FILE = Path(__file__).parents[3] / "blind_bugs" / "set_l.py"
     ("bug", "strategy"),
     [("Z01", "members"), ("Z15", "forgetful"), ("Z21", "reads"), ("Z29", "multi_ops"), ("Z38", "portfolio")],
 )
-def test_overridden_method_selects_the_strategy(bug: str, strategy: str) -> None:
+def test_strategy_is_selected_by_the_method_that_the_planted_bug_overrides(bug: str, strategy: str) -> None:
     mutants = find(f"{OWN_FILE}:{bug}")
     assert [strategy_for("portfolio", mutants, seed) for seed in range(4)] == [*[strategy] * 3, "portfolio"]
     assert strategy_for("jepsen", mutants) == "jepsen", "one that was asked for by name stays"
 
 
-def test_all_names_in_the_tables_exist() -> None:
+def test_strategy_selection_tables_name_only_existing_strategies_and_methods() -> None:
     assert {*METHODS, *MODULES, *USED, *FAMILIES.values()} <= STRATEGIES.keys()
     known = {name for class_ in vars(CORRECT).values() for name in dir(class_)}
     assert {name for names in METHODS.values() for name in names} <= known
 
 
-def test_used_name_selects_the_strategy_while_calls_are_counted() -> None:
+def test_call_counting_does_not_affect_strategy_selection() -> None:
     mutants = find(f"{OWN_FILE}:Z37")
     with counting(mutants):
         assert strategy_for("portfolio", mutants) == "second_try"

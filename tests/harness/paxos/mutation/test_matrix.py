@@ -39,12 +39,12 @@ def test_equivalent_mutants_survive(name: str) -> None:
     assert not done.killed and done.schedules == 6 and done.events > 1000
 
 
-def test_single_deployment_mutant_runs_in_that_deployment() -> None:
+def test_mutant_specific_to_one_deployment_runs_only_in_that_deployment() -> None:
     plans = [plan_of("calm", seed, ("classic",)) for seed in range(10)]
     assert {plan.cluster.deployment for plan in plans} == {"classic"}
 
 
-def test_failure_of_unmodified_code_is_not_a_kill(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failure_of_unmodified_code_does_not_count_as_killing_the_mutant(monkeypatch: pytest.MonkeyPatch) -> None:
     def always(plan: object, parts: object) -> tuple[Violation, int]:
         return Violation("vote/two-values", "always"), 7
 
@@ -297,7 +297,9 @@ def test_interrupt_loses_only_the_current_round(tmp_path: Path, monkeypatch: pyt
     assert len(state.read_bytes().splitlines()) == 3, "one line for each round"
 
 
-def test_a_larger_budget_continues_with_the_survivors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rerun_with_a_larger_budget_resumes_surviving_mutants_where_they_stopped(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     state = tmp_path / "state.jsonl"
     schedules = Schedules(monkeypatch, broken=(150,))
     assert run_matrix(["A02"], budget=100, bases=1, state=state).survivors
@@ -308,7 +310,9 @@ def test_a_larger_budget_continues_with_the_survivors(tmp_path: Path, monkeypatc
     assert run_matrix(["A02"], budget=9000, bases=1, state=state).known == 1, "a kill is one with any budget"
 
 
-def test_survivor_restarts_when_the_harness_changes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_trial_of_a_surviving_mutant_starts_over_when_the_harness_changes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     schedules = Schedules(monkeypatch, broken=())
     for code in ("otherwise", ""):
         state = tmp_path / f"state{code}.jsonl"
@@ -321,7 +325,9 @@ def test_survivor_restarts_when_the_harness_changes(tmp_path: Path, monkeypatch:
         assert schedules.ran == list(range(30, 40))
 
 
-def test_survivor_restarts_when_its_source_changes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_trial_of_a_surviving_mutant_starts_over_when_its_source_changes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     file, state = tmp_path / "own.py", tmp_path / "state.jsonl"
     schedules = Schedules(monkeypatch, broken=())
     seeds = []
@@ -333,7 +339,7 @@ def test_survivor_restarts_when_its_source_changes(tmp_path: Path, monkeypatch: 
     assert seeds == [list(range(5)), [5, 6, 7], list(range(9))]
 
 
-def test_unfinished_trial_is_no_survivor_but_its_findings_count(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_trial_reports_its_violations_but_not_a_surviving_mutant(monkeypatch: pytest.MonkeyPatch) -> None:
     schedules = Schedules(monkeypatch, broken=(), unclean=(3,))
     schedules.interrupt_at = 25
     result = run_matrix(["A02"], bases=1)
@@ -341,7 +347,7 @@ def test_unfinished_trial_is_no_survivor_but_its_findings_count(monkeypatch: pyt
     assert result.clean_violations == (("portfolio", 3, "vote/two-values"),) and result.exit_code == 1
 
 
-def test_misses_of_other_strategies_are_ignored_if_the_default_strategy_runs() -> None:
+def test_mutant_is_not_a_survivor_if_only_a_non_default_strategy_missed_it() -> None:
     other = matrix.msgspec.structs.replace(trial("A02", killed=False), strategy="calm")
     assert summarise([other]).survivors
     assert not summarise([other], True, [trial("A02", killed=False)]).survivors
@@ -385,7 +391,7 @@ def test_trials_can_run_in_worker_processes() -> None:
     assert sorted(done.trials, key=lambda one: one.mutant) == sorted(alone.trials, key=lambda one: one.mutant)
 
 
-def test_mean_includes_trials_that_missed_the_bug() -> None:
+def test_mean_schedules_to_kill_includes_trials_that_missed_the_bug() -> None:
     trials = [trial("A02", 0, 2), trial("A02", 1, 4), trial("A02", 2, 10, killed=False)]
     (one,) = summarise(trials).rows
     assert (one.trials, one.killed, one.schedules_mean) == (3, 2, 8.0)
@@ -513,7 +519,9 @@ def always_after(*steps: int) -> Any:
     return run
 
 
-def test_nondeterministic_failure_is_not_a_kill(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nondeterministic_failure_does_not_count_as_killing_the_mutant(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     state = tmp_path / "state.jsonl"
     monkeypatch.setattr("harness.paxos.mutation.trial.first_violation", always_after(70, 70, 80, 81))
     monkeypatch.setattr("harness.paxos.mutation.trial.client_view", lambda plan, parts: "")

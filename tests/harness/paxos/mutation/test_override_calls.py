@@ -77,7 +77,7 @@ def planted(tmp_path: Path, text: str, name: str) -> str:
     return f"{file}:{name}"
 
 
-def test_any_method_is_counted_and_restored(tmp_path: Path) -> None:
+def test_call_counting_wraps_every_kind_of_method_and_restores_it_afterwards(tmp_path: Path) -> None:
     (odd,) = find(planted(tmp_path, ODD, "ODD"))
     class_ = odd.classes[0][1]
     before = {one: dict(vars(one)) for one in (class_, class_.__mro__[1])}
@@ -106,7 +106,7 @@ def test_counting_calls_does_not_change_the_run(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", all_mutants())
-def test_every_planted_bug_has_a_counted_method(name: str) -> None:
+def test_call_counting_instruments_at_least_one_method_of_every_planted_bug(name: str) -> None:
     mutants = find(name)
     classes = [class_ for one in mutants for _, class_ in one.classes]
     before = [dict(vars(class_)) for class_ in classes]
@@ -149,7 +149,7 @@ def test_method_that_is_never_called_is_reported(tmp_path: Path) -> None:
         "def recover_vote(self, record): super().recover_vote(record)",
     ],
 )
-def test_calls_during_rehearsed_restarts_are_not_counted(tmp_path: Path, override: str) -> None:
+def test_calls_during_trial_restarts_are_not_counted(tmp_path: Path, override: str) -> None:
     power = Fault("power", "it", trigger="first would_forget", duration_ns=50 * MILLISECOND)
     plan = Plan(seed=7, duration_ns=400 * MILLISECOND, settle_ns=600 * MILLISECOND, faults=(power,))
     text = HEAD + f'@mutant("X", "-", rule="-", breaks="P")\nclass X(Acceptor):\n    {override}\n'
@@ -165,7 +165,7 @@ def test_calls_during_rehearsed_restarts_are_not_counted(tmp_path: Path, overrid
     assert (some, none) == (True, False) and rehearsed == plain
 
 
-def test_sentence_lists_called_and_uncalled_methods() -> None:
+def test_summary_lists_called_and_uncalled_methods() -> None:
     calls = (MethodCalls("step_down", 40, 16, 20), MethodCalls("cut", 0, 0, 20), MethodCalls("follow", 0, 0, 20))
     assert sentence(calls).startswith("20 schedules; step_down was called in 16 of them (40 times)")
     assert "cut, follow were never called" in sentence(calls)
@@ -203,7 +203,7 @@ def test_return_values_are_compared_with_the_correct_method(tmp_path: Path, answ
     assert counter.result() == (MethodCalls("may_promise", 1, 1, 1, otherwise or 0),)
 
 
-def test_exception_in_the_correct_rule_counts_as_a_difference(tmp_path: Path) -> None:
+def test_exception_in_the_original_method_is_recorded_as_a_differing_result(tmp_path: Path) -> None:
     text = HEAD + (
         '@mutant("X", "-", rule="-", breaks="P")\nclass X(Acceptor):\n    def may_promise(self, ballot): return True\n'
     )

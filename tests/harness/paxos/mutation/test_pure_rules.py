@@ -92,12 +92,12 @@ def test_no_protocol_method_shares_a_name_with_a_mapping_method() -> None:
         assert not OF_MAPPINGS & set(dir(getattr(CORRECT, field.name)))
 
 
-def test_many_planted_bugs_are_compared_with_their_rules() -> None:
+def test_many_planted_bugs_have_their_results_compared_with_the_original_method() -> None:
     assert {"A05", "P01", "E20", "N03", "C07"} <= set(ASKED) and len(ASKED) > 20
 
 
 @pytest.mark.parametrize("name", ASKED)
-def test_comparing_with_the_rule_has_no_side_effects(name: str) -> None:
+def test_comparing_with_the_original_method_has_no_side_effects(name: str) -> None:
     mutants = find(name)
     plan = plan_of("portfolio", 3, common_deployments(mutants))
     plain = Simulation(plan, parts=plant(mutants)).run()

@@ -25,7 +25,7 @@ def test_sent_vote_recovered_with_an_older_ballot_is_a_violation(trace: Trace) -
     assert "restarts with a vote at ballot 1.0 in slot 3" in trace.oracles.violations[0].sentence
 
 
-def test_sent_votes_may_be_compacted_replaced_or_kept(trace: Trace) -> None:
+def test_recovery_passes_if_sent_votes_are_compacted_superseded_or_retained(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace.vote((1, 0), 4, X, 0)
     trace.vote((1, 0), 5, X, 0)
@@ -37,7 +37,7 @@ def test_sent_votes_may_be_compacted_replaced_or_kept(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_unsent_vote_may_be_lost(trace: Trace) -> None:
+def test_losing_an_unsent_vote_is_not_a_violation(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(1, "told_vote", (1, 0), 3)
     trace.restart(0, None, [])
@@ -51,7 +51,7 @@ def test_sent_promise_missing_after_restart_is_a_violation(trace: Trace) -> None
     assert trace.rules == ["promise/forgotten"]
 
 
-def test_recovered_promise_may_be_higher_than_the_sent_one(trace: Trace) -> None:
+def test_recovering_a_higher_promise_than_the_sent_one_is_not_a_violation(trace: Trace) -> None:
     trace(0, "promised", (2, 1))
     trace(0, "told_promise", (2, 1))
     trace(0, "promised", (3, 2))
@@ -74,7 +74,7 @@ def test_lost_durable_snapshot_is_a_violation(trace: Trace) -> None:
     assert trace.rules == ["snapshot/forgotten"]
 
 
-def test_recovered_snapshot_may_be_newer_than_reported(trace: Trace) -> None:
+def test_recovering_a_newer_snapshot_than_the_reported_one_is_not_a_violation(trace: Trace) -> None:
     trace(0, "told_snapshot", (1, 0), 20)
     trace.incarnation[0] = 1
     trace(0, "started", None, 0, None, {"commit": 30})
@@ -126,7 +126,7 @@ def test_promise_must_report_every_vote(trace: Trace, pages: list[Any], rules: l
     assert trace.rules == rules
 
 
-def test_earlier_report_holds_until_the_next_vote(trace: Trace) -> None:
+def test_promise_can_refer_to_an_earlier_report_only_if_no_vote_was_cast_since(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "promised", (4, 1))
     trace(0, "told_promise", (4, 1), 4, None, [True, [], (2, 1)])
@@ -136,7 +136,7 @@ def test_earlier_report_holds_until_the_next_vote(trace: Trace) -> None:
     assert trace.rules == ["promise/incomplete"]
 
 
-def test_a_vote_cast_after_the_promise_need_not_be_in_it(trace: Trace) -> None:
+def test_promise_need_not_report_a_vote_cast_after_it(trace: Trace) -> None:
     trace(0, "promised", (2, 1))
     trace.vote((2, 1), 3, X, 0)
     trace(0, "told_promise", (2, 1), 1, None, [True, []])
@@ -160,7 +160,7 @@ def test_votes_must_be_reported_again_after_an_undone_compaction(trace: Trace) -
     assert trace.rules == ["promise/incomplete"]
 
 
-def test_undone_compaction_may_be_repeated(trace: Trace) -> None:
+def test_repeating_a_compaction_that_a_restart_undid_is_not_a_violation(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "cut", None, 3)
     trace.restart(0, (1, 0), [[3, [1, 0]]], floor=0)
@@ -171,7 +171,7 @@ def test_undone_compaction_may_be_repeated(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_vote_lost_with_an_undone_compaction_may_be_cast_again(trace: Trace) -> None:
+def test_recasting_a_vote_lost_with_an_undone_compaction_is_not_a_violation(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace.vote((2, 1), 3, X, 0)
     trace(0, "cut", None, 3)
@@ -182,7 +182,7 @@ def test_vote_lost_with_an_undone_compaction_may_be_cast_again(trace: Trace) -> 
     assert trace.rules == []
 
 
-def test_vote_between_learner_and_acceptor_compaction_is_compacted_too(trace: Trace) -> None:
+def test_promise_need_not_report_a_vote_cast_between_snapshot_install_and_compaction(trace: Trace) -> None:
     trace(0, "installed", None, 3)
     trace.vote((1, 0), 3, X, 0)
     trace(0, "cut", None, 3)
@@ -191,7 +191,7 @@ def test_vote_between_learner_and_acceptor_compaction_is_compacted_too(trace: Tr
     assert trace.rules == []
 
 
-def test_unfinished_promise_does_not_affect_the_next_one(trace: Trace) -> None:
+def test_partly_sent_promise_does_not_affect_the_check_of_the_next_promise(trace: Trace) -> None:
     """A candidate that leads already, or gave up, does not ask for the last pages. The next one asks from a later slot on."""
     trace(0, "promised", (1, 0))
     trace(0, "told_promise", (1, 0), 1, None, [False, [(1, (-1, -1), True)]])

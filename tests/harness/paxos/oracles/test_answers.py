@@ -30,7 +30,7 @@ def choose(trace: Trace, slot: int = 1, ballot: tuple[int, int] = (1, 0)) -> Non
     trace.vote(ballot, slot, X, 0, 1, 2)
 
 
-def test_ok_after_execution_passes(trace: Trace) -> None:
+def test_ok_reply_after_execution_passes(trace: Trace) -> None:
     ask(trace)
     choose(trace)
     for learner in (1, 0):
@@ -40,7 +40,7 @@ def test_ok_after_execution_passes(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_ok_before_execution_is_a_violation(trace: Trace) -> None:
+def test_ok_reply_before_execution_is_a_violation(trace: Trace) -> None:
     ask(trace)
     choose(trace)
     trace(0, "chosen", (1, 0), 1, X)
@@ -63,7 +63,7 @@ def test_proposing_a_refused_request_is_a_violation(trace: Trace) -> None:
     assert trace.rules == ["answer/refused"]
 
 
-def test_a_retry_may_be_refused_and_the_first_request_proposed(trace: Trace) -> None:
+def test_refusing_a_retry_is_legal_even_if_the_first_attempt_was_proposed(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, X)
     trace(0, "step_down", (1, 0))
@@ -74,7 +74,7 @@ def test_a_retry_may_be_refused_and_the_first_request_proposed(trace: Trace) -> 
     assert trace.rules == ["answer/refused"]
 
 
-def test_leader_may_refuse_an_inherited_command(trace: Trace) -> None:
+def test_refusing_a_command_inherited_from_an_earlier_leader_is_legal(trace: Trace) -> None:
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
     trace.prepare((2, 1), 1)
@@ -87,7 +87,7 @@ def test_leader_may_refuse_an_inherited_command(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_new_incarnation_is_not_bound_by_earlier_requests(trace: Trace) -> None:
+def test_restarted_node_is_allowed_to_refuse_a_request_it_proposed_before(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, X)
     trace.restart(0, (1, 0), [])
@@ -103,7 +103,7 @@ def test_expired_session_reply_needs_no_execution(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_commands_of_one_client_are_tracked_separately(trace: Trace) -> None:
+def test_refusing_one_command_is_legal_while_another_of_the_same_client_is_proposed(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, (Command(X[0].client, X[0].seq + 1, 1, "write", "k", "x"),))
     answer(trace, "busy")
@@ -119,7 +119,7 @@ def test_proposing_a_command_in_flight_again_is_a_violation(trace: Trace) -> Non
     assert trace.rules == ["proposal/twice"]
 
 
-def test_chosen_command_may_be_proposed_again_on_retry(trace: Trace) -> None:
+def test_proposing_a_chosen_command_again_on_retry_is_legal(trace: Trace) -> None:
     ask(trace)
     choose(trace)
     ask(trace)
@@ -127,7 +127,7 @@ def test_chosen_command_may_be_proposed_again_on_retry(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_new_leadership_may_propose_a_command_again(trace: Trace) -> None:
+def test_proposing_a_command_again_in_a_new_ballot_is_legal(trace: Trace) -> None:
     ask(trace)
     trace.propose((1, 0), 1, X)
     trace.lead((2, 0), 0, 1, 2)
@@ -136,14 +136,14 @@ def test_new_leadership_may_propose_a_command_again(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_late_copy_of_an_old_command_may_be_proposed(trace: Trace) -> None:
+def test_proposing_a_late_duplicate_of_an_old_command_is_legal(trace: Trace) -> None:
     trace.propose((1, 0), 1, X)
     trace.propose((1, 0), 2, (Command(X[0].client, X[0].seq + 1, 1, "write", "k", "x"),))
     trace.propose((1, 0), 3, X)
     assert trace.rules == []
 
 
-def test_inherited_command_may_be_proposed_again(trace: Trace) -> None:
+def test_proposing_an_inherited_command_again_is_legal(trace: Trace) -> None:
     trace(1, "request", None, 0, None, KEY)
     trace.prepare((2, 1), 1)
     for agent in (0, 1, 2):
@@ -154,7 +154,7 @@ def test_inherited_command_may_be_proposed_again(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_readmission_decrees_of_two_agents_are_distinct(trace: Trace) -> None:
+def test_readmission_decrees_for_two_nodes_are_not_treated_as_duplicates(trace: Trace) -> None:
     for slot, agent in enumerate(("1", "2"), 1):
         trace.propose((1, 0), slot, (Command(0, 7, 0, "member", agent, "7"),))
     assert trace.rules == []

@@ -47,7 +47,7 @@ def test_each_catch_up_request_needs_its_own_answer(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_answer_to_another_request_does_not_count(trace: Trace) -> None:
+def test_answer_to_another_catch_up_request_does_not_satisfy_this_one(trace: Trace) -> None:
     ask(trace, 2)
     trace(0, "told_learn", None, 1)
     ask(trace, 2, later=2 * PATIENCE)
@@ -55,7 +55,7 @@ def test_answer_to_another_request_does_not_count(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize(("covers", "to", "answered"), [(2, ASKER, True), (1, ASKER, False), (2, 1, False)])
-def test_a_page_of_a_snapshot_that_covers_the_slot_is_an_answer(
+def test_snapshot_page_answers_a_catch_up_request_only_if_it_includes_the_slot(
     trace: Trace, covers: int, to: int, answered: bool
 ) -> None:
     """Whoever asks for a value may get a snapshot instead, also if the value was still there."""
@@ -74,7 +74,7 @@ def test_missing_or_compacted_value_need_not_be_sent(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_delayed_or_restarted_agent_is_excused(trace: Trace) -> None:
+def test_unanswered_catch_up_is_excused_if_the_node_was_delayed_or_restarted(trace: Trace) -> None:
     ask(trace, 2)
     ask(trace, 2, is_free=False, later=2 * PATIENCE)
     ask(trace, 2)
@@ -105,7 +105,7 @@ def test_asking_peers_in_turn_passes() -> None:
     assert ask_in_turn(Trace(learners=(0, 1, 2)), *([1, 2] * 20)) == []
 
 
-def test_only_peer_may_be_asked_repeatedly() -> None:
+def test_repeatedly_asking_the_same_peer_is_legal_if_there_is_no_other() -> None:
     assert ask_in_turn(Trace(learners=(0, 1)), *([1] * 20)) == []
 
 
@@ -145,7 +145,7 @@ def test_request_count_resets_on_restart() -> None:
 
 
 @pytest.mark.parametrize("between", ["", "heard_page", "told_catch_up"])
-def test_peer_that_sends_no_page_must_be_abandoned(between: str) -> None:
+def test_repeatedly_fetching_from_a_peer_that_sends_no_page_is_a_violation(between: str) -> None:
     trace = Trace(learners=(0, 1, 2))
     for count in range(6):
         trace(0, "told_fetch", slot=9, extra=(1, 4))

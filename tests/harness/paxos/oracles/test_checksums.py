@@ -47,7 +47,7 @@ def test_damage_report_without_damage_is_a_false_alarm(events: Events) -> None:
     assert events.rules == ["checksum/false-alarm"]
 
 
-def test_doubt_without_any_damage_is_a_false_alarm(events: Events) -> None:
+def test_doubting_the_state_when_no_node_is_corrupted_is_a_false_alarm(events: Events) -> None:
     events(1, "state_doubted", 5)
     assert events.rules == ["checksum/false-alarm"]
     other = Events()
@@ -56,7 +56,7 @@ def test_doubt_without_any_damage_is_a_false_alarm(events: Events) -> None:
     assert other.rules == []
 
 
-def test_damage_surviving_a_checksum_is_a_violation(events: Events) -> None:
+def test_corruption_that_a_checksum_comparison_misses_is_a_violation(events: Events) -> None:
     events(1, "state_rotted", 4)
     events(1, "checksum", 5)
     events(1, "state_rotten", 9, after_ms=100)
@@ -99,7 +99,7 @@ def test_answer_from_a_damaged_state_is_a_violation(events: Events, kind: str) -
 
 
 @pytest.mark.parametrize("kind", ["prepare", "leader", "propose"])
-def test_damaged_leader_is_a_violation(events: Events, kind: str) -> None:
+def test_leading_with_a_state_known_to_be_corrupted_is_a_violation(events: Events, kind: str) -> None:
     events(1, "state_rotted", 4)
     events(1, "state_damaged", 5)
     events(1, kind, 6, after_ms=0)

@@ -21,7 +21,7 @@ def test_snapshot_of_the_only_reachable_learner_must_become_stable(heard, stable
 
 
 @pytest.mark.parametrize(("floor", "wrong"), [(5, False), (6, True)])
-def test_promised_floor_must_be_covered_by_a_snapshot(floor, wrong):
+def test_compaction_floor_in_a_promise_must_not_exceed_the_snapshot_slot(floor, wrong):
     trace = Trace(learners=(0, 1, 2))
     trace(2, "snapshot", slot=5)
     trace(2, "told_floor", (1, 0), floor)

@@ -36,14 +36,14 @@ def lead(trace: Trace, *counted: int) -> list[str]:
     return trace.rules
 
 
-def test_two_complete_promises_pass(trace: Trace) -> None:
+def test_leading_with_two_complete_promises_passes(trace: Trace) -> None:
     hear(trace, 1)
     hear(trace, 2, 3, 5)
     hear(trace, 2, 5)
     assert lead(trace, 1, 2) == []
 
 
-def test_pages_may_come_in_any_order_and_overlap(trace: Trace) -> None:
+def test_promise_pages_are_accepted_out_of_order_and_overlapping(trace: Trace) -> None:
     hear(trace, 1, 6)
     hear(trace, 1, 4, 9)
     hear(trace, 1, 3, 5)
@@ -63,7 +63,9 @@ def test_promise_of_an_earlier_ballot_does_not_count(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize("pages", [[(3, 5), (6, None)], [(4, None)], [(3, 5)]])
-def test_pages_that_omit_a_slot_do_not_count(trace: Trace, pages: list[tuple[int, int | None]]) -> None:
+def test_promise_whose_pages_omit_a_slot_does_not_count_toward_the_quorum(
+    trace: Trace, pages: list[tuple[int, int | None]]
+) -> None:
     hear(trace, 1)
     for start, behind in pages:
         hear(trace, 2, start, behind)

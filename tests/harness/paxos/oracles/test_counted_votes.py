@@ -51,13 +51,13 @@ def choose(trace: Trace, agent: int = 0, ballot: tuple[int, int] | None = B, val
     return trace.rules
 
 
-def test_two_received_votes_pass(durable: Trace) -> None:
+def test_choosing_with_two_received_votes_passes(durable: Trace) -> None:
     hear(durable, 1)
     hear(durable, 2)
     assert choose(durable) == []
 
 
-def test_one_received_vote_plus_own_vote_passes(durable: Trace) -> None:
+def test_choosing_with_one_received_vote_plus_own_vote_passes(durable: Trace) -> None:
     hear(durable, 2)
     assert choose(durable) == []
 
@@ -67,7 +67,7 @@ def test_unreceived_votes_do_not_count(durable: Trace) -> None:
     assert choose(durable) == ["decision/not-heard"]
 
 
-def test_duplicate_vote_counts_once(trace: Trace) -> None:
+def test_duplicate_vote_counts_only_once_toward_the_quorum(trace: Trace) -> None:
     for agent in (1, 2):
         sync(trace, agent)
     hear(trace, 1)
@@ -75,7 +75,7 @@ def test_duplicate_vote_counts_once(trace: Trace) -> None:
     assert choose(trace) == ["decision/not-heard"]
 
 
-def test_an_own_vote_counts_when_it_is_durable(trace: Trace) -> None:
+def test_own_vote_counts_toward_the_quorum_once_it_is_durable(trace: Trace) -> None:
     for agent in (1, 2):
         sync(trace, agent)
     hear(trace, 1)
@@ -105,11 +105,11 @@ def test_votes_received_before_a_restart_do_not_count(durable: Trace) -> None:
     assert choose(durable) == ["decision/not-heard"]
 
 
-def test_follower_may_use_its_vote_of_that_ballot(durable: Trace) -> None:
+def test_follower_is_allowed_to_learn_a_value_from_its_own_vote_in_the_leaders_ballot(durable: Trace) -> None:
     assert choose(durable, 1) == []
 
 
-def test_follower_without_a_vote_in_that_ballot_is_a_violation(durable: Trace) -> None:
+def test_follower_learning_a_value_without_a_vote_in_that_ballot_is_a_violation(durable: Trace) -> None:
     hear(durable, 1)
     choose(durable)
     durable.vote((0, 2), 2, Y, 1)
@@ -118,13 +118,13 @@ def test_follower_without_a_vote_in_that_ballot_is_a_violation(durable: Trace) -
     assert "decision/not-voted" in durable.rules[before:]
 
 
-def test_follower_with_a_vote_for_another_value_is_a_violation(durable: Trace) -> None:
+def test_follower_learning_a_value_it_did_not_vote_for_is_a_violation(durable: Trace) -> None:
     hear(durable, 1)
     choose(durable)
     assert "decision/not-voted" in choose(durable, 2, value=Y)
 
 
-def test_catch_up_needs_no_counted_votes(durable: Trace) -> None:
+def test_value_learned_by_catch_up_needs_no_quorum_of_votes(durable: Trace) -> None:
     hear(durable, 1)
     choose(durable)
     assert choose(durable, 2, ballot=None) == []

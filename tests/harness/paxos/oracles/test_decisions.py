@@ -56,7 +56,7 @@ def test_learner_learns_a_slot_once_per_incarnation(trace: Trace) -> None:
     assert trace.rules == ["decision/forgotten"]
 
 
-def test_applied_slot_counts_as_learned(trace: Trace) -> None:
+def test_learning_an_already_applied_slot_again_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)

@@ -44,20 +44,20 @@ def test_promise_sent_before_any_sync_is_a_violation(trace: Trace) -> None:
     assert tell(trace, 1, (1, 0)) == ["promise/not-durable"]
 
 
-def test_a_sync_that_had_begun_before_the_promise_does_not_cover_it(trace: Trace) -> None:
+def test_sync_begun_before_a_promise_does_not_make_it_durable(trace: Trace) -> None:
     trace(1, "sync_begun")
     trace(1, "promised", (1, 0))
     trace(1, "sync_ended")
     assert tell(trace, 1, (1, 0)) == ["promise/not-durable"]
 
 
-def test_sync_of_another_agent_does_not_count(trace: Trace) -> None:
+def test_sync_on_another_node_does_not_make_a_promise_durable(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     sync(trace, 2)
     assert tell(trace, 1, (1, 0)) == ["promise/not-durable"]
 
 
-def test_durable_promise_may_be_sent_while_a_higher_one_is_unsynced(trace: Trace) -> None:
+def test_sending_a_durable_promise_is_legal_while_a_higher_one_is_unsynced(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     sync(trace, 1)
     trace(1, "promised", (2, 2))
@@ -99,7 +99,7 @@ def test_promise_surviving_a_power_cut_is_durable(trace: Trace) -> None:
     assert tell(trace, 1, (1, 0)) == []
 
 
-def test_sync_interrupted_by_a_kill_does_not_count(trace: Trace) -> None:
+def test_sync_interrupted_by_a_kill_does_not_make_a_promise_durable(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
     trace(1, "sync_begun")
     trace.restart(1, (1, 0), [])
@@ -122,20 +122,20 @@ def promise(trace: Trace) -> None:
     trace(1, "promised", (1, 0))
 
 
-def test_an_own_promise_counts_when_it_is_durable(trace: Trace) -> None:
+def test_own_promise_counts_toward_the_quorum_once_it_is_durable(trace: Trace) -> None:
     promise(trace)
     sync(trace, 0)
     assert lead(trace, 0, 1) == []
 
 
-def test_own_promise_is_not_covered_by_an_earlier_sync(trace: Trace) -> None:
+def test_earlier_sync_does_not_make_the_candidates_own_promise_durable(trace: Trace) -> None:
     trace(0, "sync_begun")
     promise(trace)
     trace(0, "sync_ended")
     assert lead(trace, 0, 1) == ["promise/not-durable"]
 
 
-def test_uncounted_own_promise_need_not_be_durable(trace: Trace) -> None:
+def test_own_promise_outside_the_quorum_need_not_be_durable(trace: Trace) -> None:
     promise(trace)
     trace(2, "promised", (1, 0))
     trace(0, "heard_promise", (1, 0), 1, None, (2, None))
@@ -172,7 +172,7 @@ def test_prepare_during_its_sync_is_a_violation(trace: Trace) -> None:
     assert told(trace) == ["ballot/not-durable"]
 
 
-def test_prepare_is_not_covered_by_an_earlier_sync(trace: Trace) -> None:
+def test_earlier_sync_does_not_make_the_round_of_a_prepare_durable(trace: Trace) -> None:
     trace(0, "sync_begun")
     prepare(trace)
     trace(0, "sync_ended")
@@ -186,7 +186,7 @@ def test_late_prepare_passes_when_a_higher_round_is_durable(trace: Trace) -> Non
     assert told(trace, 1) == []
 
 
-def test_a_higher_round_is_not_covered_by_a_lower_one(trace: Trace) -> None:
+def test_syncing_a_lower_round_does_not_make_a_higher_round_durable(trace: Trace) -> None:
     prepare(trace, 1)
     sync(trace, 0)
     prepare(trace, 2)

@@ -61,7 +61,7 @@ def test_quorum_of_durable_votes_chooses_a_value() -> None:
 
 
 @pytest.mark.parametrize("early", [0, 1])
-def test_a_vote_that_is_only_written_does_not_count(early: int) -> None:
+def test_unsynced_vote_does_not_count_toward_the_quorum(early: int) -> None:
     story = Story()
     for agent in (0, 1):
         story.vote(agent)
@@ -70,7 +70,7 @@ def test_a_vote_that_is_only_written_does_not_count(early: int) -> None:
     assert story.found() == ["decision/not-durable"]
 
 
-def test_a_sync_covers_only_what_was_written_before_it_began() -> None:
+def test_sync_makes_durable_only_the_votes_written_before_it_began() -> None:
     story = Story()
     story.vote(0)
     story.synced(0)
@@ -160,7 +160,7 @@ def test_vote_sent_before_its_sync_is_a_violation() -> None:
     assert told(story) == ["vote/not-durable"]
 
 
-def test_sent_vote_is_not_covered_by_an_earlier_sync() -> None:
+def test_earlier_sync_does_not_make_a_sent_vote_durable() -> None:
     story = Story()
     story.tell(1, "sync_begun")
     story.vote(1)
@@ -186,7 +186,7 @@ def test_vote_recovered_after_a_kill_needs_a_sync_before_sending(is_synced: bool
     assert told(story, inc=2) == ([] if is_synced else ["vote/not-durable"])
 
 
-def test_vote_durable_before_a_kill_may_be_sent_at_once() -> None:
+def test_vote_durable_before_a_kill_can_be_sent_without_another_sync() -> None:
     story = Story()
     story.vote(1)
     story.synced(1)
@@ -194,7 +194,7 @@ def test_vote_durable_before_a_kill_may_be_sent_at_once() -> None:
     assert told(story, inc=2) == []
 
 
-def test_vote_surviving_a_power_cut_may_be_sent_at_once() -> None:
+def test_vote_surviving_a_power_cut_can_be_sent_without_another_sync() -> None:
     story = Story()
     story.vote(1)
     story.tell(1, "power_lost")

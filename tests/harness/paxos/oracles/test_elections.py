@@ -36,7 +36,7 @@ def test_phase_1_after_a_granted_pre_vote_passes(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_the_ballot_may_have_risen_since_the_pre_vote(trace: Trace) -> None:
+def test_phase_1_with_a_higher_ballot_than_the_pre_vote_is_legal(trace: Trace) -> None:
     poll(trace, (1, 0))
     grant(trace, 1, (1, 0))
     trace(0, "prepare", (7, 0), 1)
@@ -71,7 +71,7 @@ def test_single_voter_needs_no_grant() -> None:
     assert trace.rules == []
 
 
-def test_grant_while_the_leader_lives_is_a_violation(trace: Trace) -> None:
+def test_granting_a_pre_vote_while_the_leader_is_alive_is_a_violation(trace: Trace) -> None:
     trace.time = 100
     grant(trace, 1, (2, 0), ((1, 2), 101 - TIMEOUT))
     grant(trace, 1, (2, 0), ((1, 2), 102 - TIMEOUT // 2))
@@ -113,7 +113,7 @@ def test_campaigning_or_leading_resets_the_idle_time(trace: Trace, kind: str) ->
     assert trace.rules == []
 
 
-def test_hearing_a_leader_or_a_pause_resets_the_idle_time(trace: Trace) -> None:
+def test_idle_timer_is_reset_by_a_leader_message_or_a_pause(trace: Trace) -> None:
     trace.time = 30 * TIMEOUT
     poll(trace, (1, 0), heard_ns=25 * TIMEOUT)
     trace.time = 60 * TIMEOUT

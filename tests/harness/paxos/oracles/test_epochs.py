@@ -58,13 +58,13 @@ def test_leader_without_an_epoch_is_a_violation(log: Log) -> None:
     assert log.rules == ["epoch/not-begun"]
 
 
-def test_executing_in_a_later_epoch_is_a_violation(log: Log) -> None:
+def test_executing_a_command_bound_to_an_old_epoch_is_a_violation(log: Log) -> None:
     log.lead(4)
     log.choose(4, EPOCH, bound(3))
     assert log.rules == ["epoch/executed"]
 
 
-def test_refusing_in_the_right_epoch_is_a_violation(log: Log) -> None:
+def test_refusing_a_command_bound_to_the_current_epoch_is_a_violation(log: Log) -> None:
     log.choose(4, bound(3), skipped=[[0, "outdated"]])
     assert log.rules == ["epoch/refused"]
 

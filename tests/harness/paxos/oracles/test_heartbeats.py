@@ -34,7 +34,7 @@ def test_commit_index_above_the_chosen_slots_is_a_violation(trace: Trace) -> Non
     assert "slot 2 is not" in trace.oracles.violations[0].sentence
 
 
-def test_commit_index_may_come_from_a_snapshot(trace: Trace) -> None:
+def test_separate_proposer_is_allowed_to_announce_a_slot_that_a_learner_saw_chosen(trace: Trace) -> None:
     trace.propose((1, PROPOSER), 1, X)
     trace.vote((1, PROPOSER), 1, X, 0, 1)
     trace(3, "chosen", (1, PROPOSER), 1, X)
@@ -43,7 +43,7 @@ def test_commit_index_may_come_from_a_snapshot(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_stable_slot_held_by_one_learner_is_a_violation(trace: Trace) -> None:
+def test_declaring_a_slot_stable_that_only_one_learner_has_snapshotted_is_a_violation(trace: Trace) -> None:
     trace(3, "told_snapshot", (1, PROPOSER), 9)
     trace(4, "told_snapshot", (1, PROPOSER), 5)
     beat(trace, stable=5)
@@ -62,7 +62,7 @@ def test_separate_acceptors_compact_only_stable_slots(trace: Trace) -> None:
     assert trace.rules == ["cut/not-stable"]
 
 
-def test_compaction_is_unchecked_without_snapshot_reports(trace: Trace) -> None:
+def test_compaction_check_is_skipped_if_no_learner_reports_snapshots(trace: Trace) -> None:
     trace(1, "cut", None, 9)
     assert trace.rules == []
 
@@ -89,7 +89,7 @@ def test_new_leader_has_time_to_reach_a_quorum(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_voting_leader_counts_itself() -> None:
+def test_leader_that_is_an_acceptor_counts_toward_its_own_quorum() -> None:
     trace = Trace(learners=(0, 1, 2), election_timeout_ns=TIMEOUT)
     trace.lead((1, 0), 0, 1, 2)
     trace.time += 5 * TIMEOUT
@@ -102,26 +102,26 @@ def test_voting_leader_counts_itself() -> None:
 # -- what others have cut ---------------------------------------------------------------------------------------------------
 
 
-def test_leader_must_stop_below_a_compacted_slot(trace: Trace) -> None:
+def test_leader_that_keeps_proposing_after_learning_it_is_behind_a_compaction_is_a_violation(trace: Trace) -> None:
     trace(PROPOSER, "heard_cut", (1, PROPOSER), 7)
     trace(PROPOSER, "told_accept", (1, PROPOSER), 9, None, (0, 6))
     assert trace.rules == ["leader/overtaken"]
 
 
-def test_compaction_of_known_chosen_slots_is_harmless(trace: Trace) -> None:
+def test_leader_is_allowed_to_continue_if_it_knows_the_compacted_slots_are_chosen(trace: Trace) -> None:
     trace(PROPOSER, "heard_cut", (1, PROPOSER), 7)
     trace(PROPOSER, "told_accept", (1, PROPOSER), 9, None, (0, 7))
     assert trace.rules == []
 
 
-def test_accept_sent_at_the_same_instant_is_excused(trace: Trace) -> None:
+def test_accept_sent_at_the_same_instant_as_a_compaction_notice_is_not_a_violation(trace: Trace) -> None:
     trace(PROPOSER, "heard_cut", (1, PROPOSER), 7)
     trace.time -= 1
     trace(PROPOSER, "told_accept", (1, PROPOSER), 9, None, (0, 6))
     assert trace.rules == []
 
 
-def test_new_leadership_above_the_compaction_passes(trace: Trace) -> None:
+def test_compaction_notice_for_an_old_ballot_does_not_restrict_a_new_ballot(trace: Trace) -> None:
     trace(PROPOSER, "heard_cut", (1, PROPOSER), 7)
     trace.lead((2, PROPOSER), 0, 1, 2)
     trace(PROPOSER, "told_accept", (2, PROPOSER), 9, None, (0, 6))

@@ -50,7 +50,7 @@ def test_phase_1_skipping_an_unknown_slot_is_a_violation(trace: Trace) -> None:
     assert trace.rules == ["phase-1/uncovered"]
 
 
-def test_phase_1_may_skip_chosen_and_snapshotted_slots(trace: Trace) -> None:
+def test_phase_1_skipping_chosen_and_snapshotted_slots_is_legal(trace: Trace) -> None:
     trace.lead((1, 0), *ALL)
     for slot in (1, 2):
         vote(trace, slot)
@@ -62,7 +62,7 @@ def test_phase_1_may_skip_chosen_and_snapshotted_slots(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_slot_learned_after_a_gap_cannot_be_skipped(trace: Trace) -> None:
+def test_phase_1_starting_after_a_gap_in_the_learned_slots_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), *ALL)
     for slot in (1, 2):
         vote(trace, slot)
@@ -84,7 +84,7 @@ def test_restarted_agent_knows_only_what_it_recovered(trace: Trace) -> None:
     assert trace.rules == ["phase-1/uncovered"]
 
 
-def test_separate_proposer_may_skip_stable_slots(apart: Trace) -> None:
+def test_separate_proposer_skipping_stable_slots_is_legal(apart: Trace) -> None:
     apart(3, "told_snapshot", (1, PROPOSER), 7)
     apart.prepare((1, PROPOSER), 1)
     apart(4, "told_snapshot", (1, PROPOSER), 5)
@@ -94,7 +94,7 @@ def test_separate_proposer_may_skip_stable_slots(apart: Trace) -> None:
     assert apart.rules == ["phase-1/uncovered"]
 
 
-def test_separate_proposer_is_unchecked_without_snapshot_reports(apart: Trace) -> None:
+def test_phase_1_check_of_a_separate_proposer_is_skipped_without_snapshot_reports(apart: Trace) -> None:
     apart.prepare((1, PROPOSER), 9)
     assert apart.rules == []
 
@@ -102,7 +102,7 @@ def test_separate_proposer_is_unchecked_without_snapshot_reports(apart: Trace) -
 # -- gaps ---------------------------------------------------------------------------------------------------------------
 
 
-def test_skipping_a_slot_is_a_gap(trace: Trace) -> None:
+def test_leader_skipping_a_slot_is_a_gap_violation(trace: Trace) -> None:
     trace.lead((1, 0), *ALL)
     trace.propose((1, 0), 1, X)
     trace.propose((1, 0), 3, Y)
@@ -110,7 +110,7 @@ def test_skipping_a_slot_is_a_gap(trace: Trace) -> None:
     assert "before slot 2" in trace.oracles.violations[0].sentence
 
 
-def test_unclosed_inherited_slot_is_a_gap(trace: Trace) -> None:
+def test_leader_not_reproposing_an_inherited_slot_is_a_gap_violation(trace: Trace) -> None:
     trace.prepare((1, 0), 1)
     for agent in ALL:
         trace(agent, "promised", (1, 0))
@@ -120,7 +120,7 @@ def test_unclosed_inherited_slot_is_a_gap(trace: Trace) -> None:
     assert trace.rules == ["proposal/gap"]
 
 
-def test_all_inherited_slots_are_closed_in_any_order(trace: Trace) -> None:
+def test_reproposing_inherited_slots_in_any_order_is_legal(trace: Trace) -> None:
     trace.prepare((1, 0), 1)
     for agent in ALL:
         trace(agent, "promised", (1, 0))
@@ -130,7 +130,7 @@ def test_all_inherited_slots_are_closed_in_any_order(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_chosen_slot_leaves_no_gap(apart: Trace) -> None:
+def test_leader_skipping_a_chosen_slot_is_not_a_gap_violation(apart: Trace) -> None:
     apart.lead((1, PROPOSER), *ALL)
     apart.propose((1, PROPOSER), 1, X)
     apart.vote((1, PROPOSER), 1, X, 0, 1)
@@ -142,7 +142,7 @@ def test_a_chosen_slot_leaves_no_gap(apart: Trace) -> None:
     assert apart.rules == []
 
 
-def test_slot_without_a_quorum_leaves_a_gap(apart: Trace) -> None:
+def test_leader_skipping_a_slot_without_a_quorum_of_votes_is_a_gap_violation(apart: Trace) -> None:
     apart.lead((1, PROPOSER), *ALL)
     apart.propose((1, PROPOSER), 1, X)
     apart.vote((1, PROPOSER), 1, X, 0)

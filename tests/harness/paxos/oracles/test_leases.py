@@ -18,7 +18,9 @@ from nemesis.plan import MILLISECOND
         (True, 0, 140, []),
     ],
 )
-def test_lease_allows_promises_only_to_its_holder_and_none_after_restart(restarts, node, at_ms, rules):
+def test_during_a_lease_acceptor_must_promise_only_to_the_holder_and_to_nobody_after_a_restart(
+    restarts, node, at_ms, rules
+):
     sink = Sink(None)
     leases = Leases(sink, Electorate(frozenset(range(3)), 2), 90 * MILLISECOND)
     leases.on_started(1, 1, 0, None, 0, None, None)

@@ -13,7 +13,7 @@ def lose(trace: Trace, agent: int) -> None:
     trace(agent, "started", extra={"role": "replica", "commit": 0})
 
 
-def test_abstaining_agent_breaks_no_promise(trace: Trace) -> None:
+def test_node_that_abstains_after_losing_its_disk_causes_no_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)

@@ -22,6 +22,6 @@ def test_malformed_requests_never_take_a_slot(bug, rules):
 
 
 @pytest.mark.parametrize("share", [-0.1, 1.5])
-def test_malformed_share_must_be_between_zero_and_one(share):
+def test_share_of_malformed_requests_must_be_between_zero_and_one(share):
     with pytest.raises(PlanError, match=r"workload\.malformed: must be between 0 and 1"):
         validate(Plan(workload=Workload(malformed=share)))

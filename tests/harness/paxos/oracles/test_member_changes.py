@@ -57,7 +57,7 @@ def test_decree_for_an_outdated_membership_has_no_effect(changing: Trace, skippe
     assert changing.rules == rules
 
 
-def test_three_of_four_are_a_quorum(changing: Trace) -> None:
+def test_two_votes_are_not_a_quorum_after_growing_to_four_members(changing: Trace) -> None:
     decide(changing, 1, decree("+3"))
     decide(changing, 2, X)
     changing.propose((1, 0), 3, X)
@@ -66,7 +66,7 @@ def test_three_of_four_are_a_quorum(changing: Trace) -> None:
     assert changing.rules == ["decision/no-quorum"]
 
 
-def test_removed_leader_may_send_one_last_heartbeat(changing: Trace) -> None:
+def test_one_last_heartbeat_from_a_removed_leader_is_legal(changing: Trace) -> None:
     decide(changing, 1, decree("-0"))
     decide(changing, 2, X)
     changing(0, "told_heartbeat", (1, 0), 2, extra=[0, [1, 2]])
@@ -100,7 +100,7 @@ def test_removed_node_must_not_ask_for_pre_votes(changing: Trace) -> None:
     assert changing.rules == ["members/disturbs"]
 
 
-def test_addition_and_readmission_may_share_a_slot(changing: Trace) -> None:
+def test_adding_one_node_and_readmitting_another_in_the_same_slot_is_legal(changing: Trace) -> None:
     """Agent 2 had lost its memory, and is a new member from the same slot on as agent 3."""
     renewed = Command(0, 9, 0, "member", "2", "9")
     decide(changing, 1, (*decree("+3"), renewed))
@@ -112,7 +112,9 @@ def test_addition_and_readmission_may_share_a_slot(changing: Trace) -> None:
 
 
 @pytest.mark.parametrize(("fills", "rules"), [(True, []), (False, ["members/not-filled"])])
-def test_leader_must_fill_slots_up_to_the_new_membership(changing: Trace, fills: bool, rules: list[str]) -> None:
+def test_leader_must_fill_the_slots_until_a_membership_change_takes_effect(
+    changing: Trace, fills: bool, rules: list[str]
+) -> None:
     decide(changing, 1, decree("+3"))
     changing(0, "told_heartbeat", (1, 0), 1, extra=[0, [1, 2]])
     if fills:
@@ -122,7 +124,7 @@ def test_leader_must_fill_slots_up_to_the_new_membership(changing: Trace, fills:
     assert changing.rules == rules
 
 
-def test_leader_must_not_propose_beyond_the_known_members() -> None:
+def test_proposing_in_a_slot_whose_membership_is_not_yet_known_is_a_violation() -> None:
     trace = Trace()
     trace.oracles = OnlineOracles(frozenset((0, 1, 2)), 2, learners=(0, 1, 2), decree_slots=2, changes_members=True)
     trace.lead((1, 0), 0, 1, 2)

@@ -58,7 +58,7 @@ def test_promise_from_before_the_readmission_does_not_count(decreed: Trace, slot
     assert decreed.rules == rules
 
 
-def test_new_members_promise_counts_until_its_next_readmission(decreed: Trace) -> None:
+def test_promise_of_a_readmitted_node_is_valid_only_until_its_next_readmission(decreed: Trace) -> None:
     """It loses its memory once more. The decree in slot 2 is in force from slot 4 on."""
     again = (Command(0, 9, 0, "member", "1", "9"),)
     rejoin(decreed, 3)
@@ -72,7 +72,9 @@ def test_new_members_promise_counts_until_its_next_readmission(decreed: Trace) -
 
 
 @pytest.mark.parametrize("has_voted", [False, True])
-def test_rejoining_by_the_same_decree_keeps_its_votes_binding(decreed: Trace, has_voted: bool) -> None:
+def test_rejoining_twice_by_one_decree_is_a_violation_if_the_node_voted_in_between(
+    decreed: Trace, has_voted: bool
+) -> None:
     rejoin(decreed, 3)
     if has_voted:
         decreed(1, "accepted", (1, 0), 3, X)

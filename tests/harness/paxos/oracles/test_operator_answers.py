@@ -20,7 +20,9 @@ ADD, REMOVE = (3, -1), (-1, 3)
         (REMOVE, 12, 20, "ok", False),
     ],
 )
-def test_operator_reply_needs_the_requested_members_in_force(wish, asked_after, answered_after, status, is_wrong):
+def test_ok_reply_to_the_operator_requires_the_membership_change_to_be_in_effect(
+    wish, asked_after, answered_after, status, is_wrong
+):
     """Agent 3 is a member from slot 14 on."""
     sink, electorate = Sink(None), Electorate(frozenset((0, 1, 2)), 2, window=4)
     assert electorate.apply_decree(10, Change(3, 0, -1, 0).decree(7, 1))
@@ -33,7 +35,7 @@ def test_operator_reply_needs_the_requested_members_in_force(wish, asked_after, 
 
 
 @pytest.mark.parametrize(("knowing", "rules"), [((0, 1, 4), ["members/answered-early"]), ((0, 1, 3), [])])
-def test_operator_reply_needs_a_caught_up_quorum_of_new_members(knowing, rules):
+def test_ok_reply_to_the_operator_requires_a_caught_up_quorum_of_the_new_members(knowing, rules):
     sink, electorate = Sink(None), Electorate(frozenset((0, 1, 2)), 2, window=4)
     electorate.apply_decree(10, Change(3, 0, -1, 0).decree(7, 1))
     answers = OperatorAnswers(sink, electorate, {agent: 13 if agent in knowing else 12 for agent in range(5)})

@@ -36,7 +36,7 @@ def test_leading_without_a_quorum_of_promises_is_a_violation(trace: Trace) -> No
     assert trace.rules == ["promise/no-quorum"]
 
 
-def test_promises_that_were_durable_before_a_restart_count(trace: Trace) -> None:
+def test_durable_promise_counts_toward_the_quorum_after_its_acceptor_restarts(trace: Trace) -> None:
     trace(0, "prepare", (1, 0), 1)
     trace(0, "promised", (1, 0))
     trace(1, "promised", (1, 0))
@@ -45,7 +45,7 @@ def test_promises_that_were_durable_before_a_restart_count(trace: Trace) -> None
     assert trace.rules == []
 
 
-def test_uncounted_promise_may_be_forgotten(trace: Trace) -> None:
+def test_forgetting_a_promise_outside_the_leaders_quorum_is_legal(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2, counted=[0, 2])
     trace.restart(1, None, [])
     assert trace.rules == []  # it may never have been told
@@ -66,7 +66,7 @@ def test_forgetting_a_promise_that_elected_a_leader_is_a_violation(trace: Trace)
     assert trace.rules == ["promise/forgotten"]
 
 
-def test_a_promise_that_nobody_counted_may_be_lost(trace: Trace) -> None:
+def test_losing_a_promise_that_no_leader_relied_on_is_legal(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.restart(2, (-1, -1), [])
     trace(1, "promised", (2, 2))

@@ -36,7 +36,7 @@ def test_stale_read_from_a_deposed_leader_is_a_violation(trace: Trace) -> None:
     assert trace.rules == ["read/old"]
 
 
-def test_read_may_miss_slots_applied_after_it_arrived(trace: Trace) -> None:
+def test_read_that_misses_slots_applied_after_its_arrival_is_legal(trace: Trace) -> None:
     trace(1, "request", extra=READ)
     trace(2, "told_snapshot", (2, 1))
     apply(trace, (2, 1), 3, X, 2)
@@ -45,7 +45,7 @@ def test_read_may_miss_slots_applied_after_it_arrived(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_a_repeated_read_is_checked_by_its_first_copy(trace: Trace) -> None:
+def test_retried_read_is_checked_against_the_arrival_of_its_first_attempt(trace: Trace) -> None:
     trace(1, "request", extra=READ)
     trace(2, "told_snapshot", (2, 1))
     apply(trace, (2, 1), 3, X, 2)
@@ -65,7 +65,7 @@ def test_a_repeated_read_is_checked_by_its_first_copy(trace: Trace) -> None:
         (["request", "disk_damaged", "memory_lost", "told_snapshot"], ["read/not-confirmed"]),
     ],
 )
-def test_read_needs_a_quorum_with_intact_memory_after_it_arrived(
+def test_read_must_be_confirmed_after_its_arrival_by_a_quorum_with_intact_memory(
     trace: Trace, steps: list[str], rules: list[str]
 ) -> None:
     for kind in steps:

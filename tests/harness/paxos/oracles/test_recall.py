@@ -17,7 +17,7 @@ def step(kind: str, ballot: Any = None, slot: int = 0, value: Any = None, extra:
 STARTED = step("started", extra={"role": "replica", "commit": 0})
 
 
-def test_complete_recovery_forgets_nothing(trace: Trace) -> None:
+def test_trial_restart_that_recovers_everything_reports_no_loss(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "told_vote", (1, 0), 3)
     trace(0, "told_snapshot", None, 2)
@@ -39,7 +39,7 @@ def test_complete_recovery_forgets_nothing(trace: Trace) -> None:
     ],
     ids=["snapshot", "promise", "vote", "older vote", "round", "chosen", "applied"],
 )
-def test_missing_promise_or_vote_counts_as_forgetting(trace: Trace, steps: list[Step]) -> None:
+def test_trial_restart_that_misses_a_promise_or_vote_reports_a_loss(trace: Trace, steps: list[Step]) -> None:
     for acceptor in (0, 1, 2):
         trace.vote((1, 0), 3, X, acceptor)
     trace(0, "told_vote", (1, 0), 3)
@@ -50,7 +50,7 @@ def test_missing_promise_or_vote_counts_as_forgetting(trace: Trace, steps: list[
     assert trace.rules == before
 
 
-def test_recovering_more_than_was_sent_is_fine(trace: Trace) -> None:
+def test_recovering_more_than_was_sent_is_not_a_loss(trace: Trace) -> None:
     trace.vote((1, 0), 3, X, 0)
     trace(0, "told_vote", (1, 0), 3)
     trace(0, "told_snapshot", None, 2)
@@ -63,7 +63,7 @@ def test_vote_in_a_chosen_slot_need_not_be_recovered(trace: Trace) -> None:
     assert not trace.oracles.recall.would_forget(0, [step("recovered", (1, 0), 3, None, [])])
 
 
-def test_different_restored_state_counts_as_forgetting(trace: Trace) -> None:
+def test_trial_restart_that_restores_a_different_state_reports_a_loss(trace: Trace) -> None:
     trace(1, "snapshot", None, 4, None, 77)
     assert trace.oracles.recall.would_forget(0, [step("restored", None, 4, None, 78)])
     assert not trace.oracles.recall.would_forget(0, [step("restored", None, 4, None, 77)])

@@ -97,7 +97,7 @@ def test_briefly_skipping_an_acceptor_passes(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_retransmission_may_wait_for_a_sync() -> None:
+def test_retransmission_delayed_by_a_sync_is_not_a_violation() -> None:
     trace = leading(ALL, blocked_ns=4 * RETRANSMIT_NS)
     for _ in range(10):
         beat(trace, 6 * RETRANSMIT_NS)
@@ -107,7 +107,7 @@ def test_retransmission_may_wait_for_a_sync() -> None:
     assert set(trace.rules) == {"proposal/not-repeated"}
 
 
-def test_accepts_are_reported_only_while_one_is_overdue(trace: Trace) -> None:
+def test_oracle_subscribes_to_accept_events_only_while_a_retransmission_is_overdue(trace: Trace) -> None:
     assert "told_accept" not in trace.oracles.wanted
     beat(trace, 3 * RETRANSMIT_NS + 2)
     assert "told_accept" in trace.oracles.wanted
@@ -162,7 +162,7 @@ def test_waiting_for_own_vote_needs_no_retransmission() -> None:
     assert trace.rules == []
 
 
-def test_delayed_heartbeats_are_not_counted(trace: Trace) -> None:
+def test_delayed_heartbeats_do_not_advance_the_retransmission_deadline(trace: Trace) -> None:
     beat(trace, 100, heard=False)
     beat(trace, 3 * RETRANSMIT_NS)
     assert trace.rules == []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.harness.checkers.conftest import Trace, X, Y
 
 
-def test_vote_lost_in_a_recovery_must_not_return(trace: Trace) -> None:
+def test_lost_vote_that_reappears_after_a_later_restart_is_a_violation(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.vote((1, 0), 1, X, 2)
     trace(2, "sync_begun")
@@ -16,7 +16,7 @@ def test_vote_lost_in_a_recovery_must_not_return(trace: Trace) -> None:
     assert trace.rules == ["vote/returned"]
 
 
-def test_promise_lost_in_a_recovery_must_not_return(trace: Trace) -> None:
+def test_lost_promise_that_reappears_after_a_later_restart_is_a_violation(trace: Trace) -> None:
     trace(2, "promised", (1, 0))
     trace(2, "sync_begun")
     trace(2, "promised", (2, 1))
@@ -25,7 +25,7 @@ def test_promise_lost_in_a_recovery_must_not_return(trace: Trace) -> None:
     assert trace.rules == ["vote/returned"]
 
 
-def test_older_compacted_or_recast_vote_may_return(trace: Trace) -> None:
+def test_reappearance_of_an_older_compacted_or_recast_vote_is_legal(trace: Trace) -> None:
     for ballot in ((1, 0), (2, 1)):
         trace.lead(ballot, 0, 1, 2)
         trace.vote(ballot, 5, X, 2)

@@ -51,14 +51,14 @@ def test_fault_free_run_reaches_no_coverage_point(trace: Trace) -> None:
     assert reached(trace) == set()
 
 
-def test_repeated_phase_1_is_covered(trace: Trace) -> None:
+def test_repeated_phase_1_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace.prepare((2, 1), 1)
     assert reached(trace) == set()
     trace.prepare((3, 1), 1)
     assert reached(trace) == {"phase 1 lost"}
 
 
-def test_candidate_that_gives_up_is_covered_on_retry_but_not_on_restart(trace: Trace) -> None:
+def test_lost_phase_1_is_recorded_as_a_coverage_point_on_retry_but_not_on_restart(trace: Trace) -> None:
     trace.prepare((2, 1), 1)
     trace(1, "step_down", (2, 1))
     start(trace, 1)
@@ -70,13 +70,13 @@ def test_candidate_that_gives_up_is_covered_on_retry_but_not_on_restart(trace: T
     assert reached(trace) == {"phase 1 lost"}
 
 
-def test_two_candidates_in_one_round_are_covered(trace: Trace) -> None:
+def test_two_candidates_in_one_round_are_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace.prepare((2, 1), 1)
     trace.prepare((2, 2), 1)
     assert reached(trace) == {"same round"}
 
 
-def test_candidate_restart_is_covered(trace: Trace) -> None:
+def test_candidate_restart_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace.prepare((2, 1), 1)
     start(trace, 2)
     assert reached(trace) == set()
@@ -84,7 +84,7 @@ def test_candidate_restart_is_covered(trace: Trace) -> None:
     assert reached(trace) == {"candidate restarts"}
 
 
-def test_leader_restart_and_reelection_are_covered(trace: Trace) -> None:
+def test_leader_restart_and_reelection_are_recorded_as_coverage_points(trace: Trace) -> None:
     start(trace, 0)
     lead(trace, (2, 0))
     assert reached(trace) == {"leader restarts", "leader follows itself"}
@@ -96,7 +96,7 @@ def test_restart_after_stepping_down_is_not_a_leader_restart(trace: Trace) -> No
     assert reached(trace) == set()
 
 
-def test_proposal_by_a_deposed_leader_is_covered(trace: Trace) -> None:
+def test_proposal_by_a_deposed_leader_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     lead(trace, HIGH)
     trace.propose(HIGH, 1, X)
     assert reached(trace) == set()
@@ -118,7 +118,7 @@ def divided(trace: Trace) -> Trace:
     return trace
 
 
-def test_phase_1_reporting_two_values_is_covered(divided: Trace) -> None:
+def test_phase_1_reporting_two_values_is_recorded_as_a_coverage_point(divided: Trace) -> None:
     tell(divided, 0, LOW, (3, 2))
     assert reached(divided) == set()
     tell(divided, 1, HIGH, (3, 2))
@@ -132,19 +132,19 @@ def test_values_reported_to_different_ballots_are_not_a_conflict(divided: Trace)
     assert reached(divided) == set()
 
 
-def test_chosen_report_does_not_count_as_a_vote(divided: Trace) -> None:
+def test_value_reported_as_chosen_is_not_recorded_as_a_conflicting_vote(divided: Trace) -> None:
     tell(divided, 0, LOW, (3, 2))
     tell(divided, 1, HIGH, (3, 2), chosen=True)
     assert reached(divided) == set()
 
 
-def test_answer_to_a_repeated_prepare_is_not_a_second_vote(divided: Trace) -> None:
+def test_answer_to_a_repeated_prepare_is_not_recorded_as_a_second_vote(divided: Trace) -> None:
     tell(divided, 0, LOW, HIGH)
     tell(divided, 1, HIGH, HIGH)
     assert reached(divided) == set()
 
 
-def test_one_value_reported_in_two_ballots_is_covered(trace: Trace) -> None:
+def test_same_value_in_two_ballots_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace.vote(LOW, 1, X, 0)
     lead(trace, HIGH)
     trace.propose(HIGH, 1, X)
@@ -154,7 +154,7 @@ def test_one_value_reported_in_two_ballots_is_covered(trace: Trace) -> None:
     assert reached(trace) == {"two ballots told"}
 
 
-def test_slots_below_the_first_new_one_are_inherited(trace: Trace) -> None:
+def test_inherited_values_and_filled_gaps_are_recorded_as_coverage_points(trace: Trace) -> None:
     lead(trace, HIGH, own=3)
     trace.propose(HIGH, 1, X)
     assert reached(trace) == {"value inherited"}
@@ -162,14 +162,14 @@ def test_slots_below_the_first_new_one_are_inherited(trace: Trace) -> None:
     assert reached(trace) == {"value inherited", "gap filled"}
 
 
-def test_vote_for_an_unchosen_value_is_covered(divided: Trace) -> None:
+def test_vote_for_an_unchosen_value_is_recorded_as_a_coverage_point(divided: Trace) -> None:
     divided.vote(HIGH, 1, Y, 2)
     assert reached(divided) == set()
     choose(divided, 1, Y)
     assert reached(divided) == {"vote in vain"}
 
 
-def test_value_chosen_in_two_ballots_is_covered(trace: Trace) -> None:
+def test_value_chosen_in_two_ballots_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace.vote(LOW, 1, X, 0, 1)
     choose(trace, 1, X)
     lead(trace, HIGH)
@@ -181,7 +181,7 @@ def test_value_chosen_in_two_ballots_is_covered(trace: Trace) -> None:
 
 
 @pytest.mark.parametrize("begun", [False, True])
-def test_power_loss_during_a_vote_sync_is_covered(trace: Trace, begun: bool) -> None:
+def test_power_loss_during_a_vote_sync_is_recorded_as_a_coverage_point(trace: Trace, begun: bool) -> None:
     trace.vote(LOW, 1, X, 1)
     if begun:
         trace(1, "sync_begun")
@@ -197,7 +197,7 @@ def test_power_loss_after_the_sync_loses_no_vote(trace: Trace) -> None:
     assert reached(trace) == set()
 
 
-def test_undone_compaction_is_covered(trace: Trace) -> None:
+def test_undone_compaction_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace(1, "cut", None, 5)
     trace.restart(1, LOW, [], floor=5)
     assert reached(trace) == set()
@@ -206,7 +206,7 @@ def test_undone_compaction_is_covered(trace: Trace) -> None:
     assert reached(trace) == {"cut undone"}
 
 
-def test_recovered_stale_vote_is_covered(divided: Trace) -> None:
+def test_recovered_stale_vote_is_recorded_as_a_coverage_point(divided: Trace) -> None:
     divided.vote(HIGH, 1, Y, 2)
     choose(divided, 1, Y)
     divided.restart(1, HIGH, [[1, HIGH]])
@@ -215,27 +215,27 @@ def test_recovered_stale_vote_is_covered(divided: Trace) -> None:
     assert "stale vote back" in reached(divided)
 
 
-def test_snapshot_restore_and_install_are_reached(trace: Trace) -> None:
+def test_snapshot_restore_and_install_are_recorded_as_coverage_points(trace: Trace) -> None:
     trace(1, "restored", None, 4, None, 11)
     assert reached(trace) == {"snapshot restored"}
     trace(2, "installed", None, 4, None, 11)
     assert reached(trace) == {"snapshot restored", "snapshot installed"}
 
 
-def test_snapshot_installed_over_an_open_vote_is_covered(trace: Trace) -> None:
+def test_snapshot_installed_over_a_pending_vote_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace.vote(LOW, 1, X, 2)
     trace(2, "installed", None, 1, None, 11)
     assert reached(trace) == {"snapshot installed", "installed over a vote"}
 
 
-def test_snapshot_over_known_chosen_slots_replaces_no_open_vote(trace: Trace) -> None:
+def test_snapshot_over_slots_known_to_be_chosen_is_not_recorded_as_replacing_a_vote(trace: Trace) -> None:
     trace.vote(LOW, 1, X, *ALL)
     choose(trace, 1, X, 2)
     trace(2, "installed", None, 1, None, 11)
     assert reached(trace) == {"snapshot installed"}
 
 
-def test_leader_behind_a_compaction_is_covered(trace: Trace) -> None:
+def test_leader_behind_a_compaction_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace.vote(LOW, 1, X, *ALL)
     choose(trace, 1, X)
     trace(0, "heard_cut", LOW, 1)
@@ -245,12 +245,12 @@ def test_leader_behind_a_compaction_is_covered(trace: Trace) -> None:
     assert reached(trace) == {"leader behind a cut"}
 
 
-def test_late_truncation_notice_for_an_old_ballot_is_ignored(trace: Trace) -> None:
+def test_compaction_notice_for_another_ballot_reaches_no_coverage_point(trace: Trace) -> None:
     trace(0, "heard_cut", HIGH, 2)
     assert reached(trace) == set()
 
 
-def test_separate_proposer_behind_a_compaction_is_covered() -> None:
+def test_separate_proposer_behind_a_compaction_is_recorded_as_a_coverage_point() -> None:
     trace, ballot = Trace(learners=(5, 6)), (1, 4)
     trace(4, "started", None, 0, None, {"role": "proposer", "commit": 0})
     trace.prepare(ballot, 1)
@@ -264,13 +264,13 @@ def test_separate_proposer_behind_a_compaction_is_covered() -> None:
     assert reached(trace) == {"leader behind a cut"}
 
 
-def test_catch_up_is_reached(trace: Trace) -> None:
+def test_catch_up_is_recorded_as_a_coverage_point(trace: Trace) -> None:
     trace(1, "told_catch_up", None, 1, None, (0, 1))
     assert reached(trace) == {"catch-up"}
 
 
 @pytest.mark.parametrize(("how", "name"), [("duplicate", "command twice"), ("expired", "session gone")])
-def test_skipped_commands_are_reached(trace: Trace, how: str, name: str) -> None:
+def test_skipped_commands_are_recorded_as_coverage_points(trace: Trace, how: str, name: str) -> None:
     trace.vote(LOW, 1, X, *ALL)
     trace(0, "chosen", None, 1, X)
     trace(0, "applied", None, 1, X, [7, [[0, how]]])

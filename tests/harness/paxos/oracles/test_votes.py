@@ -17,7 +17,7 @@ def test_two_values_in_one_ballot_are_a_violation(trace: Trace) -> None:
     assert trace.rules == ["vote/two-values"]
 
 
-def test_equal_values_need_not_be_one_object(trace: Trace) -> None:
+def test_values_are_compared_by_equality_not_identity(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, (Command(1, 1, 1, "write", "k", "x"),), 0, 1)
@@ -33,7 +33,7 @@ def test_ignoring_a_reported_vote_is_a_violation(trace: Trace) -> None:
     assert trace.rules == ["vote/unsafe-value"]
 
 
-def test_a_leader_may_not_have_heard_of_the_only_vote(trace: Trace) -> None:
+def test_leader_is_allowed_to_ignore_a_vote_if_a_quorum_of_promises_reported_none(trace: Trace) -> None:
     """Three promised, one of them with a vote, but two suffice: the other two left the value free."""
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
@@ -60,7 +60,7 @@ def test_leader_must_propose_the_highest_voted_value(trace: Trace) -> None:
     assert proposing(X) == ["vote/unsafe-value"]
 
 
-def test_a_vote_cast_above_the_ballot_afterwards_does_not_count(trace: Trace) -> None:
+def test_later_vote_in_a_higher_ballot_does_not_constrain_a_slow_leader(trace: Trace) -> None:
     """A slow leader proposes after its promisers went on to a higher ballot and another value."""
     trace.lead((1, 0), 0, 1)
     trace.lead((2, 2), 1, 2)
@@ -91,7 +91,7 @@ def test_unsynced_vote_lost_in_a_power_cut_is_not_binding(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_recovered_vote_counts_even_if_it_was_not_traced(trace: Trace) -> None:
+def test_recovered_vote_counts_toward_the_quorum_even_if_it_was_not_traced(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
@@ -109,7 +109,7 @@ def test_forgetting_votes_that_chose_a_value_is_a_violation(trace: Trace) -> Non
     assert trace.rules == ["vote/forgotten"]
 
 
-def test_compacted_votes_are_not_missing(trace: Trace) -> None:
+def test_compacted_votes_are_not_reported_as_lost(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1)
@@ -120,7 +120,7 @@ def test_compacted_votes_are_not_missing(trace: Trace) -> None:
     assert trace.rules == []
 
 
-def test_vote_beyond_the_quorum_may_be_lost(trace: Trace) -> None:
+def test_losing_a_vote_is_legal_if_a_quorum_of_votes_remains(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0, 1, 2)
@@ -149,7 +149,7 @@ def test_votes_of_different_ballots_make_no_quorum(trace: Trace) -> None:
     assert trace.rules == ["decision/no-quorum"]
 
 
-def test_leader_is_checked_against_the_promises_it_counted(trace: Trace) -> None:
+def test_proposal_is_checked_against_the_promises_in_the_leaders_quorum(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
@@ -158,7 +158,7 @@ def test_leader_is_checked_against_the_promises_it_counted(trace: Trace) -> None
     assert trace.rules == ["vote/unsafe-value"], "1 and 2 know of no vote, but it was 0 that it asked"
 
 
-def test_leader_may_choose_freely_if_counted_promises_have_no_vote(trace: Trace) -> None:
+def test_leader_can_propose_any_value_if_its_quorum_reported_no_vote(trace: Trace) -> None:
     trace.lead((1, 0), 0, 1, 2)
     trace.propose((1, 0), 1, X)
     trace.vote((1, 0), 1, X, 0)
@@ -182,7 +182,7 @@ def test_leader_must_take_the_highest_reported_vote(trace: Trace) -> None:
     assert trace.rules == ["vote/unsafe-value"]
 
 
-def test_leader_may_use_a_page_of_an_uncounted_promise() -> None:
+def test_leader_is_allowed_to_use_votes_from_a_promise_outside_its_quorum() -> None:
     """A leader may use votes from a promise of which not all pages have come. A checker that overlooks this calls a
     safe value unsafe."""
 

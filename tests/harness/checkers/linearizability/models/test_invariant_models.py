@@ -172,7 +172,7 @@ def test_stale_set_reports_how_late_an_element_appeared() -> None:
     assert "(x) by 3 events" in result.sentence
 
 
-def test_overlapping_read_may_show_an_element_later() -> None:
+def test_stale_set_accepts_overlapping_reads_that_disagree_about_an_element() -> None:
     """It began before the one that lacks the element, and ended after it."""
     ops = [
         Op(0, 0, "add", None, 1, None, 0, 1),
@@ -196,14 +196,14 @@ def test_semaphore_reports_the_number_of_permits_needed() -> None:
     assert judge("semaphore", one_by_one(("release", None, None))) == (False, "nothing-to-release")
 
 
-def test_concurrent_drains_share_the_queue_contents() -> None:
+def test_concurrent_drains_can_each_return_part_of_the_queue() -> None:
     ops = one_by_one(("enqueue", 1, None), ("enqueue", 2, None))
     ops += [Op(9, 1, "drain", None, None, (1,), 10, 20), Op(10, 2, "drain", None, None, (2,), 11, 21)]
     for name in ("unordered-queue", "fifo-queue"):
         assert judge(name, ops) == (True, "")
 
 
-def test_indeterminate_dequeue_may_have_taken_a_value_that_drain_misses() -> None:
+def test_element_missing_from_a_drain_is_legal_if_an_indeterminate_dequeue_could_have_taken_it() -> None:
     ops = [*one_by_one(("enqueue", 1, None)), Op(1, 1, "dequeue", None, None, UNKNOWN, 3, NEVER)]
     ops.append(Op(2, 2, "drain", None, None, (), 5, 6))
     assert judge("unordered-queue", ops) == (True, "")

@@ -91,9 +91,7 @@ OTHERS = [
 @pytest.mark.parametrize(
     "fault", [*POWER, *AT_A_POINT, *DISK, *OTHERS], ids=lambda fault: f"{fault.kind}-{fault.target}"
 )
-def test_lockstep_gives_the_digest_of_the_simulator_under_every_fault_of_process_and_disk(
-    memory: Path, fault: Fault
-) -> None:
+def test_lockstep_digest_matches_the_simulator_under_every_process_and_disk_fault(memory: Path, fault: Fault) -> None:
     plan = plan_of(fault)
     here, there = simulate(plan), run_in_lockstep(plan)
     assert there.digest == here.digest
@@ -104,7 +102,7 @@ def test_lockstep_gives_the_digest_of_the_simulator_under_every_fault_of_process
 
 
 @pytest.mark.parametrize("fault", [*AT_A_POINT, *OTHERS], ids=lambda fault: f"{fault.kind}-{fault.trigger}")
-def test_lockstep_gives_the_digest_of_the_simulator_when_syncs_block(memory: Path, fault: Fault) -> None:
+def test_lockstep_digest_matches_the_simulator_when_syncs_block(memory: Path, fault: Fault) -> None:
     """Then a batch of several messages is one order."""
     disk = Disk(sync_ns=8 * MS, jitter_ns=4 * MS, sync_blocks=True)
     plan = plan_of(fault, disk=disk, workload=Workload(clients=3, rate=0.0, keys=2))
@@ -114,7 +112,7 @@ def test_lockstep_gives_the_digest_of_the_simulator_when_syncs_block(memory: Pat
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_lockstep_gives_the_digest_of_the_simulator_for_plans_of_the_portfolio(seed: int) -> None:
+def test_lockstep_digest_matches_the_simulator_for_portfolio_plans(seed: int) -> None:
     plan = of_portfolio(seed)
     assert run_in_lockstep(plan).digest == simulate(plan).digest
 
@@ -127,7 +125,7 @@ def test_lockstep_gives_the_digest_of_the_simulator_for_plans_of_the_portfolio(s
     ],
     ids=str,
 )
-def test_many_plans_of_the_portfolio_give_equal_digests(seeds: range) -> None:
+def test_lockstep_digest_matches_the_simulator_for_many_portfolio_plans(seeds: range) -> None:
     different = []
     for seed in seeds:
         plan = of_portfolio(seed)
@@ -136,7 +134,7 @@ def test_many_plans_of_the_portfolio_give_equal_digests(seeds: range) -> None:
     assert different == []
 
 
-def test_a_violation_is_found_again_on_real_processes() -> None:
+def test_lockstep_reproduces_a_simulated_violation_on_real_processes() -> None:
     plan = plan_of(mutant=Plant("P01", hash_of(find("P01"))), duration_ns=200 * MS)
     here, there = simulate(plan), run_in_lockstep(plan)
     assert here.violations

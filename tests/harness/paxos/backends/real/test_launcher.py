@@ -29,7 +29,7 @@ def memory() -> int:
     return fd
 
 
-def test_plan_longer_than_a_message_can_be_launched(tmp_path: Path) -> None:
+def test_launcher_accepts_a_plan_larger_than_the_message_size_limit(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     faults = (Fault("kill", "one", at_ns=MILLISECOND, duration_ns=MILLISECOND),) * 100_000
     plan = encode_plan(Plan(faults=faults))

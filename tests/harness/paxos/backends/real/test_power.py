@@ -32,7 +32,7 @@ def content(directory: Path) -> dict[str, bytes]:
     return {path.name: path.read_bytes() for path in directory.iterdir() if not path.name.startswith(".")}
 
 
-def test_unsynced_bytes_are_lost_and_synced_ones_are_not(files: RealFiles, panel: Panel) -> None:
+def test_power_cut_loses_unsynced_bytes_but_not_synced_ones(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     files.sync_directory()
     files.append("log", b"synced")
@@ -43,7 +43,7 @@ def test_unsynced_bytes_are_lost_and_synced_ones_are_not(files: RealFiles, panel
     assert evidence == {"unsynced_bytes": 10, "lost_bytes": 10, "garbled_bytes": 0, "lost_names": 0}
 
 
-def test_kept_mode_loses_nothing(files: RealFiles, panel: Panel) -> None:
+def test_power_cut_in_kept_mode_preserves_unsynced_bytes(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     files.append("log", b"abc")
     assert cut_power(files.directory, panel, "kept", stream("x"))["unsynced_bytes"] == 3
@@ -52,7 +52,7 @@ def test_kept_mode_loses_nothing(files: RealFiles, panel: Panel) -> None:
 
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.parametrize("mode", ["torn", "garbled"])
-def test_torn_keeps_a_prefix_and_garbled_adds_noise_after_the_synced_data(
+def test_torn_and_garbled_power_cuts_damage_only_unsynced_bytes(
     files: RealFiles, panel: Panel, mode: str, seed: int
 ) -> None:
     files.create("log")
@@ -115,7 +115,7 @@ CHANGES = [_create, _create_over, _rename, _rename_over, _remove, _replace_as_a_
 
 
 @pytest.mark.parametrize("change", CHANGES)
-def test_changes_of_names_are_undone_unless_the_directory_was_synced(
+def test_power_cut_undoes_directory_changes_unless_the_directory_was_synced(
     files: RealFiles, panel: Panel, change: Callable[[RealFiles], None]
 ) -> None:
     for name in ("old", "other"):
@@ -137,7 +137,7 @@ def test_changes_of_names_are_undone_unless_the_directory_was_synced(
     assert content(files.directory) == after
 
 
-def test_kill_before_a_published_name_change_loses_nothing(files: RealFiles, panel: Panel) -> None:
+def test_power_cut_ignores_a_directory_change_that_was_announced_but_never_made(files: RealFiles, panel: Panel) -> None:
     files.create("old")
     files.append("old", b"old")
     files.sync("old")
@@ -157,7 +157,7 @@ def test_kill_before_a_published_name_change_loses_nothing(files: RealFiles, pan
     st.sampled_from(["lost", "torn", "garbled", "scattered", "kept"]),
     st.integers(0, 1000),
 )
-def test_synced_bytes_under_synced_names_always_survive(
+def test_synced_bytes_survive_a_power_cut_if_their_directory_entry_is_synced(
     tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[str, int]], mode: str, seed: int
 ) -> None:
     panel = Panel(memoryview(bytearray(PANEL_BYTES)))
@@ -200,7 +200,7 @@ def test_synced_bytes_under_synced_names_always_survive(
     assert read_disk_record(panel).pending == []
 
 
-def test_a_flipped_byte_is_one_that_was_synced(files: RealFiles, panel: Panel) -> None:
+def test_corruption_fault_flips_only_synced_bytes(files: RealFiles, panel: Panel) -> None:
     assert flip_byte(files.directory, panel, stream("x")) == {"nothing_to_damage": True}
     files.create("log")
     files.append("log", b"\x00" * 10)
@@ -213,7 +213,7 @@ def test_a_flipped_byte_is_one_that_was_synced(files: RealFiles, panel: Panel) -
     assert data.count(0) == 99
 
 
-def test_newest_record_damage_hits_the_last_synced_record(files: RealFiles, panel: Panel) -> None:
+def test_corrupting_the_newest_record_hits_the_last_synced_record(files: RealFiles, panel: Panel) -> None:
     log = Log(files)
     log.recover()
     ends = []
@@ -230,7 +230,7 @@ def test_newest_record_damage_hits_the_last_synced_record(files: RealFiles, pane
         assert evidence["file"] == name and ends[0] <= evidence["byte"] < ends[1]
 
 
-def test_a_wiped_disk_is_empty_and_works(files: RealFiles, panel: Panel) -> None:
+def test_wiped_disk_is_empty_and_usable(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     files.append("log", b"abc")
     files.sync("log")
@@ -245,7 +245,7 @@ def test_a_wiped_disk_is_empty_and_works(files: RealFiles, panel: Panel) -> None
     assert content(files.directory) == {"log": b"abc"}
 
 
-def test_scattered_sectors_survive_or_read_as_zeros(files: RealFiles, panel: Panel) -> None:
+def test_scattered_power_cut_either_preserves_or_zeroes_each_sector(files: RealFiles, panel: Panel) -> None:
     files.create("log")
     files.sync_directory()
     files.append("log", b"A" * 100)

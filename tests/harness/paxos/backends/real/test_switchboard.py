@@ -83,7 +83,7 @@ def numbers(mailbox: Mailbox, count: int) -> list[int]:
     return found
 
 
-def test_frames_go_where_they_are_addressed_in_order(net: Net) -> None:
+def test_frames_reach_their_destination_in_order(net: Net) -> None:
     a, b, c = net.join(0), net.join(1), net.join(2)
     for number in range(200):
         a.send_all([(1, prepare(number)), (2, prepare(-number))])
@@ -146,7 +146,7 @@ def test_frames_to_absent_or_dead_targets_are_counted_as_lost(net: Net) -> None:
         time.sleep(0.001)
 
 
-def test_dead_senders_frames_arrive_and_next_incarnation_takes_its_address(net: Net) -> None:
+def test_frames_of_a_dead_sender_still_arrive_and_its_next_incarnation_reuses_its_address(net: Net) -> None:
     a, b = net.join(0), net.join(1)
     a.send_all([(1, prepare(5))])
     a.queue.close()
@@ -189,7 +189,7 @@ def test_a_cut_link_drops_one_direction_until_it_is_healed(net: Net) -> None:
     assert net.line.call("remove_links", 4) == {}
 
 
-def test_fault_reports_frames_dropped_by_another_fault(net: Net) -> None:
+def test_link_fault_evidence_names_the_other_fault_that_dropped_its_frames_first(net: Net) -> None:
     a, b = net.join(0), net.join(1)
     net.line.call("add_links", [rule("partition", 0, 1), msgspec.structs.replace(rule("partition", 0, 1), fault=5)])
     a.send_all([(1, prepare(1))])
@@ -199,7 +199,7 @@ def test_fault_reports_frames_dropped_by_another_fault(net: Net) -> None:
     assert net.line.call("remove_links", 5) == {"links": 1, "messages": 0, "dropped": 0, **told}
 
 
-def test_delayed_frames_come_late_and_duplicated_ones_twice(net: Net) -> None:
+def test_delay_fault_delivers_frames_late_and_duplicate_fault_delivers_them_twice(net: Net) -> None:
     a, b = net.join(0), net.join(1)
     net.line.call("add_links", [rule("delay", 0, 1, delay_ns=30_000_000, jitter_ns=0)])
     began = time.monotonic()

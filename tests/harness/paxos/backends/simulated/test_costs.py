@@ -41,7 +41,7 @@ SHORT = Plan(
 )
 
 
-def test_a_message_occupies_its_link_for_its_size() -> None:
+def test_link_is_busy_for_a_time_proportional_to_the_message_size() -> None:
     plan = Plan(network=Network(latency_ns=MILLISECOND, jitter_ns=0))
     loop, arrived = EventLoop(), []
     costs = msgspec.structs.replace(FREE, link_bytes_per_second=1_000_000)
@@ -67,7 +67,7 @@ def mean_ns(plan: Plan) -> float:
 
 
 @pytest.mark.parametrize("price", [name for name in Costs.__struct_fields__ if name.endswith(("_ns", "_kb"))])
-def test_each_cost_increases_client_latency(price: str) -> None:
+def test_each_modelled_processing_cost_increases_client_latency(price: str) -> None:
     plan = msgspec.structs.replace(
         SHORT, workload=msgspec.structs.replace(SHORT.workload, value_bytes=1000), limits=Limits(snapshot_every=5)
     )
@@ -81,7 +81,7 @@ def test_equal_plans_with_costs_give_equal_runs() -> None:
     assert simulate(plan).digest == simulate(plan).digest != simulate(SHORT).digest
 
 
-def test_a_plan_without_costs_is_stored_as_before() -> None:
+def test_encoded_plan_omits_the_costs_field_if_it_has_no_costs() -> None:
     assert b"costs" not in encode_plan(SHORT)
     priced = msgspec.structs.replace(SHORT, costs=Costs(slower=2.0))
     assert decode_plan(encode_plan(priced)) == priced

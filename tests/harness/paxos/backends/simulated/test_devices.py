@@ -33,7 +33,7 @@ def test_events_happen_in_order_of_time_and_then_of_scheduling() -> None:
     assert loop.now_ns == 30
 
 
-def test_an_event_may_schedule_another_at_the_same_time() -> None:
+def test_event_can_schedule_another_event_for_the_same_instant() -> None:
     loop, seen = EventLoop(), []
     loop.at(5, lambda _a, _b, _c: loop.at(5, lambda n, _b, _c: seen.append(n), "second"))
     loop.run_until(5)
@@ -43,7 +43,7 @@ def test_an_event_may_schedule_another_at_the_same_time() -> None:
 # -- clock ------------------------------------------------------------------------------------------------------------
 
 
-def test_a_clock_without_faults_shows_the_runs_time() -> None:
+def test_clock_without_faults_reads_the_simulation_time() -> None:
     clock = SimulatedClock()
     assert clock.read_ns(123) == 123 and clock.when_ns(123) == 123
 
@@ -142,7 +142,7 @@ def test_synced_bytes_survive_every_power_cut(mode: str, share: float) -> None:
 
 
 @given(share=st.floats(0, 0.999), mode=st.sampled_from(UNSYNCED_MODES))
-def test_changes_of_names_survive_in_order(share: float, mode: str) -> None:
+def test_power_cut_preserves_a_prefix_of_the_unsynced_directory_changes(share: float, mode: str) -> None:
     """Never a later one without an earlier one."""
     disk = SimulatedDisk()
     disk.create("a")
@@ -159,7 +159,7 @@ def test_changes_of_names_survive_in_order(share: float, mode: str) -> None:
     assert found in ({"a": b"old"}, {"a": b"old", "b": b"new"}, {"a": b"new"}, {"a": b"new", "c": b""})
 
 
-def test_a_sync_covers_what_was_appended_before_it_began() -> None:
+def test_sync_makes_durable_only_the_bytes_appended_before_it_began() -> None:
     disk = half_synced()
     disk.sync("f")
     disk.append("f", b"late")
@@ -178,7 +178,7 @@ def test_kill_keeps_the_page_cache_and_finishes_no_sync() -> None:
     assert disk.read("f") == b"0123456789"
 
 
-def test_unsynced_name_is_lost_in_a_power_cut() -> None:
+def test_power_cut_loses_a_file_whose_directory_entry_was_not_synced() -> None:
     disk = half_synced(names_synced=False)
     assert disk.power_cut("lost", lambda: 0.0)["lost_names"] == 1
     assert disk.names() == []
@@ -187,7 +187,7 @@ def test_unsynced_name_is_lost_in_a_power_cut() -> None:
 @pytest.mark.parametrize(
     ("mode", "left"), [("lost", b"oldbytes"), ("torn", b"oldNEWes"), ("kept", b"oldNEW")], ids=lambda value: str(value)
 )
-def test_a_truncation_that_was_not_synced_may_be_undone(mode: str, left: bytes) -> None:
+def test_power_cut_can_undo_an_unsynced_truncation(mode: str, left: bytes) -> None:
     disk = SimulatedDisk()
     disk.create("a")
     disk.append("a", b"oldbytes")
@@ -219,7 +219,7 @@ def test_append_to_a_full_disk_writes_half_of_the_data() -> None:
         disk.create("g")
 
 
-def test_a_failed_sync_loses_its_bytes_and_only_the_next_one_fails() -> None:
+def test_injected_sync_failure_happens_once_and_loses_the_unsynced_bytes() -> None:
     disk = half_synced()
     disk.sync("f")
     disk.fail_next_sync = True
@@ -248,7 +248,7 @@ def test_corruption_flips_one_bit_of_old_synced_data(share: float) -> None:
 
 
 @given(st.floats(0, 0.999))
-def test_newest_record_damage_hits_the_last_synced_record(share: float) -> None:
+def test_corrupting_the_newest_record_hits_the_last_synced_record(share: float) -> None:
     disk = SimulatedDisk()
     disk.create("log-1")
     for record in (b"old", b"newest", b"unsynced"):
@@ -259,7 +259,7 @@ def test_newest_record_damage_hits_the_last_synced_record(share: float) -> None:
     assert 7 <= int(place["byte"]) < 17
 
 
-def test_a_wiped_disk_is_empty_and_works() -> None:
+def test_wiped_disk_is_empty_and_usable() -> None:
     disk = half_synced()
     disk.remove("f")
     disk.create("g")
@@ -268,7 +268,7 @@ def test_a_wiped_disk_is_empty_and_works() -> None:
     assert disk.names() == disk.after_power_cut().names() == []
 
 
-def test_append_hook_runs_before_anything_else() -> None:
+def test_append_hook_sees_the_bytes_just_appended() -> None:
     disk, seen = half_synced(), []
     disk.on_append = lambda: seen.append(disk.read("f")[-3:])
     disk.append("f", b"END")
@@ -291,7 +291,7 @@ class Listener:
         self.arrived.append((self.loop.now_ns, sender[0], message.slot))
 
 
-def test_messages_take_latency_and_jitter_and_none_is_lost_or_doubled() -> None:
+def test_network_adds_latency_and_jitter_but_never_loses_or_duplicates_messages() -> None:
     listener = Listener()
     for number in range(200):
         listener.network.send((0, 1), 1, CatchUp(number))
@@ -361,7 +361,7 @@ def test_power_cut_keeps_any_subset_of_unsynced_sectors() -> None:
     assert all(data.startswith(b"0123456789") for data in left)
 
 
-def test_truncation_may_be_lost_while_later_writes_survive() -> None:
+def test_power_cut_can_undo_a_truncation_but_preserve_later_writes() -> None:
     disk = SimulatedDisk()
     disk.create("f")
     disk.append("f", b"0123456789")

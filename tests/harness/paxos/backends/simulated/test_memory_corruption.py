@@ -36,7 +36,7 @@ def events(run: SimulatedRun, *kinds: str) -> list[tuple[str, str]]:
 
 @pytest.mark.parametrize("part", ["entry", "session"])
 @pytest.mark.parametrize("target", ["leader", "agent:r1"])
-def test_damage_is_noticed_and_repaired(target: str, part: str) -> None:
+def test_memory_corruption_is_detected_and_repaired(target: str, part: str) -> None:
     many = Workload(clients=30, rate=100.0)  # each asks seldom, so its session stays as it is for a while
     plan = plan_of(Fault("rot", target, at_ns=800 * MS, params={"part": part}), every=2, workload=many)
     run = simulate(plan, record=True)
@@ -47,12 +47,12 @@ def test_damage_is_noticed_and_repaired(target: str, part: str) -> None:
     ]  # fmt: skip
 
 
-def test_damage_persists_without_checksums() -> None:
+def test_memory_corruption_persists_without_checksums() -> None:
     plan = plan_of(Fault("rot", "agent:r1", at_ns=1400 * MS), every=0, workload=Workload(rate=100.0, keys=50))
     assert "checksum/unnoticed" in [violation.rule for violation in simulate(plan).violations]
 
 
-def test_only_answers_from_the_damaged_entry_are_excused(tmp_path: Path) -> None:
+def test_wrong_answers_are_excused_only_if_they_come_from_the_corrupted_entry(tmp_path: Path) -> None:
     plan = plan_of(Fault("rot", "leader", at_ns=800 * MS), every=40)
     run = simulate(plan, record=True)
     assert run.violations == [] and run.recording is not None
@@ -72,7 +72,7 @@ def test_only_answers_from_the_damaged_entry_are_excused(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("trigger", ["40th applied", "30th agent r1 chosen", "3rd agent r2 checksum"])
-def test_lockstep_gives_the_digest_of_the_simulator(trigger: str) -> None:
+def test_lockstep_digest_matches_the_simulator_under_memory_corruption(trigger: str) -> None:
     plan = plan_of(Fault("rot", "it", trigger=trigger), duration_ns=600 * MS, settle_ns=500 * MS)
     here, there = simulate(plan), run_in_lockstep(plan)
     assert there.digest == here.digest

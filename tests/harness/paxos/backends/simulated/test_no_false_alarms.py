@@ -23,7 +23,7 @@ def rules(faults: Sequence[Fault], seed: int = 0, **changes: object) -> list[str
 
 
 @pytest.mark.parametrize(("kind", "params"), [("pause", {}), ("clock_jump", {"offset_ns": 1000})])
-def test_heartbeat_delayed_by_slow_sync_and_pause_counts_as_stale(kind: str, params: dict[str, Parameter]) -> None:
+def test_no_false_alarm_if_a_slow_sync_and_a_pause_delay_a_heartbeat(kind: str, params: dict[str, Parameter]) -> None:
     faults = [
         Fault("slow_sync", "leader", at_ns=600 * MS, duration_ns=300 * MS, params={"delay_ns": 1000 * MS}),
         Fault("partition", "leader", at_ns=700 * MS, duration_ns=1500 * MS, params={"shape": "isolate"}),
@@ -32,7 +32,7 @@ def test_heartbeat_delayed_by_slow_sync_and_pause_counts_as_stale(kind: str, par
     assert [rules(faults, seed, duration_ns=3000 * MS) for seed in range(4)] == [[]] * 4
 
 
-def test_wait_on_a_slow_clock_is_not_an_idle_violation() -> None:
+def test_no_false_idle_alarm_if_a_node_waits_on_a_slow_clock() -> None:
     lost = [
         Fault(
             "drop",
@@ -49,7 +49,7 @@ def test_wait_on_a_slow_clock_is_not_an_idle_violation() -> None:
         assert rules([*lost, slow], seed, duration_ns=3500 * MS, workload=load) == []
 
 
-def test_old_heartbeats_count_for_agents_unaware_of_the_leaders_restart() -> None:
+def test_no_false_alarm_if_heartbeats_sent_before_a_leader_restart_arrive_late() -> None:
     late: dict[str, Parameter] = {"delay_ns": 930 * MS, "jitter_ns": 0, "way": "out", "peer": "r1"}
     faults = [
         Fault("clock_jump", "agent:r0", at_ns=0, duration_ns=100 * MS, params={"offset_ns": 200 * MS}),
@@ -61,7 +61,7 @@ def test_old_heartbeats_count_for_agents_unaware_of_the_leaders_restart() -> Non
         assert rules(faults, seed, duration_ns=3500 * MS, workload=Workload(clients=1, rate=10.0)) == []
 
 
-def test_late_grants_for_an_old_incarnation_count_for_a_repeated_pre_vote() -> None:
+def test_no_false_alarm_if_pre_vote_grants_for_an_old_incarnation_arrive_late() -> None:
     ahead: dict[str, Parameter] = {"offset_ns": 300 * MS}
     late: dict[str, Parameter] = {"delay_ns": 520 * MS, "jitter_ns": 0, "way": "in"}
     faults = [
@@ -76,14 +76,14 @@ def test_late_grants_for_an_old_incarnation_count_for_a_repeated_pre_vote() -> N
         assert rules(faults, seed, duration_ns=3500 * MS, workload=Workload(clients=1, rate=10.0)) == []
 
 
-def test_leader_blocked_by_syncs_may_retransmit_after_them() -> None:
+def test_no_false_alarm_if_blocking_syncs_delay_retransmissions() -> None:
     lost = Fault("drop", "leader", at_ns=400 * MS, duration_ns=600 * MS, params={"probability": 0.6, "way": "out"})
     slow = Disk(sync_ns=20 * MS, jitter_ns=0, sync_blocks=True)
     for seed in range(3):
         assert rules([lost], seed, duration_ns=1500 * MS, timing=Timing(retransmit_ns=2 * MS), disk=slow) == []
 
 
-def test_repeated_peer_in_catch_up_is_allowed_when_leaders_change() -> None:
+def test_no_false_alarm_if_leader_changes_make_catch_up_ask_the_same_peer_again() -> None:
     """The leader is asked first, then the other one: but that leads by then, and the one before is the other one."""
     turn = 1200 * MS
     faults = [
@@ -106,7 +106,7 @@ def test_repeated_peer_in_catch_up_is_allowed_when_leaders_change() -> None:
     [("checksums", 600307), ("epochs", 700016)],
     ids=["noticed-after-the-heal", "refused-by-the-log"],
 )
-def test_damaged_leader_and_new_epoch_are_excused_after_the_heal(strategy: str, seed: int) -> None:
+def test_no_false_alarm_if_memory_corruption_or_a_new_epoch_surfaces_after_the_heal(strategy: str, seed: int) -> None:
     """A leader gives up when its damage is noticed, however late; a client that is refused for a new epoch has its answer."""
     frame = Frame(duration_ns=900 * MS, settle_ns=1200 * MS, nodes=3)
     assert simulate(generate(strategy, seed, frame)).violations == []

@@ -70,7 +70,7 @@ def test_majority_continues_when_one_link_stays_cut(deployment: str, target: str
     assert world(fault, deployment=deployment, heal="all").run().violations == []
 
 
-def test_leader_cut_off_from_all_learners_is_healed() -> None:
+def test_partition_between_the_leader_and_all_learners_is_always_healed() -> None:
     run = world(cut("agent:l0,l1", "p0"), deployment="classic").run()
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [SECOND]
 
@@ -89,7 +89,7 @@ def test_healing_all_ends_every_fault_at_once() -> None:
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [run.healed_ns]
 
 
-def test_a_majority_is_never_left_broken() -> None:
+def test_partial_heal_never_leaves_a_majority_faulty() -> None:
     everyone = Fault("pause", "all", at_ns=900 * MILLISECOND, duration_ns=-1)
     run = world(everyone).run()
     assert run.violations == []
@@ -109,7 +109,7 @@ def test_leader_that_receives_nothing_but_keeps_leading_is_detected() -> None:
     assert world(DEAF_LEADER, heal="all", parts=mutant).run().violations == []
 
 
-def test_stalled_learner_gets_no_extra_time() -> None:
+def test_learner_that_never_catches_up_violates_liveness() -> None:
     slow = load_plan(Path(__file__).parents[4] / "regressions/long-catch-up-in-small-pages.json")
     stuck = Simulation(slow, parts=Parts(learner=LearnsFromNobody)).run()
     assert "liveness/not-converged" in {one.rule for one in stuck.violations}

@@ -60,7 +60,7 @@ def test_run_without_faults_serves_its_clients_and_passes(deployment: Deployment
 )
 @pytest.mark.parametrize("kind", ["kill", "power"])
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
-def test_a_trigger_kills_in_the_middle_of_a_step(what: str, kind: str, deployment: Deployment) -> None:
+def test_trigger_can_kill_a_node_in_the_middle_of_a_step(what: str, kind: str, deployment: Deployment) -> None:
     """Between an append and its sync, between a sync and the messages it lets go, between two sends, between two effects."""
     which = "first" if what == "leader" else "2nd"
     struck = run(Fault(kind, "it", trigger=f"{which} {what}", duration_ns=50 * MILLISECOND), deployment=deployment)
@@ -92,7 +92,7 @@ def test_paused_agent_handles_its_backlog_on_resume() -> None:
     assert evidence(stopped, "pause", "end")["missed_events"] > 10
 
 
-def test_an_agent_that_is_stopped_while_it_works_continues_afterwards() -> None:
+def test_node_paused_in_the_middle_of_processing_resumes_without_violations() -> None:
     stops = [
         Fault("pause", "agent:r1", at_ns=at * MILLISECOND, duration_ns=20 * MILLISECOND) for at in range(300, 900, 31)
     ]
@@ -232,7 +232,7 @@ def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
     assert sum(row.edge == "begin" for row in world.nemesis.faults) > 3
 
 
-def test_checks_do_not_change_a_run_of_correct_code() -> None:
+def test_enabling_oracles_does_not_change_the_digest_of_a_correct_run() -> None:
     plan = generate("aimed", 3)
     whole, recorded, unjudged = (
         Simulation(plan, **options).run() for options in (Options(), Options(as_recorded=True), Options(oracles=False))

@@ -59,7 +59,9 @@ def test_checkpoint_that_loses_state_is_found_without_a_planned_crash() -> None:
     assert simulate(msgspec.structs.replace(plan, faults=())).violations == []
 
 
-def test_lockstep_tries_the_same_restarts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lockstep_performs_the_same_trial_restarts_as_the_simulator(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(memory_directories, "MEMORY", tmp_path)
     plan = with_bug(BASE, "N09")
     here, there = simulate(plan, stop_at_first=True), run_in_lockstep(plan, stop_at_first=True)
@@ -86,7 +88,7 @@ def test_no_trial_restart_late_in_a_run_or_on_a_damaged_disk() -> None:
     assert damaged.observer.trial_restarts.made == 0
 
 
-def test_shrunk_plan_replaces_would_forget_with_a_time() -> None:
+def test_shrinking_removes_the_would_forget_trigger_from_the_plan() -> None:
     result = shrink(with_bug(BASE, "N09"))
     assert result.rule == "snapshot/forgotten"
     assert len(result.plan.faults) == 1
