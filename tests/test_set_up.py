@@ -110,7 +110,7 @@ def test_tested_python_is_preferred_and_too_old_python_is_refused(checkout: Chec
     assert "Python 3.11 or newer" in checkout.said
 
 
-def test_untested_newer_python_may_use_unpinned_packages(checkout: Checkout) -> None:
+def test_failed_set_up_says_if_python_is_newer_than_the_pinned_constraints(checkout: Checkout) -> None:
     for name in ("python3", "python3.13", "python3.12", "python3.11"):
         checkout.offer(name, "3.19" if name == "python3" else "")
     Path(f"{checkout.log}.broken").touch()

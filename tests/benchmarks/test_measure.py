@@ -37,7 +37,7 @@ def test_one_slow_sample_does_not_move_the_median() -> None:
     assert median_outcome(turns) == Outcome(3000, 0.3, 0.5)
 
 
-def test_outcome_of_a_history_counts_what_follows_the_warm_up() -> None:
+def test_throughput_and_latency_exclude_the_warm_up() -> None:
     def answered(at_ms: int, seq: int) -> list[Operation]:
         begin, end = (at_ms - 2) * 1_000_000, at_ms * 1_000_000
         return [Operation("invoke", begin, 1, seq, "write", "k"), Operation("ok", end, 1, seq, "write", "k")]

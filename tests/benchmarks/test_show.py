@@ -18,7 +18,7 @@ RESULT = Result(
 )
 
 
-def test_section_without_a_new_result_is_kept() -> None:
+def test_page_section_is_unchanged_if_its_benchmark_was_not_rerun() -> None:
     first = page([("one", "About one.", RESULT), ("two", "About two.", RESULT)])
     later = page(
         [("one", "About one.", None), ("two", "About two, again.", RESULT), ("three", "Never run.", None)], first

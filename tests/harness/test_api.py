@@ -51,7 +51,7 @@ assert not {"pandas", "matplotlib", "paxos_impl"} & set(sys.modules)
 
 
 @pytest.mark.parametrize("system", [my_store.MyStore, my_store.MyStore(), Path(my_store.__file__), my_store.__file__])
-def test_a_system_is_an_object_a_class_or_a_file(system: Any) -> None:
+def test_system_can_be_given_as_an_object_a_class_or_a_file(system: Any) -> None:
     plan = plan_of(system, duration="20s")
     assert (type(system_of(plan)).__name__, plan.duration_ns) == ("MyStore", 20 * SECOND)
 
@@ -90,7 +90,7 @@ print(*system_of(load_plan(Path("plan.json"))).command(None, None))
         {"plan": Plan(faults=(Fault("kill", "agent:n2", at_ns=SECOND),))},
     ],
 )
-def test_given_faults_run_with_the_systems_defaults(options: dict[str, Any]) -> None:
+def test_plan_built_from_explicit_faults_uses_the_systems_default_settle_time(options: dict[str, Any]) -> None:
     plan = plan_of(my_store.MyStore, **options)
     assert plan.faults == (Fault("kill", "agent:n2", at_ns=SECOND),)
     assert plan.settle_ns == my_store.MyStore.recovery_s * SECOND

@@ -533,7 +533,7 @@ def test_gate_checks_its_report_directory_before_running(call: Call, tmp_path: P
     assert "--store" in ended.err
 
 
-def test_an_empty_store_lists_nothing(call: Call) -> None:
+def test_list_command_says_that_an_empty_store_has_no_runs(call: Call) -> None:
     ended = call("list")
     assert ended.code == 0
     assert "no runs in store" in ended.out
@@ -545,7 +545,7 @@ def test_doctor_examines_this_machine(call: Call) -> None:
     assert len(ended.json["findings"]) > 3
 
 
-def test_matrix_measures_one_bug(call: Call) -> None:
+def test_matrix_command_succeeds_for_a_single_planted_bug(call: Call) -> None:
     ended = call("matrix", "--ids", "P01", "--budget", 30, "--trials", 1, "--jobs", 1, "--json")
     assert (ended.code, ended.json["exit_code"]) == (0, 0)
 
@@ -901,7 +901,7 @@ def test_error_for_a_piped_history_does_not_name_the_temporary_file() -> None:
 
 
 @pytest.mark.parametrize("answer", [3, 4])
-def test_a_history_may_come_through_a_pipe(answer: int) -> None:
+def test_history_can_be_read_from_a_pipe(answer: int) -> None:
     log = "".join(
         f"INFO  jepsen.util - 0\t:{type_}\t:{f}\t{value}\n"
         for f, value in (("write", 3), ("read", answer))

@@ -136,7 +136,7 @@ def test_only_the_registry_imports_the_paxos_plugin() -> None:
     assert found == [("harness.plugins.registry", "harness.paxos.plugin")]
 
 
-def test_loading_the_plugins_loads_nothing_else() -> None:
+def test_importing_the_plugin_registry_imports_only_plugin_modules() -> None:
     code = "import sys, harness.plugins.registry; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     own = {module for module in loaded if package_of(module) in LAYER_OF}
@@ -145,7 +145,7 @@ def test_loading_the_plugins_loads_nothing_else() -> None:
     } == PAXOS_PLUGIN
 
 
-def test_generic_code_never_asks_which_system_it_has() -> None:
+def test_generic_code_never_branches_on_the_system_under_test() -> None:
     question = re.compile(r"\.built_in\b|\.system is (not )?None|[\"']harness\.paxos|\bPaxosPlugin\b")
     exempt = (*PAXOS, "harness.plugins", "harness.devtools", "harness._compat")
     found = [

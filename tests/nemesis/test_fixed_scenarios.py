@@ -32,7 +32,7 @@ def test_two_minute_plan_has_every_scenario() -> None:
     assert any(fault.trigger for fault in drawn)
 
 
-def test_plan_begins_by_delaying_nodes_in_turn() -> None:
+def test_first_faults_of_a_plan_delay_incoming_messages_of_each_node_in_turn() -> None:
     for seed in range(10):
         late = faults(seed)[:3]
         assert {(fault.kind, fault.params["way"]) for fault in late} == {("delay", "in")}

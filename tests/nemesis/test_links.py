@@ -33,7 +33,7 @@ def fates(links: Links, count: int, gap_ns: int = MS) -> list[tuple[int, ...]]:
     return [links.fate(0, 1, number * gap_ns) for number in range(count)]
 
 
-def test_link_without_faults_has_no_entry() -> None:
+def test_healthy_link_is_absent_from_the_fault_table() -> None:
     links = Links(seed=1)
     assert not links.by_link
     assert links.fate(0, 1, 0) == UNTOUCHED
@@ -45,7 +45,7 @@ def test_link_without_faults_has_no_entry() -> None:
     assert not links.by_link
 
 
-def test_removing_a_fault_twice_returns_no_evidence() -> None:
+def test_second_removal_of_a_link_fault_returns_no_statistics() -> None:
     links = Links(seed=1)
     links.add([rule("drop")])
     assert links.remove(0)["messages"] == 0

@@ -226,5 +226,5 @@ def test_plan_accepts_the_largest_value_size_of_the_store() -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
-def test_plan_may_be_utf16_or_have_a_byte_order_mark(encoding: str) -> None:
+def test_plan_file_in_utf16_or_with_a_byte_order_mark_is_accepted(encoding: str) -> None:
     assert decode_plan('{"duration_ns": 5}'.encode(encoding)).duration_ns == 5

@@ -166,7 +166,7 @@ time.sleep(600)
     assert victim.state() != "stopped"
 
 
-def test_hog_pins_to_one_cpu_and_restores_the_affinity(spawn: Spawn, faults: ProcessFaults) -> None:
+def test_cpu_hog_pins_its_target_to_one_cpu_and_restores_the_affinity(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn(code=FOUR_THREADS)
     assert eventually(lambda: victim.process.num_threads() == 4)
     threads = [thread.id for thread in victim.process.threads()]

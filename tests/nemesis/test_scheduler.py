@@ -281,7 +281,7 @@ def test_target_others_excludes_the_triggering_node() -> None:
     assert stage.calls("pause") == [("pause", [0, 2])]
 
 
-def test_a_fault_may_begin_some_time_after_its_trigger() -> None:
+def test_fault_with_a_delay_begins_that_long_after_its_trigger() -> None:
     stage = Stage(Fault("kill", "it", trigger="2nd acceptor promised", after_ns=5 * MS, duration_ns=10 * MS))
     stage.conductor.observe(0, "replica", "promised", 0, 3 * MS)
     stage.conductor.observe(2, "replica", "promised", 0, 4 * MS)
@@ -445,7 +445,7 @@ def test_any_plan_ends_with_all_faults_healed(plan: Plan, events: list[tuple[int
     assert sorted(begun + noted) == list(range(len(plan.faults)))
 
 
-def test_a_minority_may_stay_broken_until_the_next_heal() -> None:
+def test_partial_heal_leaves_faults_on_a_minority_active_until_the_full_heal() -> None:
     faults = (
         Fault("kill", "agent:r0", at_ns=0, duration_ns=-1),
         Fault("pause", "agent:r0,r1", at_ns=0, duration_ns=-1),
@@ -498,7 +498,7 @@ CUT = {"probability": 1.0}
     ],
     ids=["a link", "one way", "a poor link", "a few messages", "no peer", "itself", "clients", "many links"],
 )
-def test_link_stays_cut_if_a_quorum_remains_without_one_endpoint(
+def test_majority_heal_leaves_a_link_cut_if_a_quorum_exists_without_one_endpoint(
     target: str, params: dict[str, Any], left: set[int]
 ) -> None:
     plan = Plan(cluster=Cluster(nodes=3), faults=(Fault("drop", target, at_ns=0, duration_ns=-1, params=params),))
@@ -525,7 +525,9 @@ def test_link_stays_cut_if_a_quorum_remains_without_one_endpoint(
         ("agent:a0,a1,a2", "l0", []),
     ],
 )
-def test_cut_link_does_not_count_a_possible_leader_as_the_broken_node(target: str, peer: str, left: list[str]) -> None:
+def test_majority_heal_never_picks_a_possible_leader_as_the_faulty_end_of_a_cut_link(
+    target: str, peer: str, left: list[str]
+) -> None:
     """A leader that no learner hears leads for ever, and no learner that lacks a vote ever asks for the value."""
     faults = (Fault("drop", target, at_ns=0, duration_ns=-1, params={**CUT, "peer": peer}),)
     plan = Plan(cluster=Cluster(deployment="classic"), faults=faults)
@@ -547,7 +549,7 @@ def test_links_left_cut_never_exceed_the_fault_tolerance() -> None:
     assert conductor.active() == [1, 2]
 
 
-def test_half_of_the_non_voters_may_stay_broken() -> None:
+def test_majority_heal_leaves_up_to_half_of_the_proposers_and_learners_faulty() -> None:
     cluster = Cluster(deployment="classic", proposers=2, acceptors=3, learners=3)
     plan = Plan(cluster=cluster, faults=(Fault("pause", "all", at_ns=0, duration_ns=-1),))
     world = ToyWorld(plan.cluster)

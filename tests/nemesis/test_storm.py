@@ -193,7 +193,7 @@ def test_the_stored_plan_repeats_the_run(nodes: int, names_leader: bool) -> None
         assert second.rows == first.rows
 
 
-def test_plans_generated_with_a_memory_replay_without_it(campaign):
+def test_plans_that_use_knowledge_from_earlier_runs_replay_without_it(campaign):
     _, models, plans = campaign
     for model, plan in zip(models[-4:], plans[-4:], strict=True):
         validate(plan)
@@ -202,7 +202,7 @@ def test_plans_generated_with_a_memory_replay_without_it(campaign):
         assert again.rows == model.rows
 
 
-def test_a_campaign_uses_every_part_and_every_harmless_kind(campaign):
+def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wipe(campaign):
     faults = [fault for plan in campaign[2] for fault in plan.faults]
     assert {fault.kind for fault in faults if fault.name == "strike"} == set(OFFERED) - {"corrupt", "wipe"}
     parts = {part for fault in faults for part in fault.scenario.split(" + ")}
@@ -213,12 +213,12 @@ def test_a_campaign_uses_every_part_and_every_harmless_kind(campaign):
     }
 
 
-def test_a_rare_site_is_struck_about_as_often_as_a_frequent_one(campaign):
+def test_rare_and_frequent_trigger_sites_get_about_equally_many_faults(campaign):
     strikes = {site: sum(kinds.values()) for site, kinds in campaign[0].strikes.items()}
     assert strikes["file:rename new -> snap-*"] > strikes["file:sync log"] / 3  # it occurs 20 times less often
 
 
-def test_the_line_of_a_new_leader_is_learned_and_ends_outages(campaign):
+def test_campaign_learns_the_election_log_line_and_uses_it_to_end_faults(campaign):
     assert any(fault.until == "log:won at" for fault in campaign[2][-1].faults)
 
 
@@ -262,7 +262,7 @@ def test_an_action_is_undone_on_the_same_node(campaign):
     assert undone > removals * 0.6 > 3  # a run may end first
 
 
-def test_relying_on_a_node_leaves_only_it_and_the_lagging_minority(campaign):
+def test_follow_up_fault_spares_the_triggering_node_and_the_lagging_minority(campaign):
     checked = 0
     for model, plan in zip(*campaign[1:], strict=True):
         begun = {row[2]: row for row in model.rows if row[1] == "begin"}
@@ -279,20 +279,20 @@ def test_relying_on_a_node_leaves_only_it_and_the_lagging_minority(campaign):
     assert checked > 5
 
 
-def test_without_a_leader_method_an_outage_lasts_until_the_others_serve():
+def test_partition_outlasts_a_slow_failover_even_if_the_leader_is_unknown():
     model = Model(failover_ns=20 * SECOND, names_leader=False)
     storm(model, 1, ("partition",), seconds=9)
     assert model.failovers() >= 1
 
 
 @pytest.mark.parametrize("kind", OFFERED)
-def test_every_kind_can_be_asked_for(kind: str) -> None:
+def test_storm_can_be_restricted_to_any_single_fault_kind(kind: str) -> None:
     model = Model()
     storm(model, 1, (kind,), seconds=1)
     assert {begun for begun, _ in model.begun()} == {kind}
 
 
-def test_a_run_goes_on_for_a_while_if_nobody_was_served_during_a_fault():
+def test_run_is_extended_if_no_request_succeeded_during_a_fault():
     def scenarios(served):
         model, offer = Model(), Offer(OFFERED, actions=ACTIONS, names_leader=True)
         plan = plan_of(seconds=1, seed=1, storm=Storm(scenarios=1))
@@ -323,7 +323,7 @@ def test_later_faults_are_long_enough_for_a_slow_system(names_leader: bool) -> N
     assert sum(model.failovers() - 1 for model in models) >= 5  # beyond the one that is measured
 
 
-def test_a_fault_lasts_until_another_node_leads() -> None:
+def test_fault_with_until_failover_ends_after_a_new_leader_is_elected() -> None:
     model = Model()
     fault = Fault("pause", "leader", 0, duration_ns=5 * SECOND, until="failover", linger_ns=SECOND)
     model.run(ChainedScheduler(plan_of(faults=(fault,)), model, model.record))
@@ -331,7 +331,7 @@ def test_a_fault_lasts_until_another_node_leads() -> None:
     assert times["end"] == times["leader"] + SECOND
 
 
-def test_the_outcast_of_the_strategy_outside_dies_in_isolation() -> None:
+def test_fixed_scenarios_strategy_crashes_the_same_node_that_it_isolated() -> None:
     plan = generate("outside", 1, Frame(plan_of(), "system", 3, 60 * SECOND))
     model = Model()
     faults = tuple(fault for fault in plan.faults if fault.from_ns)[:2]
@@ -351,6 +351,6 @@ def test_the_outcast_of_the_strategy_outside_dies_in_isolation() -> None:
         ({"within_ns": 1}, "within_ns"),
     ],
 )
-def test_mistakes_in_a_chained_fault_are_named(fields: dict[str, Any], named: str) -> None:
+def test_invalid_chained_fault_gives_a_specific_error(fields: dict[str, Any], named: str) -> None:
     with pytest.raises(PlanError, match=named):
         validate(plan_of(faults=(Fault("kill", **{"at_ns": 0, "duration_ns": 1, **fields}),)))

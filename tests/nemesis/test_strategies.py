@@ -179,7 +179,7 @@ def test_late_messages_strategy_affects_single_messages() -> None:
         assert all(fault.params["limit"] in (1, 2) for fault in single)
 
 
-def test_pct_slows_single_directed_links_without_gaps() -> None:
+def test_pct_strategy_slows_single_directed_links_without_gaps() -> None:
     for seed in SEEDS:
         plan = generate("pct", seed)
         by_link: dict[tuple[str, object], list[tuple[int, int]]] = {}
@@ -194,7 +194,7 @@ def test_pct_slows_single_directed_links_without_gaps() -> None:
             assert all(one[1] == other[0] for one, other in pairwise(spans))
 
 
-def test_power_sweep_covers_each_write_and_sync_with_lost_and_torn_data() -> None:
+def test_power_sweep_cuts_power_at_each_write_and_sync_with_lost_and_torn_data() -> None:
     plan = Plan(cluster=Cluster(nodes=3))
     plans = list(sweep(plan, {"r0": {"appended": 2, "synced": 1}, "r2": {"appended": 1}}, targets=("it", "all")))
     cuts = [(cut.faults[0].trigger, cut.faults[0].target, cut.faults[0].params["unsynced"]) for cut in plans]
@@ -215,7 +215,7 @@ def test_jepsen_strategy_has_one_fault_at_a_time() -> None:
 
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
 @pytest.mark.parametrize("seconds", [15, 60, 120])
-def test_torture_strategy_covers_every_process_and_link_fault_and_target(deployment: str, seconds: int) -> None:
+def test_torture_strategy_uses_every_process_fault_link_fault_and_target(deployment: str, seconds: int) -> None:
     everything = {kind.name for kind in KINDS.values() if kind.device in ("process", "link")}
     for seed in SEEDS:
         frame = Frame(deployment=deployment, nodes=5, duration_ns=seconds * SECOND)  # type: ignore[arg-type]
@@ -264,7 +264,7 @@ def test_an_unknown_strategy_is_refused_with_a_suggestion() -> None:
         generate("swarmm", 1)
 
 
-def test_live_leaders_are_replaced_by_clock_jumps() -> None:
+def test_replace_live_leader_strategy_forces_elections_with_clock_jumps() -> None:
     for seed in SEEDS:
         plan = generate("usurp", seed)
         assert plan.faults[0].kind == "reorder" and plan.faults[0].duration_ns == -1
@@ -346,7 +346,7 @@ def test_single_scenario_strategies_fit_a_short_duration() -> None:
                 assert generate(name, seed, frame).duration_ns == SECOND // 10
 
 
-def test_only_witness_fails_for_good_at_the_next_election() -> None:
+def test_only_witness_lost_strategy_ends_with_a_permanent_fault() -> None:
     plans = [generate("legacy", seed) for seed in SEEDS]
     assert all(plan.heal == "majority" and plan.faults[-1].duration_ns == -1 for plan in plans)
     assert any((plan.faults[-1].trigger or "").endswith("leader") for plan in plans)
@@ -410,7 +410,7 @@ def test_log_gaps_strategy_drops_one_proposal_and_most_of_the_next() -> None:
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
-def test_conflicting_leaders_reach_different_minorities(nodes: int) -> None:
+def test_plan_lets_two_competing_leaders_each_reach_only_a_minority(nodes: int) -> None:
     for seed in SEEDS:
         plan = generate("schism", seed, Frame(nodes=nodes, deployment="collapsed"))
         jumps = [
@@ -435,7 +435,7 @@ def test_conflicting_values_strategy_sometimes_leaves_a_gap() -> None:
 
 
 @pytest.mark.parametrize("name", ["usurp", "portfolio"])
-def test_the_leader_may_be_its_own_successor(name: str) -> None:
+def test_some_plans_make_the_current_leader_run_for_election_again(name: str) -> None:
     plans = [generate(name, seed) for seed in range(200)]
     again = [
         (plan, fault)
@@ -455,7 +455,7 @@ def test_the_leader_may_be_its_own_successor(name: str) -> None:
         assert {"others", fault.target} <= {one.target for one in at_once}
 
 
-def test_a_clock_may_be_set_back_just_when_an_accept_is_lost() -> None:
+def test_some_plans_set_a_clock_back_at_the_moment_an_accept_is_dropped() -> None:
     plans = [generate("untimely", seed) for seed in SEEDS]
     back = [(plan, fault) for plan in plans for fault in plan.faults if fault.kind == "clock_jump"]
     assert 10 < len(back) < 40
@@ -477,7 +477,7 @@ def test_bad_clocks_strategy_has_light_load_and_faults_until_the_heal() -> None:
     assert any(plan.cluster.proposers == 1 for plan in lost if plan.cluster.deployment == "classic")
 
 
-def test_next_leader_differs_from_the_node_that_compacted() -> None:
+def test_leader_behind_compaction_strategy_compacts_early_and_changes_the_leader() -> None:
     for seed in SEEDS:
         plan = generate("heir", seed, Frame(deployment="collapsed"))
         jumps = [fault for fault in plan.faults if fault.kind == "clock_jump"]
@@ -492,7 +492,7 @@ def test_snapshot_catch_up_strategy_compacts_logs_early() -> None:
     assert any("installed" in (fault.trigger or "") for plan in plans for fault in plan.faults)
 
 
-def test_some_plans_leave_only_a_link_broken() -> None:
+def test_some_majority_heal_plans_end_with_a_permanently_cut_link() -> None:
     plans = [plan for seed in range(1000) if (plan := generate("scatter", seed)).heal == "majority"]
     last = [plan.faults[-1] for plan in plans]
     links = [fault for fault in last if fault.kind == "drop"]
@@ -512,7 +512,7 @@ def test_slow_everything_faults_last_until_the_heal() -> None:
 
 
 @pytest.mark.parametrize("strategy", STRATEGIES)
-def test_there_is_a_session_for_each_client(strategy: str) -> None:
+def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
     """With fewer sessions than clients, clients push out each other's sessions for ever, which looks like a lack of
     progress."""
     busy = Frame(workload=Workload(clients=5000))
@@ -521,7 +521,7 @@ def test_there_is_a_session_for_each_client(strategy: str) -> None:
 
 
 @pytest.mark.parametrize("strategy", [name for name in STRATEGIES if name != "torture"])
-def test_page_size_fits_several_values(strategy: str) -> None:
+def test_catch_up_page_size_fits_at_least_four_values(strategy: str) -> None:
     """With one value a page, a learner that misses forty slots needs forty round trips, and clients give up
     meanwhile."""
     plans = [generate(strategy, seed) for seed in range(60)]
@@ -538,13 +538,13 @@ def test_most_portfolio_plans_start_with_a_fault_at_the_first_leader() -> None:
     assert not any(plan.strategy in ("calm", "power_sweep") for plan in opened)
 
 
-def test_portfolio_plans_cut_power_when_a_node_would_lose_sent_state() -> None:
+def test_portfolio_plans_cut_power_when_a_node_has_announced_unsynced_state() -> None:
     plans = [generate("portfolio", seed) for seed in range(100)]
     assert all(plan.faults[-1].trigger == "first would_forget" for plan in plans)
     assert all(plan.faults[-1].kind == "power" for plan in plans)
 
 
-def test_some_plans_kill_a_candidate_for_good_after_its_prepare() -> None:
+def test_some_plans_kill_a_candidate_permanently_after_its_prepare() -> None:
     plans = [generate("fast_uniform", seed) for seed in range(400)]
     told: list[tuple[Plan, list[Fault]]] = []
     for plan in plans:
@@ -564,7 +564,7 @@ def test_some_plans_kill_a_candidate_for_good_after_its_prepare() -> None:
     assert {len(faults) for _, faults in told} == {2, 3}
 
 
-def test_all_clients_can_be_served_before_they_give_up() -> None:
+def test_client_count_is_reduced_so_that_requests_finish_before_their_timeout() -> None:
     """Eight clients that give up after 300 ms, with 20 ms a slot and one slot in flight: each gives up just before
     its turn, comes back as a new client, and nobody makes progress (seed 160011504)."""
     fewer = generate("portfolio", 160011504)

@@ -28,7 +28,7 @@ def names(
     return [agents[one].name for one in resolve(target, agents, leader=leader, it=it, draw=stream(str(seed)))]
 
 
-def test_a_minority_leaves_a_bare_majority() -> None:
+def test_minority_and_majority_sizes_add_up_to_the_cluster_size() -> None:
     assert [(minority_size(n), majority_size(n)) for n in (1, 2, 3, 4, 5)] == [
         (0, 1),
         (0, 2),
@@ -72,12 +72,12 @@ def test_others_target_excludes_the_leader_or_the_triggering_node() -> None:
     assert len(names("others", Cluster())) == 2
 
 
-def test_it_target_is_empty_without_a_trigger() -> None:
+def test_target_named_it_selects_no_node_without_a_trigger() -> None:
     assert names("it", Cluster(), it=2) == ["r2"]
     assert names("it", Cluster()) == []
 
 
-def test_a_replica_plays_every_role() -> None:
+def test_role_target_matches_replicas_when_roles_are_co_located() -> None:
     assert names("role:acceptor", Cluster())[0].startswith("r")
     assert names("role:acceptor", CLASSIC)[0].startswith("a")
     assert names("role:replica", CLASSIC) == []

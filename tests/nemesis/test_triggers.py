@@ -64,7 +64,7 @@ def test_per_incarnation_trigger_counts_per_node_and_resets_on_restart() -> None
     assert triggers.observe(0, "replica", "appended", 0) == [1]
 
 
-def test_slot_and_role_filter_the_counted_events() -> None:
+def test_trigger_ignores_events_of_other_slots_and_roles() -> None:
     triggers = Triggers({0: "2nd learner applied slot 5"}, {})
     assert triggers.observe(0, "learner", "applied", 4) == []
     assert triggers.observe(0, "acceptor", "applied", 5) == []

@@ -24,21 +24,21 @@ def run(name, seed):
 
 
 @pytest.mark.parametrize(("id_", "seed"), [("P38", 0), ("P14", 0), ("E17", 5), ("L29", 0), ("N02", 1), ("R07", 0)])
-def test_old_bug_fails_exactly_like_its_port(id_, seed):
+def test_planted_bug_in_the_old_api_gives_the_same_run_as_in_the_new_api(id_, seed):
     old, new = run(f"{OLD_BUGS}:{id_}", seed), run(id_, seed)
     assert old.violations
     assert old.digest == new.digest
 
 
 @pytest.mark.parametrize("role", [Proposer, Learner])
-def test_every_old_member_exists_in_its_part(role):
+def test_every_moved_role_attribute_is_still_accessible_under_its_old_name(role):
     cluster = HandCluster()
     cluster.start()
     made = getattr(cluster.agent(0), role.role)
     assert [name for name, one in vars(role).items() if isinstance(one, MovedMember) and not hasattr(made, name)] == []
 
 
-def test_old_overrides_of_two_bugs_and_a_new_part_combine():
+def test_two_old_style_subclasses_can_be_combined_with_a_new_style_planted_bug():
     calls = []
 
     class First(Proposer):
@@ -62,7 +62,7 @@ def test_old_overrides_of_two_bugs_and_a_new_part_combine():
     assert cluster.agent(0).proposer.ballot == (3, 0)
 
 
-def test_bundled_bug_under_its_old_name_is_still_a_role():
+def test_bundled_bug_imported_by_its_old_name_still_works_as_a_proposer_class():
     from paxos_impl.mutants.election import SkipsRounds
 
     cluster = HandCluster(parts=type(CORRECT)(proposer=SkipsRounds))
@@ -86,5 +86,5 @@ def test_plans_with_released_hashes_still_find_their_bugs():
 @pytest.mark.parametrize(
     "file", sorted((Path(__file__).parents[1] / "blind_bugs").glob("set_*.py")), ids=lambda p: p.stem
 )
-def test_blind_bugs_of_0bcf380_load(file):
+def test_planted_bug_files_from_an_earlier_commit_still_load(file):
     assert load_file(file)

@@ -33,7 +33,7 @@ def test_remaining_faults_move_earlier_and_keep_their_overlaps() -> None:
     assert moved.duration_ns == 12 * SECOND
 
 
-def test_plan_without_faults_keeps_a_short_load() -> None:
+def test_plan_without_faults_is_shortened_to_two_seconds() -> None:
     assert earlier(plan()).duration_ns == 2 * SECOND
 
 
@@ -51,12 +51,14 @@ def test_plan_with_triggers_is_not_moved_earlier() -> None:
         ([], set()),
     ],
 )
-def test_unusable_disk_counts_as_data_loss(rules: list[str], kinds: set[str]) -> None:
+def test_shrinker_classifies_an_unusable_disk_as_data_loss(rules: list[str], kinds: set[str]) -> None:
     checks = [CheckResult(rule.split("/")[0], Verdict.FAIL, "", (Violation(rule, ""),)) for rule in rules]
     assert kinds_of(SimpleNamespace(checks=checks)) == kinds
 
 
-def test_callers_filter_keeps_shrinking_on_the_same_bug(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_shrinker_preserves_the_violation_selected_by_the_callers_filter(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     stale, gone = Violation("durability/lost-write", "stale"), Violation("durability/lost-write", "gone")
 
     def two_bugs(self: RecordedRunner, plan: Plan, scratch: Path) -> Attempt:

@@ -27,7 +27,7 @@ def first(model: RunModel) -> Violation:
     return next(one for check in model.results.checks for one in check.violations)
 
 
-def test_log_line_has_one_time_in_the_log_events_and_report(model: RunModel) -> None:
+def test_log_line_has_the_same_timestamp_in_log_file_events_command_and_report(model: RunModel) -> None:
     assert "    5.100 became leader" in (model.directory / "logs" / "n1.2.log").read_text()
     printed = CliRunner().invoke(events.command, [str(model.directory), "--who", "n1", "--json"]).output
     assert [row["time_ns"] for row in json.loads(printed)["events"] if "became" in row["what"]] == [5_100_000_000]
@@ -36,7 +36,7 @@ def test_log_line_has_one_time_in_the_log_events_and_report(model: RunModel) -> 
     assert [entry.time_ns for entry in view.entries if entry.text == "became leader"] == [5_100_000_000]
 
 
-def test_notable_lines_are_kept_among_many_routine_ones(model: RunModel) -> None:
+def test_truncated_log_view_still_shows_the_notable_lines(model: RunModel) -> None:
     view = log_view(model, first(model))
     assert view is not None
     assert view.lines == LINES_AT_MOST < view.total
@@ -64,7 +64,7 @@ def test_the_diagram_has_the_messages_syncs_and_lines_around_the_violation(model
     assert len(found.steps) < found.total
 
 
-def test_logged_values_get_the_agreement_view(tmp_path: Path) -> None:
+def test_agreement_grid_shows_mismatches_between_values_logged_by_nodes(tmp_path: Path) -> None:
     model = load(failures.divergence(tmp_path))
     (grid,) = logged(model)
     assert [(one.slot, one.values) for one in grid.mismatches] == [("17", (("n1 and n2", "same"), ("n3", "other")))]

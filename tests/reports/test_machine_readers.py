@@ -71,7 +71,7 @@ def test_untrusted_text_cannot_inject_markdown(make_run: MakeRun) -> None:
         assert "<script" not in part.replace("\\<", "") and "**bold**" not in part and "@everyone" not in part
 
 
-def test_the_summary_is_bounded(make_run: MakeRun) -> None:
+def test_summary_size_is_limited(make_run: MakeRun) -> None:
     run = make_run("agreement", operations=80)
     results = read_results(run)
     check = results.checks[0]
@@ -96,7 +96,7 @@ def test_code_spans_escape_backticks_and_pipes() -> None:
     ("story", "levels"),
     [("pass", []), ("agreement", ["error"]), ("inconclusive", ["warning"]), ("error", ["error"])],
 )
-def test_annotations_follow_the_verdict(make_run: MakeRun, story: str, levels: list[str]) -> None:
+def test_github_annotation_level_matches_the_verdict(make_run: MakeRun, story: str, levels: list[str]) -> None:
     lines = github_annotations(load(make_run(story, operations=80))).splitlines()
     assert [line.split(" ")[0] for line in lines] == [f"::{level}" for level in levels]
 

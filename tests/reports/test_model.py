@@ -19,7 +19,7 @@ MakeRun = Callable[..., Path]
 MS = 1_000_000
 
 
-def test_model_times_count_from_the_start_of_the_run(make_run: MakeRun) -> None:
+def test_model_times_are_relative_to_the_start_of_the_run(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=300))
     assert model.verdict is Verdict.PASS
     assert model.warnings == ()
@@ -37,7 +37,7 @@ def _history(directory: Path, rows: list[Operation]) -> Path:
     return directory
 
 
-def test_latency_counts_from_the_scheduled_start(tmp_path: Path) -> None:
+def test_latency_is_measured_from_the_scheduled_start(tmp_path: Path) -> None:
     run = _history(
         tmp_path,
         [

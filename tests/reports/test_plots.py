@@ -44,7 +44,7 @@ def test_the_same_run_gives_the_same_bytes_and_no_metadata(make_run: MakeRun, na
     assert int.from_bytes(chunks["IHDR"][:4], "big") >= 1000
 
 
-def test_rare_colours_survive_the_palette(make_run: MakeRun) -> None:
+def test_png_palette_reduction_preserves_every_outcome_colour(make_run: MakeRun) -> None:
     picture = PICTURES["timeline.png"](load(make_run("pass", operations=2_000)))
     assert picture is not None
     pixels = np.asarray(Image.open(io.BytesIO(picture)).convert("RGB")).astype(int)

@@ -54,7 +54,7 @@ def test_messages_are_arrows_only_if_the_network_recorded_them(make_run: MakeRun
     assert silent is not None and not silent.messages_recorded and silent.arrows == ()
 
 
-def test_recovering_without_a_sent_vote_is_marked_as_the_conflict(make_run: MakeRun) -> None:
+def test_acceptor_that_forgets_a_sent_vote_on_recovery_is_marked_as_a_conflict(make_run: MakeRun) -> None:
     steps = [("a0", "promised", (2, 0), None, None, 0), ("a0", "accepted", (2, 0), A, None, 4)]
     back = ("a0", "recovered", (2, 0), None, [], 0)
     for told, conflict in (({("a0", (2, 0), 4)}, True), (set(), False), (None, False)):
@@ -68,7 +68,7 @@ def test_recovering_without_a_sent_vote_is_marked_as_the_conflict(make_run: Make
     assert not reader.remark(kept).conflict
 
 
-def test_a_command_executed_in_two_slots_is_the_conflict_unless_it_is_skipped() -> None:
+def test_command_applied_in_two_slots_is_a_conflict_unless_skipped_as_a_duplicate() -> None:
     for skipped, conflict in (([], True), ([[0, "duplicate"]], False)):
         reader = Reader(acceptors=3)
         reader.remark(ProtocolEvent(0, "r0", 1, AgentEvent(0, "applied", None, 4, A, [11, []])))
@@ -78,7 +78,7 @@ def test_a_command_executed_in_two_slots_is_the_conflict_unless_it_is_skipped() 
     assert other.conflict and "different outcome than r0" in other.sentence
 
 
-def test_unexplained_violation_gets_its_own_step(make_run: MakeRun) -> None:
+def test_diagram_adds_a_final_step_for_a_violation_that_no_event_explains(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=200))
     found = diagram(model, Violation("x/y", "It is seen here.", time_ns=model.duration_ns, slot=3, agents=("a1",)))
     assert found is not None
@@ -125,7 +125,7 @@ def test_forgotten_promise_diagram_shows_the_ballots_election(make_run: MakeRun)
     assert "A promise must survive a crash" in found.steps[-1].sentence
 
 
-def test_arrow_ends_before_the_disk_note() -> None:
+def test_message_arrow_does_not_overlap_a_disk_label() -> None:
     beside = (Durable(500.0, 100.0, "disk 1.1"),)
     assert _clear_of_notes(Arrow(100.0, 60.0, 489.0, 101.0, False, ""), beside).x2 == beside[0].left - 2
     assert _clear_of_notes(Arrow(489.0, 99.0, 100.0, 140.0, False, ""), beside).x1 == beside[0].left - 2
@@ -142,7 +142,7 @@ def test_fault_step_shows_its_number_and_description() -> None:
     assert told("final power of r0, r1 and r2") == "The fault begins: final power of r0, r1 and r2."
 
 
-def test_the_diagram_is_bounded(make_run: MakeRun) -> None:
+def test_diagram_size_is_limited(make_run: MakeRun) -> None:
     model = load(make_run("agreement", operations=200))
     more = [
         ProtocolEvent(model.duration_ns - 500 + number, "a0", 1, AgentEvent(0, "accepted", (9 + number, 0), 17, A))

@@ -35,7 +35,7 @@ def test_quantiles_and_counts_are_computed_per_window() -> None:
     assert windowed_counts(times, 30 * MS, 10 * MS).tolist() == [3, 0, 1]
 
 
-def test_never_recovered_ranks_as_infinite() -> None:
+def test_quantile_treats_a_missing_recovery_time_as_infinite() -> None:
     assert censored_quantile([], 0.5) is None
     assert censored_quantile([3, None, 1], 0.5) == 3
     assert censored_quantile([3, None, 1, None], 0.75) == math.inf
@@ -65,7 +65,7 @@ def test_bootstrap_interval_contains_the_ratio_and_is_deterministic() -> None:
     assert first.p_value < 0.01 and first.worse
 
 
-def test_censored_pairs_rank_as_infinite_and_cancel() -> None:
+def test_paired_ratio_treats_censored_values_as_infinite_and_two_as_equal() -> None:
     base: list[float | None] = [10.0] * 8
     never: list[float | None] = [None] * 8
     assert paired_ratio(base, never, floor=0.05).low == math.inf
@@ -99,7 +99,7 @@ def test_mean_ratio_detects_a_change_in_few_pairs_that_the_median_misses() -> No
     assert not paired_ratio(base, head, floor=0.05).worse
 
 
-def test_equal_pairs_give_ratio_one_and_an_empty_interval() -> None:
+def test_equal_pairs_give_ratio_one_and_a_zero_width_interval() -> None:
     found = paired_mean_ratio([3.0, 5.0, 7.0, 9.0, 1.0], [3.0, 5.0, 7.0, 9.0, 1.0], floor=0.05)
     assert (found.low, found.ratio, found.high, found.worse) == (1.0, 1.0, 1.0, False)
 

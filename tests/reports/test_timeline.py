@@ -21,7 +21,7 @@ from reports.timeline import sample, timeline_data
 MakeRun = Callable[..., Path]
 
 
-def test_a_small_run_is_shown_whole(make_run: MakeRun) -> None:
+def test_small_run_is_shown_without_sampling(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=300))
     chosen = sample(model)
     assert len(chosen.rows) == chosen.total == 300 and chosen.complete
@@ -46,7 +46,7 @@ def test_page_notes_when_slow_or_failed_operations_are_sampled(
     assert not chosen.complete and len(chosen.rows) == 10
 
 
-def test_packed_columns_match_the_operations_table(make_run: MakeRun) -> None:
+def test_base64_timeline_data_matches_the_recorded_operations(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=300))
     data = timeline_data(model, sample(model))
     points = data["points"]
@@ -86,7 +86,7 @@ def test_final_power_cut_is_drawn_but_not_counted_as_a_fault(make_run: MakeRun) 
     }
 
 
-def test_overlapping_faults_shade_once() -> None:
+def test_overlapping_faults_are_merged_into_one_shaded_interval() -> None:
     lanes = fault_lanes([_fault(0, "drop", 0, 10), _fault(1, "delay", 5, 20), _fault(2, "drop", 30, 40)], 100)
     assert shaded(lanes) == {"link": [(0, 20), (30, 40)]}
 
@@ -114,7 +114,7 @@ def test_overlapping_faults_of_a_kind_get_rows_of_their_own() -> None:
     assert lanes[2].bars[0].end_ns == 100
 
 
-def test_lanes_are_bounded() -> None:
+def test_number_of_fault_lanes_is_limited() -> None:
     many = [_fault(index, "drop", 0, 100) for index in range(500)] + [_fault(500, "kill", 0, 1)]
     lanes = fault_lanes(many, 100)
     assert len(lanes) == LANES_AT_MOST
@@ -134,7 +134,7 @@ def test_agreement_grid_shows_gaps_and_mismatches(make_run: MakeRun) -> None:
     assert any(cell.state == "gap" for cell in by_name["l1"][0])
 
 
-def test_without_decided_slots_there_is_no_table(tmp_path: Path) -> None:
+def test_slot_table_is_omitted_if_no_value_was_chosen(tmp_path: Path) -> None:
     assert slots(load(tmp_path)) is None
 
 
@@ -144,7 +144,7 @@ def test_overlapping_leaderships_are_flagged(make_run: MakeRun) -> None:
     assert [item.duel for item in found.leaderships] == [True, True]
 
 
-def test_a_killed_leader_no_longer_leads(make_run: MakeRun) -> None:
+def test_leadership_interval_ends_when_the_leader_is_killed(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=400))
     found = leaders(model)
     assert found.duels == 0

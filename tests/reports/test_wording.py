@@ -56,7 +56,7 @@ def test_any_text_becomes_one_line_without_hidden_characters(text: str) -> None:
     assert ascii_shown(text).isascii()
 
 
-def test_long_and_empty_values_are_marked() -> None:
+def test_long_values_are_truncated_and_empty_values_get_a_placeholder() -> None:
     assert shown("x" * 1_000).endswith("… (1,000 characters)")
     assert len(shown("x" * 1_000_000)) < 120
     assert shown("") == "(empty)"
@@ -65,7 +65,7 @@ def test_long_and_empty_values_are_marked() -> None:
     assert shown(["a", "b"]) == '["a", "b"]'
 
 
-def test_a_slots_value_shows_its_first_commands() -> None:
+def test_value_of_a_slot_is_displayed_as_its_first_commands() -> None:
     commands = tuple(Command(0, seq, 0, "write", "k", f"v{seq}") for seq in range(5))
     assert value_text(commands) == "write k = v0 (client 0, operation 0); write k = v1 (client 0, operation 1) + 3 more"
     assert value_text(()) == "no-op"

@@ -51,7 +51,7 @@ def test_a_call_is_a_stream_of_headers_and_one_message(ends: tuple[Connection, s
     assert b"/package.Service/Method" in headers and b"application/grpc" in headers
 
 
-def test_an_answer_counts_when_its_stream_ends(ends: tuple[Connection, socket.socket]) -> None:
+def test_reply_is_returned_only_after_its_stream_ends(ends: tuple[Connection, socket.socket]) -> None:
     connection, server = ends
     connection.call(b"x")
     connection.flush()
@@ -64,7 +64,7 @@ def test_an_answer_counts_when_its_stream_ends(ends: tuple[Connection, socket.so
     assert connection.receive() == [1]
 
 
-def test_a_call_that_ends_without_a_message_failed(ends: tuple[Connection, socket.socket]) -> None:
+def test_call_that_ends_without_a_message_is_a_failure(ends: tuple[Connection, socket.socket]) -> None:
     connection, server = ends
     connection.call(b"x")
     connection.flush()
@@ -93,5 +93,5 @@ def test_settings_and_pings_are_acknowledged(ends: tuple[Connection, socket.sock
     assert frames_of(server.recv(4096)) == [(SETTINGS, ACK, 0, b""), (PING, ACK, 0, b"12345678")]
 
 
-def test_a_long_field_has_a_length_of_several_bytes() -> None:
+def test_length_of_a_long_protobuf_field_is_a_multibyte_varint() -> None:
     assert bytes_field(2, b"x" * 300) == b"\x12\xac\x02" + b"x" * 300

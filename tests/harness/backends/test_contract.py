@@ -96,7 +96,7 @@ def test_backend_has_every_member_of_the_contract(entry: BackendEntry, tmp_path:
 
 @pytest.mark.slow
 @each(BACKENDS.values())
-def test_a_correct_system_passes_and_rows_share_one_clock(entry: BackendEntry, tmp_path: Path) -> None:
+def test_correct_system_passes_and_history_and_faults_share_one_clock(entry: BackendEntry, tmp_path: Path) -> None:
     # The victim may be the leader. The fault must outlast a failover, or nothing succeeds during it: INCONCLUSIVE.
     kill = Fault("kill", "one", at_ns=400 * MILLISECOND, duration_ns=2 * SECOND)
     plan = plan_for(entry, kill, duration_ns=3 * SECOND)
@@ -115,7 +115,7 @@ def test_a_correct_system_passes_and_rows_share_one_clock(entry: BackendEntry, t
 
 @pytest.mark.nightly
 @each(BACKENDS.values())
-def test_every_kind_is_injected_or_refused_as_declared(entry: BackendEntry, tmp_path: Path) -> None:
+def test_each_fault_kind_is_injected_or_refused_as_the_backend_declares(entry: BackendEntry, tmp_path: Path) -> None:
     kinds = [
         kind
         for kind in KINDS.values()

@@ -32,7 +32,7 @@ def fault(kind, at_ms, duration_ms, **params):
 
 @each_backend
 @pytest.mark.parametrize(("habit", "verdict"), [("eager", "FAIL"), ("careful", "PASS")])
-def test_a_group_commit_may_acknowledge_only_what_came_before_its_sync(habit, verdict, backend, tmp_path):
+def test_group_commit_fails_if_it_acknowledges_writes_made_after_its_sync_began(habit, verdict, backend, tmp_path):
     faults = (fault("slow_sync", 0, 1300, delay_ns=100 * MILLISECOND), fault("power", 1000, 10))
     results = run(habit, faults, tmp_path, backend)
     assert results.verdict == verdict, results.sentence

@@ -60,7 +60,7 @@ def test_requests_arrive_as_they_were_sent(programs):
         ('"info", "error": "no quorum"', ClientError, False),
     ],
 )
-def test_fail_is_definite_and_info_is_not(programs, answer, error, declined):
+def test_fail_reply_is_a_definite_failure_and_info_reply_an_unknown_outcome(programs, answer, error, declined):
     with pytest.raises(error, match=answer.split('"')[-2]) as raised:
         ask(programs(f"""echo '{{"type": {answer}}}'"""))
     assert declines(raised.value) == declined
@@ -100,7 +100,7 @@ def test_a_client_that_hangs_is_killed_with_its_children(programs, tmp_path):
 @pytest.mark.parametrize(
     ("type_", "workload", "reused"), [("fail", "register", True), ("info", "register", False), ("fail", "lock", False)]
 )
-def test_a_process_is_reused_only_if_that_is_safe(programs, type_, workload, reused):
+def test_reuse_of_a_client_process_after_an_error_depends_on_outcome_and_workload(programs, type_, workload, reused):
     pool = programs(f"""case $request in *write*) echo '{{"type": "{type_}"}}';; *) {OK};; esac""", workload)
     client = pool.connect(NODE, CLUSTER)
     first = client.read()

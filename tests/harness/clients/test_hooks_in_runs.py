@@ -94,7 +94,7 @@ def set_up_summary(done):
 
 
 @pytest.mark.parametrize("backend", BACKENDS)
-def test_state_reaches_clients_actions_and_hooks(tmp_path, backend):
+def test_attributes_of_the_system_object_are_visible_to_clients_actions_and_hooks(tmp_path, backend):
     body = """actions = ("act",)
 def act(self, node, cluster): print("action:", self.token, Base.notes)
 def digest(self, node, cluster): return print("digest:", self.token) or self.token
@@ -123,7 +123,7 @@ def test_files_of_the_first_boot_are_lost_only_if_the_plan_allows_it(tmp_path, b
     assert run(plan(system_file(tmp_path), durable_first_boot=False), tmp_path, backend).results.verdict == "FAIL"
 
 
-def test_a_share_of_generated_plans_tests_the_first_boot(tmp_path):
+def test_some_generated_plans_allow_unsynced_first_boot_files_to_be_lost(tmp_path):
     def durable(body):
         return [
             plan_for(PlanOptions(str(system_file(tmp_path, body)), seed=seed)).durable_first_boot for seed in range(60)

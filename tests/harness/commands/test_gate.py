@@ -97,7 +97,7 @@ def test_planted_bug_exits_with_1_and_writes_no_baseline(torture: Torture, tmp_p
     assert (tmp_path / "b.json").read_bytes() == before
 
 
-def test_baseline_of_different_plans_exits_with_3(torture: Torture, tmp_path: Path) -> None:
+def test_gate_exits_with_3_if_the_baseline_was_measured_on_other_plans(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
     write_plans([kills(seed) for seed in range(50, 57)], tmp_path / "plans.jsonl")
     assert torture(*GATE, "--json") == 3

@@ -51,7 +51,7 @@ def test_summary_does_not_call_a_failure_a_pass(store: Path) -> None:
     assert summary_lines(store, 2, 0)[1] == "  NOT DONE     Real processes: could not start; see the output above"
 
 
-def test_interrupted_run_omits_the_simulator_line(store: Path) -> None:
+def test_summary_of_an_interrupted_run_omits_the_simulator_result(store: Path) -> None:
     assert summary_lines(store, 130, 0)[1:3] == [
         "  NOT DONE     Real processes: was interrupted",
         "Reports",

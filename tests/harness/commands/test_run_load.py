@@ -29,6 +29,6 @@ def test_explicit_load_options_override_the_strategy():
     assert workload_of("--strategy", "heavy", "--value-bytes", "33").value_bytes == 33
 
 
-def test_large_state_is_not_given_tiny_snapshot_pages():
+def test_snapshot_page_size_is_raised_for_workloads_with_much_data():
     assert plan_of("--strategy", "laggard").limits.page_bytes <= 4096
     assert plan_of("--strategy", "laggard", "--keys", "100000", "--value-bytes", "100").limits.page_bytes == 65_536

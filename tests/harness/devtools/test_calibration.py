@@ -22,7 +22,7 @@ def runs(noise: float, count: int = 60) -> list[WallFigures]:
 
 
 @pytest.mark.slow
-def test_virtual_time_finds_losses_and_raises_no_false_alarm() -> None:
+def test_virtual_time_calibration_detects_slowdowns_with_few_false_alarms() -> None:
     found = calibrate_virtual([kills(seed) for seed in range(6)], comparisons=20, pool_salts=2 * SALTS)
     assert found.false_alarms.of == 20
     assert found.false_alarms.times <= 1
@@ -43,7 +43,7 @@ def test_interrupt_ends_the_calibration() -> None:
     assert found.interrupted and len(finished) == 1
 
 
-def test_quiet_machine_finds_losses_without_false_alarms() -> None:
+def test_calibration_on_a_quiet_machine_detects_slowdowns_without_false_alarms() -> None:
     found = calibrate_wall(runs(0.03), pairs=12, comparisons=40)
     assert found.false_alarms.times <= 1
     assert {rate.what: rate.share >= 0.8 for rate in found.power if rate.what.endswith("operation + 20%")} == {
@@ -52,7 +52,7 @@ def test_quiet_machine_finds_losses_without_false_alarms() -> None:
     assert "60 real runs" in table(found)
 
 
-def test_noisy_machine_is_inconclusive() -> None:
+def test_calibration_on_a_noisy_machine_is_inconclusive() -> None:
     found = calibrate_wall(runs(0.6), pairs=12, comparisons=20)
     assert found.cannot_tell.share > 0.9
     assert found.false_alarms.times <= 1

@@ -74,7 +74,7 @@ def compared(plans: Path, **options: Any) -> Any:
     return compare_revisions("old", "new", plans.parent, plans=plans, **({"salts": 1, "pairs": 6} | options))
 
 
-def test_timed_plan_has_no_faults() -> None:
+def test_plan_for_wall_time_comparison_has_no_faults() -> None:
     plan = wall_plan(2 * SECOND)
     assert decode_plan(encode_plan(plan)) == plan
     assert (plan.faults, plan.workload.rate, plan.duration_ns) == ((), 0.0, 2 * SECOND)
@@ -156,7 +156,7 @@ def written_run(directory: Path, started: int, latency: int = 700_000, rule: str
     return directory
 
 
-def test_recorded_recognises_baselines_and_runs(tmp_path: Path, plans: Path) -> None:
+def test_comparison_input_is_loaded_from_a_baseline_file_a_run_or_a_store(tmp_path: Path, plans: Path) -> None:
     for number in (2, 0, 1):
         written_run(tmp_path / "store" / "test" / f"run{number}", started=number)
     write_baseline(tmp_path / "b.json", "x", 1, FIGURES)

@@ -54,7 +54,7 @@ def test_a_revision_runs_its_own_tree_and_leaves_nothing_behind(repository: Path
     assert len(git(repository, "worktree", "list").splitlines()) == 1
 
 
-def test_dot_means_the_working_tree(repository: Path) -> None:
+def test_revision_named_dot_is_the_working_tree(repository: Path) -> None:
     (repository / "harness" / "uncommitted.py").write_text("")
     with checked_out(".", repository / "harness") as revision:
         assert revision.tree == repository

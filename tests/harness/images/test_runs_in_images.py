@@ -115,7 +115,7 @@ def test_power_loss_reaches_every_volume(tmp_path, program, backend, arguments, 
 
 
 @pytest.mark.parametrize("backend", BACKENDS)
-def test_data_outside_the_volumes_does_not_pass(tmp_path, program, backend):
+def test_run_is_inconclusive_if_the_program_stores_data_outside_its_volumes(tmp_path, program, backend):
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
     results = run(plan(tmp_path, 'image = Image("kv.tar", cmd=["/srv"])', "--no-sync"), tmp_path, backend).results
     assert results.verdict == "INCONCLUSIVE" and any("/srv/" in one.summary for one in results.checks)
@@ -148,7 +148,7 @@ def test_wiped_volume_is_refilled_from_the_image(tmp_path, program, backend):
 
 
 @pytest.mark.slow
-def test_failure_replays_with_another_cache_but_not_with_another_image(tmp_path, program, monkeypatch, capsys):
+def test_replay_works_with_another_image_cache_but_not_with_another_image(tmp_path, program, monkeypatch, capsys):
     docker_archive(tmp_path / "kv.tar", tar(*FILES, program), config=CONFIG)
     first = run(plan(tmp_path, arguments="--no-sync"), tmp_path, "virtual")
     stored = load_plan(first.directory / "plan.json")

@@ -69,7 +69,7 @@ def test_a_directory_is_identified_by_its_content(tmp_path):
     assert files(cached(first.digest).root) == {"bin/kv": b"one"}
 
 
-def test_several_images_need_a_tag(tmp_path):
+def test_oci_layout_with_several_images_requires_a_tag(tmp_path):
     oci_layout(tmp_path / "layout", old=[LAYER], new=[LAYER, tar(entry("new", b"!"))])
     assert "new" in files(obtain("layout:new", tmp_path).root)
     for name in ("layout", "layout:other"):
@@ -102,7 +102,7 @@ def test_links_and_modes_are_kept_and_devices_dropped(tmp_path):
     assert not os.path.lexists(root / "null")
 
 
-def test_no_entry_reaches_outside_the_image(tmp_path, cache):
+def test_archive_entries_cannot_escape_the_image_directory(tmp_path, cache):
     outside = tmp_path / "outside"
     outside.mkdir()
     (outside / "file").write_text("untouched")

@@ -83,7 +83,7 @@ def gcc(options):
 
 
 @pytest.mark.parametrize("options", ["-g", "-gdwarf-4 -no-pie", "-g -gz -O2"])
-def test_c_lines_have_the_shortest_unambiguous_names(build, options):
+def test_c_source_lines_are_named_by_the_shortest_unambiguous_path(build, options):
     table = table_of(build(C_FILES, gcc(options)))
     assert {"line:store/log.c:3", "line:net/log.c:2", "line:main.c:3"} <= set(table.sites)
     assert function_at(table, "line:main.c:3") == "main"
@@ -106,7 +106,7 @@ def test_code_that_the_linker_discarded_has_no_lines(build):
     assert "line:log.c:3" in table.sites and not table.files_named("net/log.c")
 
 
-def test_system_file_overrides_the_choice_of_own_code(build):
+def test_include_and_exclude_patterns_select_the_source_files_of_the_line_table(build):
     table = table_of(build(C_FILES, gcc("-g")), OwnCode(include="zip|main", exclude="."))
     assert {Path(path).name for path in table.outline.files} == {"main.c", "zip.c"}
 
@@ -221,7 +221,7 @@ def test_damaged_binaries_never_raise(build):
     assert table_of(program) is EMPTY
 
 
-def test_large_go_projects_keep_only_core_libraries_and_small_ones_all_but_generic_ones():
+def test_go_line_table_includes_more_dependencies_for_small_projects_than_for_large_ones():
     libraries = dict.fromkeys(
         ["net/http", "google.golang.org/grpc", "github.com/hashicorp/raft", "github.com/a/cloud"], 9
     )
@@ -231,7 +231,7 @@ def test_large_go_projects_keep_only_core_libraries_and_small_ones_all_but_gener
     assert own_go_packages(libraries | {"github.com/me/db/store": 9}, main) == own | {"github.com/a/cloud"}
 
 
-def test_own_programs_and_libraries_are_recognised():
+def test_code_under_test_is_told_apart_from_interpreters_and_generic_libraries():
     own = OwnCode()
     assert not any(own.has_program(f"/usr/bin/{name}") for name in ("python3.11", "java", "dash", "beam.smp"))
     assert all(map(own.has_program, ("/usr/bin/etcd", "/usr/bin/node-store", "/home/me/node")))

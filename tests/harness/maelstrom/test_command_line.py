@@ -19,7 +19,7 @@ def unsaid(text: str) -> None:
     raise AssertionError(text)
 
 
-def test_leading_test_word_is_dropped() -> None:
+def test_leading_test_subcommand_is_ignored() -> None:
     assert maelstrom_words(["test", "-w", "echo"], OPTIONS, unsaid) == ["-w", "echo"]
 
 
@@ -47,7 +47,7 @@ def test_flag_that_would_be_ignored_is_refused(words: list[str], told: str) -> N
         maelstrom_words(words, OPTIONS, unsaid)
 
 
-def test_misplaced_test_word_is_explained() -> None:
+def test_error_explains_a_misplaced_test_subcommand() -> None:
     told: list[str] = []
     words = ["--bin", "n", "test", "-w", "echo"]
     assert maelstrom_words(words, OPTIONS, told.append) == words
@@ -106,7 +106,7 @@ def test_script_without_shebang_runs_in_a_shell(tmp_path: Path) -> None:
         assert command_at(str(program)) == ("/bin/sh", str(program))
 
 
-def test_program_and_arguments_in_one_word_are_explained() -> None:
+def test_error_explains_program_and_arguments_quoted_as_one_argument() -> None:
     with pytest.raises(UserError, match=r"--bin python3 … -- -u node\.py"):
         program_at("python3 -u node.py")
 

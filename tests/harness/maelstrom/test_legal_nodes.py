@@ -85,7 +85,7 @@ def test_final_reads_are_made_once_in_maelstrom_mode(tmp_path: Path, monkeypatch
 
 
 @pytest.mark.parametrize("change", [{"type": "cas", "from": 1, "to": 1}, {"type": "write", "value": 1}])
-def test_seq_kv_may_run_a_no_op_write_on_an_old_state(change: dict[str, Any]) -> None:
+def test_seq_kv_sometimes_orders_a_no_op_write_before_another_clients_write(change: dict[str, Any]) -> None:
     old = 0
     for seed in range(200):
         services = Services(seed)

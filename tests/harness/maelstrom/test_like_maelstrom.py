@@ -29,7 +29,7 @@ def read(call_ns: int, *found: str) -> Call:
         ([add("v1", 0, 1)], UNKNOWN),
     ],
 )
-def test_last_started_read_decides_a_set_in_maelstrom_mode(calls: list[Call], code: int) -> None:
+def test_set_is_checked_against_the_last_started_read_in_maelstrom_mode(calls: list[Call], code: int) -> None:
     assert _set(calls).exit_code == code
 
 

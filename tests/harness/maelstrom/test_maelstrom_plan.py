@@ -52,5 +52,5 @@ def test_options_without_effect_are_reported() -> None:
         ("--latency", "0ms", "0"),
     ],
 )
-def test_times_may_have_a_unit(flag: str, with_unit: str, bare: str) -> None:
+def test_time_options_accept_a_unit(flag: str, with_unit: str, bare: str) -> None:
     assert plan_of("--nemesis", "kill", flag, with_unit) == plan_of("--nemesis", "kill", flag, bare)

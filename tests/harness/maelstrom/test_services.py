@@ -27,7 +27,7 @@ def test_lin_kv_is_a_single_store(name: str) -> None:
     assert ask(services, name, type="read", key="x") == {"type": "read_ok", "value": 1, "in_reply_to": 1}
 
 
-def test_seq_kv_read_may_be_stale_but_never_goes_backwards() -> None:
+def test_seq_kv_reads_are_sometimes_stale_but_never_go_backwards() -> None:
     services = Services(3)
     for value in range(100):
         ask(services, "seq-kv", "writer", type="write", key="x", value=value)
@@ -59,7 +59,7 @@ def test_topologies_give_the_expected_neighbours() -> None:
     assert neighbours("total", names)["n0"] == names[1:]
 
 
-def test_setting_round_trips_through_its_words() -> None:
+def test_maelstrom_setting_round_trips_through_command_line_arguments() -> None:
     words = ("broadcast", "topology=line", "latency=100", "./node.py", "latency=2")
     setting = read_setting(words)
     assert (setting.latency_ms, setting.command) == (100, ("./node.py", "latency=2"))

@@ -39,7 +39,7 @@ for line in sys.stdin:
 
 
 @pytest.mark.parametrize(("program", "works"), [(SLEEPS, False), (WORKS, True), (ANOTHER_THREAD_WORKS, True)])
-def test_busy_node_is_detected_during_start(program: str, works: bool) -> None:
+def test_starting_node_is_detected_as_busy_if_any_of_its_threads_is_running(program: str, works: bool) -> None:
     """As in a JVM, whose first thread only waits for another."""
     command = [sys.executable, "-c", f"print('here', flush=True)\n{program}"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as running:
@@ -52,7 +52,7 @@ def test_busy_node_is_detected_during_start(program: str, works: bool) -> None:
             running.kill()
 
 
-def test_others_wait_until_a_node_has_read_init() -> None:
+def test_messages_to_a_node_are_held_until_it_has_read_init() -> None:
     """Their messages would overtake the name of the node where threads handle them."""
     host = object.__new__(Host)
     program: Any = SimpleNamespace(number=0, early=[], has_read=lambda: False)

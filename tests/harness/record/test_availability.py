@@ -39,7 +39,7 @@ def test_separate_outages_are_counted_apart_and_the_last_ends_with_the_run() -> 
     assert never.share == 0.0
 
 
-def test_idle_window_is_not_an_outage_and_windows_after_the_load_do_not_count() -> None:
+def test_idle_windows_and_windows_after_the_load_are_not_outages() -> None:
     found = availability(
         [(1 * MS, 2 * MS, True), (31 * MS, 33 * MS, True), (32 * MS, 95 * MS, False)], 100 * MS, 10 * MS
     )
@@ -47,7 +47,7 @@ def test_idle_window_is_not_an_outage_and_windows_after_the_load_do_not_count() 
     assert found.share == 1.0
 
 
-def test_windows_after_the_final_heal_do_not_count() -> None:
+def test_availability_excludes_windows_after_the_final_heal() -> None:
     found = availability([(1 * MS, 2 * MS, True), (55 * MS, 95 * MS, False)], 100 * MS, 10 * MS, until_ns=30 * MS)
     assert found.outages == ()
     assert found.share == 1.0

@@ -23,7 +23,7 @@ def repository(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_own_commit_is_found_even_inside_a_hook_of_another_repository(
+def test_harness_commit_is_found_even_inside_a_git_hook_of_another_repository(
     repository: Path, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     monkeypatch.setattr(asked, "PACKAGE_ROOT", repository)
@@ -32,7 +32,9 @@ def test_own_commit_is_found_even_inside_a_hook_of_another_repository(
     assert git(repository, "rev-parse", "HEAD").startswith(own_commit())
 
 
-def test_enclosing_repository_is_not_taken_for_own_commit(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commit_of_an_enclosing_repository_is_not_mistaken_for_the_harness_commit(
+    repository: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     installed = repository / "venv" / "site-packages"
     installed.mkdir(parents=True)
     monkeypatch.setattr(asked, "PACKAGE_ROOT", installed)

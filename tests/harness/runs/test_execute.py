@@ -60,7 +60,7 @@ def test_a_system_that_loses_writes_fails(run: Run, monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize("method", ["start", "kill", "restart", "stop_agents"])
-def test_a_program_that_the_backend_cannot_run_never_fails(
+def test_program_unsupported_by_the_backend_gets_neither_pass_nor_fail(
     run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, method: str
 ) -> None:
     def refuse(*_: Any) -> None:

@@ -103,7 +103,7 @@ def test_flawed_store_is_detected_in_real_time(flaw, expected, tmp_path):
 
 
 @slow
-def test_failed_verification_ends_the_run_early_and_replays(tmp_path):
+def test_failed_verification_ends_the_run_early_and_is_reproducible(tmp_path):
     done = run(tmp_path, "stuck-until-restart", [KILL, VERIFY | {"duration": "1s"}, KILL | {"at": "3s"}], duration="5s")
     results = done.results
     assert [step.evidence["outcome"] for step in results.verifications] == ["failed"]

@@ -35,7 +35,7 @@ def run(store: Path, system: str) -> Results:
     return check_run(outcome.directory, errors=outcome.errors)
 
 
-def test_etcd_keeps_what_it_acknowledged(tmp_path: Path) -> None:
+def test_etcd_loses_no_acknowledged_writes(tmp_path: Path) -> None:
     results = run(tmp_path, "etcd")
     assert results.verdict in (Verdict.PASS, Verdict.INCONCLUSIVE), results.sentence
     assert not any(check.violations for check in results.checks)

@@ -72,7 +72,7 @@ def test_system_file_is_found_next_to_the_plan(system: Path, named: Any) -> None
     assert (plan.system.text, plan.cluster.nodes, plan.cluster.deployment) == (SYSTEM, 7, "system")
 
 
-def test_a_stored_plan_runs_its_copy_unless_the_file_is_named(system: Path) -> None:
+def test_stored_plan_uses_its_embedded_system_file_unless_one_is_given(system: Path) -> None:
     stored = plan_for(PlanOptions(str(system), ("sync=off",), seed=1))
     path = written(system.parent, encode_plan(stored))
     assert not stale_copy_note(read_plan(path))

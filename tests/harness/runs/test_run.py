@@ -159,9 +159,7 @@ def test_run_does_not_wait_for_an_agent_that_refuses_its_corrupt_log(tmp_path: P
     ],
     ids=lambda fault: fault.kind,
 )
-def test_healing_a_majority_leaves_the_rest_broken_until_every_client_made_progress(
-    fault: Fault, tmp_path: Path
-) -> None:
+def test_majority_heal_leaves_a_minority_faulty_until_every_client_makes_progress(fault: Fault, tmp_path: Path) -> None:
     outcome, results = run(plan_of(fault, heal="majority"), tmp_path)
     assert outcome.errors == ()
     assert results.verdict is Verdict.PASS, told(results)
@@ -242,7 +240,7 @@ def test_users_fault_without_effect_makes_the_run_inconclusive(tmp_path: Path) -
     assert load_plan(outcome.directory / "plan.json").faults == (harmless,)
 
 
-def test_success_during_a_fault_counts_only_while_that_fault_is_active() -> None:
+def test_success_is_attributed_to_a_fault_only_while_the_fault_is_active() -> None:
     served = ServedDuringFaults()
     for now_ms, active, ok in (
         (0, [], 10),
@@ -405,7 +403,7 @@ def test_plan_without_settle_time_raises_no_false_alarm(tmp_path: Path, power_cu
     assert not outcome.errors
 
 
-def test_time_while_the_harness_is_suspended_is_not_counted(tmp_path: Path) -> None:
+def test_suspending_the_harness_is_recorded_and_does_not_fail_the_run(tmp_path: Path) -> None:
     """As by Ctrl-Z: the agents go on, and what is planned comes when the harness does."""
     helpers: list[subprocess.Popen[bytes]] = []
 

@@ -22,7 +22,7 @@ def planted(bug: str) -> Plan:
     return msgspec.structs.replace(generate("calm", 1, SMALL), mutant=Plant(bug, ""))
 
 
-def test_violation_invisible_in_the_record_is_added_to_it(tmp_path: Path) -> None:
+def test_violation_seen_only_by_the_simulator_is_added_to_the_stored_results(tmp_path: Path) -> None:
     plan = planted("E14")
     assert {one.rule for one in simulate(plan).violations} == {"election/no-pre-vote"}
     results = write_simulated_run(plan, tmp_path)
@@ -34,7 +34,7 @@ def test_violation_invisible_in_the_record_is_added_to_it(tmp_path: Path) -> Non
     assert (again.verdict, again.checks) == (results.verdict, results.checks)
 
 
-def test_violation_visible_in_the_record_is_not_duplicated(tmp_path: Path) -> None:
+def test_passing_simulated_run_records_no_violation(tmp_path: Path) -> None:
     plan = msgspec.structs.replace(generate("calm", 1, SMALL), mutant=None)
     assert write_simulated_run(plan, tmp_path).verdict is Verdict.PASS
     assert [row for row in RecordedRun(tmp_path).faults() if row.kind == "violation"] == []

@@ -24,7 +24,7 @@ class Client:"""
 
 
 @pytest.mark.parametrize(("kind", "nodes", "reason"), [("action", 3, "actions"), ("partition", 1, "single node")])
-def test_a_kind_that_cannot_be_injected_is_refused(kind: str, nodes: int, reason: str, tmp_path: Path) -> None:
+def test_fault_kind_that_cannot_be_injected_is_refused(kind: str, nodes: int, reason: str, tmp_path: Path) -> None:
     with pytest.raises(UserError, match=reason):
         execute(plan_for(PlanOptions("raft_kv", nodes=nodes, kinds=(kind,))), tmp_path)
 

@@ -22,7 +22,7 @@ serve()
 """
 
 
-def test_the_mix_of_a_plan_is_used_or_refused(tmp_path, backend):
+def test_operation_mix_of_a_plan_is_followed_and_unknown_operations_are_refused(tmp_path, backend):
     plan = plan_with(tmp_path)
     mixed = replace(plan, workload=replace(plan.workload, mix={"write": 1}))
     history = RecordedRun(execute(mixed, tmp_path, backend=backend, report=False).directory).history()
@@ -32,7 +32,7 @@ def test_the_mix_of_a_plan_is_used_or_refused(tmp_path, backend):
         execute(replace(plan, workload=replace(plan.workload, mix={"delete": 1})), tmp_path, backend=backend)
 
 
-def test_clients_that_only_write_need_a_check_of_the_logs(tmp_path, backend):
+def test_write_only_client_is_refused_unless_the_system_defines_a_log_check(tmp_path, backend):
     with pytest.raises(UserError, match=r"^Habits: .*--workload write-only"):
         results_of(tmp_path, backend, client="read = None")
     results = results_of(

@@ -26,7 +26,9 @@ pytestmark = [pytest.mark.nightly, pytest.mark.skipif(bool(why_no_boxes()), reas
         ("patroni", "patroni", "sync=off"),
     ],
 )
-def test_only_the_weak_configuration_fails(tmp_path: Path, name: str, program: str, weak: str) -> None:
+def test_bundled_system_fails_with_unsafe_settings_but_not_with_its_defaults(
+    tmp_path: Path, name: str, program: str, weak: str
+) -> None:
     system = load(named(name))
     if not shutil.which(find_program(program)) or not all(map(importlib.util.find_spec, system.packages)):
         pytest.skip(f"needs {system.missing} and the packages {system.packages}")

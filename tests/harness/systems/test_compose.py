@@ -92,7 +92,7 @@ def test_services_become_roles_with_images(project, encoding):
     }
 
 
-def test_what_is_not_translated_is_listed(project):
+def test_unsupported_compose_features_are_listed(project):
     notes = init(project, COMPOSE)[1]
     for start in (
         "secrets",

@@ -21,7 +21,7 @@ def test_generated_plans_store_their_settings_and_the_set_option_overrides_one()
     assert [settings(seed, "snapshot_count=7") for seed in range(8)] == [one | {"snapshot_count": "7"} for one in drawn]
 
 
-def test_a_plan_without_a_value_gets_the_default():
+def test_setting_missing_from_the_plan_gets_its_default():
     system = system_of(Plan(system=SystemUsed("etcd")))
     assert (system.setting("snapshot_count"), system.setting("padding")) == ("100000", "0")
 

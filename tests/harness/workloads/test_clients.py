@@ -109,7 +109,7 @@ class NotLeader(Refused):
 
 
 @pytest.mark.parametrize("error", [NotLeader("n1"), RuntimeError("not the primary"), ValueError("ask 10.0.0.1")])
-def test_followers_that_decline_need_not_answer_the_final_reads(error: Exception) -> None:
+def test_final_reads_do_not_wait_for_followers_that_refuse_requests(error: Exception) -> None:
     def only_the_leader(node: int) -> None:
         if node:
             raise error
@@ -171,7 +171,7 @@ def test_keys_are_rotated_and_all_are_read_at_the_end() -> None:
     assert {request.key for request in workload.last(0)} >= written.keys()
 
 
-def test_mix_selects_a_workload_that_has_its_functions() -> None:
+def test_mix_option_selects_a_workload_that_supports_its_operations() -> None:
     name = choose_workload(with_options("", None, "add=1"), ("read", "write", "add", "members"), "store")
     workload = find_workload(name)(random.Random(1).random, "v")
     assert {workload.next(0).f for _ in range(50)} == {"add"}
@@ -193,7 +193,7 @@ def test_surge_sends_writes_to_one_node_until_it_ends() -> None:
         until(clients, lambda: all(client.role != "surge" for client in clients._clients))
 
 
-def test_paused_clients_stop_after_a_success_while_others_continue() -> None:
+def test_pausing_the_clients_of_one_node_does_not_stop_the_other_clients() -> None:
     with load(Store()) as (clients, rows):
         clients.pause(0)
         until(clients, lambda: clients.paused >= 3)

@@ -37,7 +37,7 @@ def test_weights_need_not_add_up_to_one() -> None:
     assert counts["read"] / DRAWS == pytest.approx(0.75, abs=0.02)
 
 
-def test_highest_random_value_still_selects_a_function() -> None:
+def test_largest_random_number_still_selects_an_operation_from_the_mix() -> None:
     mixed = MixedWorkload(Workload(mix={"read": 0.1, "write": 0.2, "cas": 0.7}), lambda: 1.0 - 2**-53, "w")
     assert mixed.next().f == "cas"
 
@@ -74,7 +74,7 @@ def test_cas_expects_the_last_seen_value_or_occasionally_nil() -> None:
     assert 0.05 < expected[None] / DRAWS < 0.15
 
 
-def test_lists_stay_short_and_final_reads_cover_all_of_them() -> None:
+def test_lists_stay_short_and_all_are_read_at_the_end() -> None:
     mixed = MixedWorkload(Workload(keys=2, mix={"append": 0.5, "read": 0.5}), Random(1).random, "w")
     found = [mixed.next() for _ in range(DRAWS)]
     lengths = Counter(intent.key for intent in found if intent.f == "append")
@@ -107,6 +107,6 @@ def test_transactions_and_transfers_are_checked_by_their_own_models(bug: str | N
     assert {name for name, legal in found.items() if not legal} == broken
 
 
-def test_set_is_stored_as_lists() -> None:
+def test_set_mix_uses_only_list_keys() -> None:
     mixed = MixedWorkload(Workload(mix=MIXES["set"]), Random(1).random, "w")
     assert {intent.key[:4] for intent in (mixed.next() for _ in range(200))} == {"list"}

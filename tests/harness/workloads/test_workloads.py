@@ -114,7 +114,7 @@ def test_unknown_setting_is_refused(name: str) -> None:
         find_workload(name)
 
 
-def test_full_logs_are_replaced() -> None:
+def test_log_workload_moves_to_a_new_key_at_the_write_limit() -> None:
     workload = find_workload("log@keys=2,writes=3")(random.Random(1).random, "v")
     asked = [workload.next(0) for _ in range(200)]
     sent = [request.key for request in asked if request.f == "send"]

@@ -84,7 +84,7 @@ def test_bug_line_is_found_above_a_stack_trace(start: Start, notes: list[Any]) -
     assert notes[0][2]["bug"] == "BUG: not locked"
 
 
-def test_start_request_may_exceed_the_message_size(start: Start) -> None:
+def test_helper_process_can_be_started_with_a_3_mb_argument(start: Start) -> None:
     run = start()
     helper = run.world.run_in_clients_box(echo.tell_length, "x" * 3_000_000)
     assert helper.queue.get(timeout=30) == b"3000000"

@@ -35,7 +35,7 @@ def test_power_cut_works_on_a_node_that_is_already_off(start: Start) -> None:
     assert run.ask("n1", "kept") == "this"
 
 
-def test_system_files_are_rewritten_after_a_wipe(start: Start) -> None:
+def test_node_restarts_without_its_data_after_a_disk_wipe(start: Start) -> None:
     run = start()
     run.ask("n1", "keep this")
     run.world.kill([0])

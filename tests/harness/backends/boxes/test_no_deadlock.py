@@ -38,7 +38,7 @@ def test_a_node_restarts_while_the_disk_of_another_does_not_answer(start: Start)
         server.resume()
 
 
-def test_an_event_that_arrives_before_an_answer_is_delivered(start: Start) -> None:
+def test_disk_event_received_while_awaiting_a_control_reply_is_not_lost(start: Start) -> None:
     run = start(nodes=2)
     hold_a_write(run, "n1")
     disk = run.world.disks.controls[0]
@@ -48,7 +48,7 @@ def test_an_event_that_arrives_before_an_answer_is_delivered(start: Start) -> No
     assert [event.kind for event in run.world.events] == ["appended"]
 
 
-def test_a_stale_event_does_not_release_a_later_hold(start: Start) -> None:
+def test_resuming_an_old_disk_event_does_not_unblock_a_later_write(start: Start) -> None:
     run = start(nodes=2)
     hold_a_write(run, "n1")
     stale = next_event(run)

@@ -20,7 +20,7 @@ class Isolated(Echo):
     isolated = True
 
 
-def test_a_power_cut_is_a_reboot_and_a_kill_is_not(start: Start) -> None:
+def test_power_cut_resets_boot_id_and_tmpfs_but_kill_does_not(start: Start) -> None:
     run = start(system=Isolated())
     look = "sh cat /proc/sys/kernel/random/boot_id /run/torture-mark /dev/shm/torture-mark /tmp/torture-mark"
     run.ask("n1", "sh for place in /run /dev/shm /tmp; do echo $place > $place/torture-mark; done")
@@ -73,7 +73,7 @@ def test_an_isolated_node_sees_no_other_disk_and_cannot_mount(start: Start) -> N
 
 
 @pytest.mark.parametrize("lacks", ["private", "isolation"])
-def test_nothing_starts_if_the_host_cannot_be_protected(
+def test_isolated_run_is_refused_if_the_host_lacks_isolation_features(
     start: Start, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, lacks: str
 ) -> None:
     monkeypatch.setattr(world, "abilities", lambda: Abilities(**{lacks: "the reason"}))

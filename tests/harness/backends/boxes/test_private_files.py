@@ -63,7 +63,9 @@ def contents() -> set[str]:
 @pytest.mark.parametrize("isolated", [False, True])
 @pytest.mark.parametrize("inherited", [False, True])
 @inside
-def test_private_directories_are_private_with_mounts_below(tmp_path: Path, inherited: bool, isolated: bool) -> None:
+def test_node_writes_stay_private_in_directories_that_contain_mount_points(
+    tmp_path: Path, inherited: bool, isolated: bool
+) -> None:
     host = Host(tmp_path)
     if inherited:
         host.inherit_mounts()
@@ -112,7 +114,7 @@ def test_only_full_isolation_makes_other_host_directories_read_only(tmp_path: Pa
 
 
 @inside
-def test_without_overlays_nothing_starts(tmp_path: Path) -> None:
+def test_making_directories_private_fails_without_overlayfs(tmp_path: Path) -> None:
     def no_overlays(source: str, target: Path, kind: str = "", flags: int = 0, options: str = "") -> None:
         mount(source, target, "unknown" if kind == "overlay" else kind, flags, options)
 

@@ -118,6 +118,6 @@ def test_all_clients_share_one_link_endpoint(network: Network) -> None:
     assert network.arrives(1) == ["through"]
 
 
-def test_switch_disconnects_a_machine_before_it_replies(network: Network) -> None:
+def test_disconnect_request_returns_only_after_the_machine_is_disconnected(network: Network) -> None:
     network.line.call("cut_cables", [N2])
     assert network.cut == [N2]

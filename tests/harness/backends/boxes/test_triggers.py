@@ -43,7 +43,7 @@ def test_power_can_fail_after_a_sync_but_before_it_returns(start: Start) -> None
     assert run.ask("n1", "kept") == "new"
 
 
-def test_killed_program_exits_although_its_disk_is_held(start: Start) -> None:
+def test_killed_program_exits_even_while_blocked_in_a_paused_disk_write(start: Start) -> None:
     run = start()
     run.world.watch(["appended"])
     run.ask("n1", "jot this", timeout_s=0.3)

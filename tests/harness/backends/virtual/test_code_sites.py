@@ -108,7 +108,7 @@ def test_stalled_node_can_be_killed_and_breakpoints_work_after_its_restart(run):
     assert line("STALE") in reached(coverage, "without_faults") and line("NEVER") not in reached(coverage)
 
 
-def test_coverage_and_idle_triggers_do_not_change_a_run(run):
+def test_line_coverage_and_unfired_triggers_do_not_change_the_run_digest(run):
     drift = {"kind": "clock_drift", "target": "all", "at": "250ms", "duration": "200ms", "params": {"rate": 1.5}}
     first = run(drift)
     with known_coverage(None):
@@ -126,7 +126,7 @@ def test_a_line_without_code_is_refused_with_a_suggestion(run):
         run(stall(f"line:counter.c:{line('STALE') + 3}"))
 
 
-def test_a_stall_without_a_thread_has_no_effect(run):
+def test_stall_fault_has_no_effect_if_no_trigger_selects_a_thread(run):
     (fault,) = run({"kind": "stall", "at": "100ms", "duration": "50ms"}).results.faults
     assert not fault.landed and "no thread" in fault.evidence["nobody"]
 

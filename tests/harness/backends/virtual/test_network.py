@@ -150,7 +150,7 @@ def test_an_absolute_timer_follows_a_jump_of_the_wall_clock(cluster):
     assert [cluster.finish(node) for node in (0, 1)] == [["0 40"], ["125 1"]]
 
 
-def test_generated_plans_vary_the_network_and_store_it(tmp_path):
+def test_generated_plans_vary_and_store_message_splitting_and_socket_buffer_size(tmp_path):
     generated = plans(tmp_path, seeds=range(30))
     assert {bool(plan.virtual.split_share) for plan in generated} == {False, True}
     assert {bool(plan.virtual.socket_buffer_bytes) for plan in generated} == {False, True}
@@ -194,7 +194,7 @@ def test_a_wrong_start_date_is_refused(tmp_path, date):
 
 
 @pytest.mark.slow
-def test_a_certificate_that_is_not_yet_valid_points_to_the_start_date(virtual_time, tmp_path):
+def test_error_for_a_not_yet_valid_certificate_suggests_setting_start_date(virtual_time, tmp_path):
     with pytest.raises(UserError, match=r'2026-01-01.*start_date = "today"'):
         verdict(*plans(tmp_path, "certificate"), tmp_path)
     assert verdict(*plans(tmp_path, "certificate", 'start_date = "2027-01-01"'), tmp_path) == "PASS"

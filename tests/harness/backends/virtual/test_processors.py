@@ -150,7 +150,7 @@ def run_twice(new_cluster, folder, source, *options, processors):
 
 
 @pytest.mark.parametrize("count", [1, 4])
-def test_all_sources_agree_on_the_number_of_processors(new_cluster, count):
+def test_every_way_to_query_the_cpu_count_gives_the_same_number(new_cluster, count):
     lines = "open('/proc/{}').read().splitlines()".format
     sources = (
         "os.cpu_count()",
@@ -164,13 +164,13 @@ def test_all_sources_agree_on_the_number_of_processors(new_cluster, count):
     assert ast.literal_eval(printed[-1]) == (count,) * len(sources)
 
 
-def test_generated_plans_vary_the_processors_and_old_plans_keep_one():
+def test_generated_plans_vary_cpu_count_and_old_plans_default_to_one_cpu():
     plans = [plan_for(PlanOptions("raft_kv", seed=seed, virtual=True)) for seed in range(20)]
     assert {decode_plan(encode_plan(plan)).virtual.processors for plan in plans} == {1, 2, 4}
     assert decode_plan(b"{}").virtual.processors == 1
 
 
-def test_a_system_chooses_its_processors(tmp_path):
+def test_system_class_can_set_its_cpu_count(tmp_path):
     def plan_with(value):
         file = tmp_path / "chosen.py"
         file.write_text(f"from harness.systems import raft_kv\nclass Chosen(raft_kv.RaftKv): processors = {value}")
@@ -184,7 +184,7 @@ def test_a_system_chooses_its_processors(tmp_path):
 @pytest.mark.slow
 @needs_go
 @pytest.mark.parametrize("mode", ["exe", pytest.param("pie", marks=pytest.mark.nightly)])
-def test_a_go_busy_loop_yields_after_the_same_number_of_rounds(new_cluster, tmp_path, mode):
+def test_go_busy_loop_is_preempted_at_the_same_iteration_in_every_run(new_cluster, tmp_path, mode):
     lines, _ = run_twice(new_cluster, tmp_path, GO_PROGRAM, f"-buildmode={mode}", processors=4)
     workers, rounds = map(int, lines[0].split())
     assert workers == 4 and rounds > 1000
@@ -223,7 +223,7 @@ def test_error_names_a_thread_that_keeps_spinning(cluster):
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("system", ["etcd", "zookeeper"])
-def test_a_server_with_four_processors_replays(virtual_time, tmp_path, system):
+def test_run_of_a_server_with_four_cpus_is_reproducible(virtual_time, tmp_path, system):
     try:
         plan = plan_for(PlanOptions(system, seed=1, duration_ns=SECOND, rate=30, kinds=(), virtual=True))
         kill = Fault("kill", "agent:n2", at_ns=SECOND // 2, duration_ns=SECOND // 5)

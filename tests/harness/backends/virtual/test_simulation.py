@@ -41,7 +41,7 @@ def test_nothing_of_the_host_leaks_into_a_run(new_cluster):
     assert "n1" in first_difference(first.directory, other.directory)
 
 
-def test_a_warm_bytecode_cache_changes_nothing(new_cluster, tmp_path):
+def test_warm_bytecode_cache_does_not_change_the_run(new_cluster, tmp_path):
     (tmp_path / "module.py").write_text("VALUE = 1")
     digests = []
     for _ in ("cold", "warm"):
@@ -65,7 +65,7 @@ def test_run_does_not_depend_on_the_step_size(new_cluster):
     assert digest(whole) == digest(sliced)
 
 
-def test_the_seed_decides_how_threads_interleave(new_cluster):
+def test_seed_determines_the_thread_interleaving(new_cluster):
     assert len({new_cluster(seed).run(0, "race")[0] for seed in range(3)}) > 1
 
 
@@ -157,7 +157,7 @@ def test_failed_sync_is_reported_once_per_descriptor_and_full_disk_rejects_write
     )
 
 
-def test_node_stops_at_a_watched_event(cluster):
+def test_node_is_suspended_at_a_watched_file_event_until_resumed(cluster):
     cluster.start(0, "execute", "open('a', 'w').close()", "os.rename('a', 'b')", "print('went on')")
     cluster.advance(1, lambda: cluster.events, watched=["renamed"])
     assert (cluster.events, cluster.lines(0)) == ([(0, "renamed")], [])
@@ -215,7 +215,7 @@ def test_spin_lock_lets_its_holder_run_deterministically(new_cluster):
     assert digest(clusters[0]) == digest(clusters[1])
 
 
-def test_a_difference_after_a_spin_names_the_spin_as_its_likely_cause(tmp_path):
+def test_replay_divergence_after_a_busy_loop_names_the_spinning_thread(tmp_path):
     for name, checksum in (("first", 1), ("second", 2)):
         (tmp_path / name / call_log.FILE).parent.mkdir(parents=True)
         rows = [(0, 0, 77, call_log.SPIN, 5), (1, 0, 8, call_log.DATA, checksum)]

@@ -50,7 +50,7 @@ def extended(tmp_path: Path) -> Path:
 
 
 @pytest.mark.slow
-def test_the_new_fault_and_the_new_checker_work(extended: Path) -> None:
+def test_example_fault_and_checker_from_the_extension_guide_work(extended: Path) -> None:
     check_examples(PAGE, extended, code=extended)
     assert "every_second" in run_python(["-m", "harness", "list", "faults"], extended, extended)
     assert "patience" in run_python(["-m", "harness", "list", "checks"], extended, extended)
@@ -60,7 +60,7 @@ def test_the_new_fault_and_the_new_checker_work(extended: Path) -> None:
 
 
 @pytest.mark.nightly
-def test_the_new_disk_fault_and_checker_reach_a_users_system(extended: Path) -> None:
+def test_example_disk_fault_and_checker_work_with_a_users_system(extended: Path) -> None:
     if why := BACKENDS["boxes"].unsupported_kinds().get("disk_full"):
         pytest.skip(why)
     words = ["run", "--system", "harness/examples/my_store.py", "--faults", "write_error", "--duration", "6s"]

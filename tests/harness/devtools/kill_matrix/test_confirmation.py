@@ -42,13 +42,13 @@ def seen_when_planted(plan: Plan) -> Try:
     return broken("decision/two-values") if plan.mutant is not None else NOTHING
 
 
-def test_plan_of_a_recorded_kill_fails_again(kill: Trial) -> None:
+def test_plan_that_killed_a_mutant_breaks_the_same_rule_when_rerun(kill: Trial) -> None:
     plan = killing_plan(kill)
     assert plan.mutant is not None and plan.mutant.id == "P28"
     assert simulated(plan).rule == kill.rule
 
 
-def test_a_kill_is_shrunk_and_confirmed(kill: Trial) -> None:
+def test_plan_that_killed_a_mutant_is_shrunk_and_confirmed_in_lockstep_and_real_time(kill: Trial) -> None:
     done = confirm(kill, in_lockstep=simulated, freely=seen_when_planted)
     assert done.lockstep and done.rule == kill.rule
     assert done.plan is not None and done.faults == len(done.plan.faults) <= done.faults_before
@@ -70,7 +70,7 @@ def test_different_digest_in_lockstep_is_no_confirmation(kill: Trial) -> None:
     assert not confirm(kill, tries=0, in_lockstep=other).lockstep
 
 
-def test_try_does_not_count_if_unmodified_code_fails_too(kill: Trial) -> None:
+def test_failure_does_not_confirm_a_bug_if_the_unmodified_code_fails_too(kill: Trial) -> None:
     def always(plan: Plan) -> Try:
         return broken("decision/two-values", "liveness/no-progress")
 
@@ -78,7 +78,7 @@ def test_try_does_not_count_if_unmodified_code_fails_too(kill: Trial) -> None:
     assert (done.free_tries, done.free_rule) == (4, "")
 
 
-def test_real_time_tries_allow_time_for_an_election(kill: Trial) -> None:
+def test_real_time_confirmation_runs_allow_time_for_an_election(kill: Trial) -> None:
     plans: list[Plan] = []
 
     def never(plan: Plan) -> Try:
@@ -97,7 +97,7 @@ def made(mutant: str, lockstep: bool = True, free_rule: str = "", not_free: str 
     return Confirmation(mutant, source_hash, "vote/two-values", None, 9, 2, lockstep, 3, free_rule, not_free)
 
 
-def test_confirmed_kills_are_not_repeated(kill: Trial, tmp_path: Path) -> None:
+def test_confirmed_mutant_kills_are_not_confirmed_again(kill: Trial, tmp_path: Path) -> None:
     state, asked = tmp_path / "confirmed.jsonl", []
 
     def one(trial: Trial, tries: int) -> Confirmation:
@@ -122,7 +122,7 @@ def test_confirmed_kills_are_not_repeated(kill: Trial, tmp_path: Path) -> None:
     assert asked == ["P28"] * 4, "more tries are wanted than were made"
 
 
-def test_an_interrupt_keeps_what_was_finished(kill: Trial) -> None:
+def test_finished_confirmations_are_saved_on_interrupt(kill: Trial) -> None:
     def one(trial: Trial, tries: int) -> Confirmation:
         raise KeyboardInterrupt
 
@@ -135,12 +135,12 @@ def test_equivalent_mutants_and_survivors_need_no_confirmation(kill: Trial) -> N
     assert confirm_all([survivor, harmless], one=lambda trial, tries: made(trial.mutant)) == []
 
 
-def test_simulator_only_bugs_get_no_real_time_tries() -> None:
+def test_simulator_only_bugs_are_not_rerun_in_real_time() -> None:
     assert not_free("P28") == ""
     assert [one for one in all_mutants() if not_free(one)]
 
 
-def test_table_shows_the_confirmed_shares() -> None:
+def test_table_shows_the_percentage_of_confirmed_mutant_kills() -> None:
     untried = msgspec.structs.replace(made("A03"), free_tries=0)
     text = table([made("P28", free_rule="agreement"), made("A02", lockstep=False), untried])
     assert "67% of 3 shrunk plans" in text and "of the 2 " in text and "50%" in text

@@ -14,7 +14,7 @@ from harness.paxos.mutation.trial import Task, run_trial, short_code
 from tests.harness.trials import row, trial
 
 
-def test_document_counts_kills_by_number_of_schedules() -> None:
+def test_document_shows_how_many_bugs_were_found_within_n_schedules() -> None:
     text = document(Recorded(1, (row("A02", 1.0), row("A05", 7.0), row("P28", 300.0))))
     assert "1 within 1, 1 within 5, 2 within 20, 2 within 100" in text
     assert "Never killed" not in text

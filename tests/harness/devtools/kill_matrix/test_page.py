@@ -35,7 +35,7 @@ def test_bug_unknown_to_the_registry_is_still_listed() -> None:
     assert (row.id, row.about, row.family) == ("X1", "", "own")
 
 
-def test_survivor_row_shows_its_method_calls(tmp_path: Path) -> None:
+def test_row_of_a_surviving_mutant_says_if_the_mutated_method_was_never_called(tmp_path: Path) -> None:
     survivor = replace(ROW, killed=0, rules={}, calls=(MethodCalls("log_vote", 0, 0, 8),))
     html = write_page([survivor], tmp_path / "page.html").read_text(encoding="utf-8")
     assert "survived 8 schedules; log_vote was never called" in html

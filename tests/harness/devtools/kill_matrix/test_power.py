@@ -38,7 +38,7 @@ def test_ratio_is_a_lower_bound_if_the_other_strategy_never_found_the_bug() -> N
     assert result.exit_code == 0
 
 
-def test_lower_bound_below_one_is_inconclusive() -> None:
+def test_comparison_is_inconclusive_if_the_ratio_is_only_a_lower_bound_below_one() -> None:
     trials = [trial("A02", "portfolio", 0, 10_000), trial("A02", "jepsen", 0, 73, killed=False)]
     unknown = compare(trials, "jepsen", resamples=50)
     assert unknown.exit_code == 3
@@ -48,13 +48,13 @@ def test_lower_bound_below_one_is_inconclusive() -> None:
     assert exit_code([unknown, known]) == 1
 
 
-def test_events_of_surviving_trials_are_included() -> None:
+def test_cost_of_finding_a_bug_includes_trials_that_missed_it() -> None:
     trials = [trial("A02", "portfolio", 0, 100), trial("A02", "portfolio", 1, 300, killed=False)]
     trials += [trial("A02", "jepsen", 0, 400)]
     assert compare(trials, "jepsen", resamples=10).ratios[0].ratio == 1
 
 
-def test_omitted_bugs_are_listed() -> None:
+def test_bugs_not_measured_with_both_strategies_are_listed_as_left_out() -> None:
     trials = [trial("A02", "portfolio", 0, 100), trial("AQ1", "portfolio", 0, 100), trial("AQ1", "jepsen", 0, 100)]
     result = compare(trials, "jepsen")
     assert result.left_out == ("A02",) and result.exit_code == 3 and not result.ratios

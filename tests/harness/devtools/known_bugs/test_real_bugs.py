@@ -40,7 +40,7 @@ def cells(row: Row, *lines: Trial | Smallest) -> list[str]:
 
 
 @pytest.mark.parametrize("row", read_rows(), ids=lambda row: row.id)
-def test_row_has_a_supported_workload_and_a_source(row: Row) -> None:
+def test_each_known_bug_has_a_supported_workload_and_a_source(row: Row) -> None:
     asked = row.asked(1)
     system = load(named(asked.system, asked.settings))
     assert set(find_workload(row.workload).needs) <= set(offers(system))
@@ -48,12 +48,12 @@ def test_row_has_a_supported_workload_and_a_source(row: Row) -> None:
     assert row.seen or row.kind == "control"
 
 
-def test_first_trial_in_real_time_tests_the_first_boot_more_than_once() -> None:
+def test_at_least_two_plans_of_a_real_time_trial_can_lose_first_boot_files() -> None:
     plans = [trials.plan_for(BUG.asked(seed)) for seed in range(1, trials.REAL_TIME_RUNS + 1)]
     assert sum(not plan.durable_first_boot for plan in plans) >= 2
 
 
-def test_ids_are_unique_and_rows_name_no_faults() -> None:
+def test_known_bugs_have_unique_ids_and_their_commands_do_not_select_fault_kinds() -> None:
     rows = read_rows()
     assert len({row.id for row in rows}) == len(rows)
     assert not any(f"--faults {kind}" in row.command for row in rows for kind in KINDS)
@@ -126,7 +126,7 @@ def test_parallel_trials_each_run_once(monkeypatch: pytest.MonkeyPatch, tmp_path
     assert len(read_lines(file)) == 6
 
 
-def test_failing_control_exits_with_1_and_its_run_is_kept(results, tmp_path, monkeypatch):
+def test_failing_control_run_exits_with_1_and_its_directory_is_not_deleted(results, tmp_path, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     results["control"] = [None, 2.0]
     assert measure(tmp_path / "state.jsonl").exit_code == 1
@@ -134,7 +134,7 @@ def test_failing_control_exits_with_1_and_its_run_is_kept(results, tmp_path, mon
 
 
 @pytest.mark.parametrize(("verdict", "kept"), [("PASS", 0), ("FAIL", 1), ("INCONCLUSIVE", 1), ("ERROR", 1)])
-def test_run_that_misses_the_bug_is_kept_unless_it_passed(verdict, kept, results, tmp_path, monkeypatch):
+def test_run_directory_is_kept_if_it_fails_without_reproducing_the_bug(verdict, kept, results, tmp_path, monkeypatch):
     def run_trial(row, seed, version, store, deadline):
         (store / "run").mkdir()
         return trial(row, verdict=verdict), store / "run"
@@ -168,7 +168,7 @@ def test_no_run_starts_after_the_deadline(monkeypatch: pytest.MonkeyPatch, tmp_p
     assert (outcome.ran, outcome.out_of_time, outcome.exit_code) == (0, True, 3)
 
 
-def test_forgetting_a_row_keeps_the_others(tmp_path: Path) -> None:
+def test_deleting_the_trials_of_one_bug_leaves_other_trials_in_the_state_file(tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     append(file, trial(BUG))
     append(file, trial(CONTROL))
@@ -184,7 +184,9 @@ def test_forgetting_a_row_keeps_the_others(tmp_path: Path) -> None:
         (None, None, ["defaults, then `log=always`", "not found in 30 s"]),
     ],
 )
-def test_options_are_used_only_if_the_defaults_miss(defaults_find, options_find, expected, monkeypatch, tmp_path):
+def test_bug_specific_options_are_used_only_if_the_defaults_do_not_find_the_bug(
+    defaults_find, options_find, expected, monkeypatch, tmp_path
+):
     def search(row, number, version, store, deadline):
         (store / "run").mkdir()
         return trial(row, found_s=options_find if row.options else defaults_find), store / "run"
@@ -209,7 +211,7 @@ def test_system_that_does_not_start_is_skipped_and_the_others_are_measured(resul
     assert (list(outcome.skipped), outcome.ran) == (["bug"], 1)
 
 
-def test_changed_row_is_measured_again(tmp_path: Path) -> None:
+def test_stored_trials_are_discarded_if_the_definition_of_a_bug_changes(tmp_path: Path) -> None:
     old = trial(BUG, found_s=1.0)
     changed = Row(**{name: getattr(BUG, name) for name in BUG.__struct_fields__} | {"workload": "set"})
     assert State([BUG], [old]).trials["bug"] == [old]
@@ -223,25 +225,25 @@ def test_page_gives_the_median_processor_time_and_the_shrunk_plan() -> None:
     assert "at 1 s: kill all (failed again in 2 of 3 runs)" in document([BUG], State([BUG], lines))
 
 
-def test_page_names_the_settings_that_a_row_needs() -> None:
+def test_page_names_the_settings_needed_to_find_a_bug() -> None:
     row = replace(BUG, settings={"reads": "replica"}, nodes=1)
     assert cells(row)[3] == "needs `reads=replica`, `--nodes 1`"
     assert "Found: 1. Found with the defaults: 0." in document([row], State([row], [trial(row, found_s=1.0)]))
 
 
-def test_inconclusive_runs_of_a_control_do_not_count() -> None:
+def test_inconclusive_control_runs_are_excluded_from_the_totals() -> None:
     lines = [trial(CONTROL, 1, load_s=120.0), trial(CONTROL, 2, load_s=600.0, verdict="INCONCLUSIVE")]
     assert re.search(r"\[control\].*\| 1 \| 2 \| 0 \|", document([CONTROL], State([CONTROL], lines)))
 
 
-def test_control_with_a_known_bug_is_not_run(results: dict[str, list[Any]], tmp_path: Path) -> None:
+def test_control_system_is_skipped_if_it_has_a_known_bug_itself(results: dict[str, list[Any]], tmp_path: Path) -> None:
     rows = [replace(CONTROL, broken_by="bug")]
     state = State(rows, [trial(CONTROL, verdict="FAIL")])
     assert "| [control]" not in document(rows, state) and "[bug](#bug)" in document(rows, state)
     assert matrix.measure(rows, state, tmp_path / "state.jsonl", 3, lambda text: None).ran == 0
 
 
-def test_row_with_results_of_an_earlier_search_is_not_measured() -> None:
+def test_results_of_an_older_search_version_are_shown_as_not_measured() -> None:
     smallest = Smallest("bug", BUG.command, "rule", "lost", (), True, 3, 3, True)
     assert cells(BUG, trial(BUG, found_s=1.0, search=SEARCH - 1), smallest)[4:] == ["not measured", "", ""]
 
@@ -275,7 +277,9 @@ def test_no_seed_is_run_twice(results: dict[str, list[Any]], tmp_path: Path) -> 
         ({"logged": "full"}, False),
     ],
 )
-def test_another_bug_of_the_same_system_does_not_count(fields: dict[str, Any], counts: bool, tmp_path: Path) -> None:
+def test_failure_caused_by_another_bug_is_not_reported_as_finding_the_known_bug(
+    fields: dict[str, Any], counts: bool, tmp_path: Path
+) -> None:
     (tmp_path / "logs").mkdir()
     (tmp_path / "logs" / "n1.2.log").write_text("the file is empty")
     lost = Violation("durability/lost-write", "a last read found nothing")
@@ -296,6 +300,6 @@ def test_new_failure_is_shrunk_if_the_recorded_seed_no_longer_fails(
     assert "bug" in state.smallest
 
 
-def test_unconfirmed_finding_does_not_count_as_found() -> None:
+def test_bug_is_not_reported_as_found_without_confirmation() -> None:
     rows = [replace(BUG, why_not="a slow machine")]
     assert "Measured: 1 of 1. Found: 0." in document(rows, State(rows, [trial(BUG, found_s=1.0)]))

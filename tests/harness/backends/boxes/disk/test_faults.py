@@ -43,7 +43,7 @@ def test_the_power_is_cut_between_a_write_and_its_sync(tmp_path: Path) -> None:
 
 
 @inside
-def test_a_killed_program_loses_nothing(tmp_path: Path) -> None:
+def test_killing_a_program_loses_no_written_data(tmp_path: Path) -> None:
     """The machine goes on, and so does its memory of what was written."""
     disk = Disk(tmp_path)
     disk.control.watch(["appended"])
@@ -214,7 +214,7 @@ def test_programs_do_not_hang_when_the_disk_server_dies(tmp_path: Path) -> None:
 
 
 @inside
-def test_the_server_ends_with_the_harness(tmp_path: Path) -> None:
+def test_disk_server_exits_when_the_harness_does(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     (disk.folder / "log").write_bytes(b"123")
     os.close(disk.control.fileno())

@@ -107,7 +107,7 @@ def test_an_asynchronous_write_with_o_dsync_can_fail(tmp_path: Path) -> None:
 
 
 @inside
-def test_unreleased_hold_expires(tmp_path: Path) -> None:
+def test_disk_paused_at_a_watched_event_resumes_after_a_timeout(tmp_path: Path) -> None:
     server.HOLD_S = 0.05
     disk = Disk(tmp_path)
     disk.control.watch(["appended"])

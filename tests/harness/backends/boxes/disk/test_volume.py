@@ -96,7 +96,7 @@ def test_the_truncation_of_a_preallocated_log_can_be_undone_whatever_its_size(vo
     assert (log.size, volume.read(log, 0, 8)) == (2 * module.OLD_BYTES_MAX, b"entries\0")
 
 
-def test_a_sync_covers_only_what_was_changed_before_it_began(volume):
+def test_sync_persists_only_changes_made_before_it_began(volume):
     log = make(volume, b"log")
     volume.write(log, 0, b"early")
     coverage = volume.begin_sync(log)
@@ -143,7 +143,7 @@ def test_range_syncs_match_a_page_cache_model(volume, seed):
     assert (file.size, content(volume, b"file")) == (len(disk), disk)
 
 
-def test_overlapping_io_error_faults_add_their_counts_once(volume):
+def test_io_error_fault_sets_a_cumulative_total_of_failed_operations(volume):
     volume.fail_operations(2)
     assert volume.take_failure()
     volume.fail_operations(3)
