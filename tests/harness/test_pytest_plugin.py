@@ -9,7 +9,7 @@ import pytest
 
 from harness.api import running
 from harness.paxos.simulated_run import write_simulated_run
-from harness.pytest_fixture import QUIET
+from harness.pytest_fixture import PASSES_TO_FORGET
 from harness.runs.result import RunResult
 from nemesis.plan import MILLISECOND, Plan, Plant
 
@@ -65,7 +65,7 @@ def test_violation_is_reported_as_a_test_failure(pytester: pytest.Pytester, runs
 def test_failing_plan_is_rerun_first_until_it_passes_several_times(pytester: pytest.Pytester, runs: Runs) -> None:
     run(pytester)
     runs.fail = False
-    for _ in range(QUIET):
+    for _ in range(PASSES_TO_FORGET):
         runs.called.clear()
         run(pytester).assert_outcomes(passed=1)
         assert [one.get("plan") for one in runs.called] == [str(runs.broken / "plan.json"), None]

@@ -48,7 +48,7 @@ def test_each_oracle_documents_the_rules_it_reports() -> None:
     judged: dict[str, set[str]] = {}
     explained: dict[str, set[str]] = {}
     for path in Path(online.__file__).parent.glob("*.py"):
-        docstring, _, source = path.read_text().partition("from __future__")
+        _, docstring, source = path.read_text().split('"""', 2)
         if "self.sink." in source:
             judged[path.name] = set(re.findall(f'"({a_rule})"', source))
             explained[path.name] = set(re.findall(a_rule, docstring))
