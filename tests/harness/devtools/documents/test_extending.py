@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from pathlib import Path
 
@@ -43,8 +44,9 @@ def extended(tmp_path: Path) -> Path:
             (tmp_path / block["file"]).write_text(block["text"], encoding="utf-8")
     for name, known, new in REGISTRATIONS:
         assert f"`{new}`" in PAGE and name in PAGE
-        lines = (tmp_path / name).read_text(encoding="utf-8").splitlines(True)
-        after = "".join(line + line.replace(known, new) * (line.strip() == f"{known},") for line in lines)
+        text = (tmp_path / name).read_text(encoding="utf-8")
+        after, count = re.subn(rf"\b{known}(?=,\)?$|$)", f"{known}, {new}", text, flags=re.MULTILINE)
+        assert count == 2, "one import and one list"
         (tmp_path / name).write_text(after, encoding="utf-8")
     return tmp_path
 
