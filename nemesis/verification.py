@@ -90,7 +90,7 @@ class Verification:
     def _send(self, targets: Collection[int]) -> None:
         nodes, damaged = [node for node in self._in_service(up=True) if node in targets], sorted(self._nodes.damaged)
         self._order = Order(self._order.number + 1, nodes, damaged, self._hit, self._first_fault_ns)
-        self._host.order_clients(f"verify {msgspec.json.encode(self._order).decode()}")
+        self._host.send_to_clients(f"verify {msgspec.json.encode(self._order).decode()}")
 
     def poll(self) -> Evidence | None:
         """Return the evidence once the verification is over, and None before that."""
@@ -121,6 +121,6 @@ class Verification:
     def _finish(self, outcome: str, report: Report) -> Evidence:
         self.running = False
         if outcome != PASSED:
-            self._host.order_clients("end_verify")
+            self._host.send_to_clients("end_verify")
         times = {"took_ns": self._nodes.backend.now_ns() - self._began_ns, "limit_ns": self._limit_ns}
         return {"outcome": outcome, "missing": report.missing, "digests": report.digests} | times

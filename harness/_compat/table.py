@@ -112,11 +112,12 @@ harness._compat.shrink_by_trying:
     from harness.search.blackbox_tactics: AFTERWARDS_NS GAP_NS WARM_UP_NS earlier
     from harness.search.recorded_runner: DATA KINDS NO_DATA NO_RECOVERY
     from msgspec.structs: replace
-harness.backends.boxes.backend: BoxedWorld=BoxesBackend ServedWorld=BoxesBackend
+harness.backends.boxes.backend: BoxedWorld=BoxesBackend ServedWorld=BoxesBackend SAID_LINES=EXIT_OUTPUT_LINES
     from harness._compat.backends: GONE_S
     from harness.backends.exits: BUG_LINES
 harness.backends.boxes.disk.control: Order=Command decode_order=decode_command
 harness.backends.boxes.disk.plain_folder: give_back=export_folder take_in=import_folder
+harness.backends.boxes.machine: MOST_USERS=MAX_USER_NAMESPACES
 harness.backends.boxes.messages: Began=ClockStarted Help=StartHelper Order=Request Place=NodeSetup Renew=ResetNetwork
     Said=LogEvent decode_order=decode_request
     from harness.backends.launcher: LONG MESSAGE_BYTES_MAX
@@ -131,15 +132,18 @@ harness.backends.boxes.supervisor:
     from harness.backends.boxes.private_files: SCRATCH=SCRATCH_OPTIONS
     from harness.backends.launcher: FDS_MAX
     from harness.ipc.children: EXIT_CRASHED
-harness.backends.client_processes from harness._compat.backends: WithLoad
+harness.backends.client_processes: reports_of=pending_reports
+    from harness._compat.backends: WithLoad
 harness.backends.maelstrom.backend: Family=ProcessGroup LOOK_S=POLL_S MaelstromWorld=MaelstromBackend
+    NOT_HERE=NO_DEVICE_FAULTS
 harness.backends.maelstrom.host: OwnDelay=HostDelay PREFERRED=NICE_BOOST READS_NS=READ_POLL_NS SPEAKS_NS=FIRST_OUTPUT_NS
     be_served_first=raise_priority
 harness.backends.maelstrom.program: FIRST_LOOK_NS=FIRST_POLL_NS LAST_LOOK_NS=LONGEST_POLL_NS LAST_WORDS=FINAL_READS
-    LOOKED_AT=SEARCHED_LINES said_last=last_output
+    LOOKED_AT=SEARCHED_LINES said_last=last_output MOST_WAITING=MAX_BACKLOG SAID_LINES=EXIT_OUTPUT_LINES
 harness.backends.maelstrom.silence: Stillness=IdleDetector is_at_work=is_busy
 harness.backends.real_time: ProcessWorld=RealTimeBackend
     from harness.backends.contract: WorldError=BackendError
+harness.backends.startup: LISTENS=TCP_LISTEN NOT_THERE=NOT_FOUND
 harness.checkers.blackbox.consistency from harness._compat.retired: LATE_COUNTER
 harness.checkers.blackbox.facts: LAST_BLOWS=FINAL_FAULTS last_blow=final_fault
 harness.checkers.blackbox.protocol: COMPLAINS=ERROR_LINE LOOKED_AT=LOG_LINES_SEARCHED TRIES=MIN_ATTEMPTS
@@ -181,7 +185,7 @@ harness.cli: EXIT_BROKE=EXIT_HARNESS_ERROR EXIT_READER_GONE=EXIT_OUTPUT_CLOSED R
 harness.clients.black_box: ForeignClients=BlackBoxClients LOOK_S=CHECK_S LOST_MAX=STUCK_MAX NOBODY=NOT_IN_LOAD
     plain=recordable told=describe_exception
 harness.clients.final_reads: AGAIN_S=RETRY_S LastReads=FinalReads
-harness.clients.processes: ASK_S=POLL_S carry_load=run_load
+harness.clients.processes: ASK_S=POLL_S carry_load=run_load ask_nodes=run_probe
     from harness._compat.retired: opened
 harness.commands.ascii_fallback: NAME=HANDLER_NAME PLAIN=REPLACEMENTS plain=replace_with_ascii
     write_plain_signs=install_ascii_fallback
@@ -326,10 +330,11 @@ harness.search.shrink:
         SEARCHED_FAULTS SEARCH_REPLAYS SEEDS TRIGGER_COUNT_MAX TRIGGER_KINDS
     from harness.search.runner: Begun HANG_S Move
     from harness.search.tactics: SHORT_NS
-harness.systems.find: NEARLY=SIMILARITY OURS=DEFAULT_SYSTEM
+harness.systems.find: NEARLY=SIMILARITY OURS=DEFAULT_SYSTEM SHIPPED=BUNDLED
+harness.systems.maelstrom: CERTAIN=DEFINITE_ERRORS GOSSIPS=EVENTUAL_WORKLOADS MOST_KEYS=MAX_KEY_ROTATIONS
 harness.systems.postgresql from harness._compat.retired: NOT_ROOT
 harness.systems.redis: Line=Connection
-harness.systems.system: MAY_SAY=OPTIONAL_MEMBERS MUST_SAY=REQUIRED_MEMBERS
+harness.systems.system: MAY_SAY=OPTIONAL_MEMBERS MUST_SAY=REQUIRED_MEMBERS asks_leader=defines_leader
 harness.workloads.bank: MOST=MAX_AMOUNT
 harness.workloads.counter: DownAndUp=SignedCounting
 harness.workloads.decisions: ASKED_AGAIN=FINAL_INSTANCES OPEN=OPEN_INSTANCES
@@ -439,18 +444,23 @@ reports.nodes from harness._compat.retired: LONGEST_LOG
 """
 
 _MEMBERS = """
-harness.backends.boxes.backend.BoxesBackend from harness._compat.backends: nodes offered clients_are_there last_reads
+harness.backends.boxes.backend.BoxesBackend: ask_nodes=start_probe
+    from harness._compat.backends: nodes offered clients_are_there last_reads
     all_is_there
-harness.backends.boxes.disk.control.DiskControl: let_go=release_all
+harness.backends.boxes.disk.control.DiskControl: let_go=release_all go_on=release_hold
 harness.backends.boxes.disk.requests.Requests: tell_room=report_space
 harness.backends.boxes.disk.server.Server: let_go=release_all obey=handle_command tell=send tell_closed=confirm_closed
-harness.backends.maelstrom.backend.MaelstromBackend from harness._compat.backends: nodes offered clients_are_there
+    go_on=release_hold
+harness.backends.boxes.disk.volume.Volume: in_doubt=unsynced_totals
+harness.backends.maelstrom.backend.MaelstromBackend: ask_nodes=start_probe
+    from harness._compat.backends: nodes offered clients_are_there
     last_reads all_is_there
 harness.backends.maelstrom.host.Host: look_after=watch_load
 harness.backends.maelstrom.host.HostDelay: told=quantiles
-harness.backends.maelstrom.program.Program: give=send give_more=send_backlog
+harness.backends.maelstrom.program.Program: give=send give_more=send_backlog say=log_note
 harness.backends.maelstrom.silence.IdleDetector: look=poll
-harness.backends.startup.SetUp: hear=record_exit
+harness.backends.real_time.RealTimeBackend: go_on=release_hold order_clients=send_to_clients
+harness.backends.startup.SetUp: hear=record_exit floods=nodes_with_truncated_logs
 harness.checkers.case.Case: floors_before_cut=compacted_before_cut misled=excused places=clients
 harness.checkers.linearizability.backtracking.Alternatives: come_back=backtrack wait=postpone
 harness.checkers.linearizability.frontier.Frontier: alone=apply_isolated is_quiet=is_idle structure=snapshot
@@ -460,6 +470,7 @@ harness.checkers.linearizability.sequential.Model: asks_who=uses_process judge=c
 harness.checkers.linearizability.transitions.Transitions: no_hope=is_hopeless
 harness.checkers.roster.Roster from harness._compat.retired: learner_majority
 harness.clients.black_box.BlackBoxClients: look=poll visitor=extra_client
+harness.clients.final_reads.FinalReads: whole=is_complete
 harness.histories.order.OrderTracker: lines_hold=line_order_wins told_for_lines=line_order_note
 harness.histories.pairing.Block: lined=numbered_events
 harness.paxos.backends.lockstep.simulation.LockstepSimulation from harness._compat.simulator: __getattr__=in_parts

@@ -39,7 +39,7 @@ class Helper:
         return self.exit_code is None
 
 
-def reports_of(helper: Helper | None) -> Iterator[Any]:
+def pending_reports(helper: Helper | None) -> Iterator[Any]:
     """Yield the messages that the helper has sent, without waiting."""
     try:
         while helper is not None:
@@ -79,7 +79,7 @@ class ClientProcesses:
 
     def poll_probe(self) -> Iterator[int]:
         """Read the probe's reports, and yield each node that has become a leader."""
-        for report in reports_of(self.probe):
+        for report in pending_reports(self.probe):
             self.nodes, self.offered = report["nodes"], tuple(report["offered"])
             if not self._state and (state := report.get("state")):
                 restore(self._system, state, classes=False)
@@ -101,7 +101,7 @@ class ClientProcesses:
     def poll_load(self) -> bool:
         """Read the load's reports, and return whether there were any. Raises BackendError if its process has died."""
         before = self.report
-        for report in reports_of(self.load):
+        for report in pending_reports(self.load):
             self.report = report
         if self.load is not None and (code := self.load.exit_code):
             self.load = None
@@ -109,7 +109,7 @@ class ClientProcesses:
         return self.report is not before
 
     def send(self, command: str) -> None:
-        """See ``Backend.order_clients``."""
+        """See ``Backend.send_to_clients``."""
         if (load := self.load) is None:
             return
         self._commands += 1

@@ -36,7 +36,7 @@ class CannotRun(UserError, EndsTheRun):
 
 
 class WatchedEvent(msgspec.Struct, frozen=True):
-    """A node reached an event that a trigger waits for. The node may be blocked there until ``go_on``."""
+    """A node reached an event that a trigger waits for. The node may be blocked there until ``release_hold``."""
 
     agent: int
     kind: str
@@ -112,12 +112,12 @@ class Backend(FaultHost, Protocol):
     def watch(self, kinds: Iterable[str]) -> None:
         """Report these kinds of event, and no others."""
 
-    def go_on(self, event: WatchedEvent) -> None:
+    def release_hold(self, event: WatchedEvent) -> None:
         """Release the node if it is held at this event."""
 
     # Clients.
 
-    def order_clients(self, word: str) -> None:
+    def send_to_clients(self, word: str) -> None:
         """Send a command to the clients: ``start`` the load, ``mark`` (count progress from here), ``stop`` it,
         ``read_back`` the final state, or ``finish`` (returns when the history is written)."""
 
@@ -176,7 +176,7 @@ class BlackBoxBackend(Backend, Protocol):
     @property
     def clients(self) -> ClientStatus: ...
 
-    def ask_nodes(self) -> None:
+    def start_probe(self) -> None:
         """Keep ``clients.nodes``, ``clients.offered`` and ``leader()`` up to date from now on."""
 
     def start_clients(self, workload: str) -> None:

@@ -9,7 +9,7 @@ import signal
 
 from nemesis.port import Evidence
 
-SAID_LINES = 5
+EXIT_OUTPUT_LINES = 5
 """How many of a program's last lines are recorded with its exit."""
 BUG_LINES = 100
 """How many final output lines are searched for the system's ``bug_line`` pattern. A stack trace may follow the match."""
@@ -18,6 +18,6 @@ CRASHES = frozenset(-one for one in (signal.SIGSEGV, signal.SIGABRT, signal.SIGB
 
 def exit_evidence(code: int | None, lines: list[str], bug_line: str, process: str) -> Evidence:
     """``lines``: the last ``BUG_LINES`` of the program's output. ``process``: its name, if the node runs several."""
-    evidence: Evidence = {"code": code, "said": "\n".join(lines[-SAID_LINES:])}
+    evidence: Evidence = {"code": code, "said": "\n".join(lines[-EXIT_OUTPUT_LINES:])}
     bugs = [line for line in lines if bug_line and re.search(bug_line, line)]
     return evidence | ({"bug": bugs[-1]} if bugs else {}) | ({"process": process} if process else {})

@@ -97,7 +97,7 @@ class RealTimeBackend(Generic[AnyMember]):
     def watch(self, kinds: Iterable[str]) -> None:
         self._watched = frozenset(kinds)
 
-    def go_on(self, event: WatchedEvent) -> None:
+    def release_hold(self, event: WatchedEvent) -> None:
         """By default, no node is held at an event."""
 
     def restart(self, agents: list[int]) -> Evidence:
@@ -317,7 +317,7 @@ class RealTimeBackend(Generic[AnyMember]):
 
         self.watch(())
         for event in self.events:
-            self.go_on(event)
+            self.release_hold(event)
         self.events.clear()
         step("processes", lambda: self._faults.heal(but=self._victims(broken)))
         for fault in sorted(self._links_on.difference(faults)):

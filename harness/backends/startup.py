@@ -25,10 +25,10 @@ from harness.systems.system import System
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 from nemesis.port import Evidence
 
-LISTENS = "0A"
+TCP_LISTEN = "0A"
 """The state of a listening socket in /proc/net/tcp."""
 ANYWHERE = ("0.0.0.0", "::")
-NOT_THERE = re.compile(r"not found|could not find", re.IGNORECASE)
+NOT_FOUND = re.compile(r"not found|could not find", re.IGNORECASE)
 """Matches the message with which a shell or Java reports a missing program."""
 FATAL = re.compile(r'\b(fatal|panic|critical)\b|"s":"F"', re.IGNORECASE)
 ERROR = re.compile(
@@ -68,7 +68,7 @@ class SetUp:
 
     def _install_advice(self, output: str) -> str:
         """Return installation advice, if the error shows that a program is missing."""
-        return f"; install it: {self.system.missing}" if self.system.missing and NOT_THERE.search(output) else ""
+        return f"; install it: {self.system.missing}" if self.system.missing and NOT_FOUND.search(output) else ""
 
     def all_listen(self) -> bool:
         """Whether every node listens on a TCP port that others can reach, or some node has exited."""
@@ -199,7 +199,7 @@ class SetUp:
                 found[node.name]["holds_expired"] = expired
         return found
 
-    def floods(self) -> list[str]:
+    def nodes_with_truncated_logs(self) -> list[str]:
         """Return the nodes that printed more than a log can hold."""
         logs = {node.name: self.logs.glob(f"{node.name}.*.log") for node in self.backend.cluster.nodes}
         return [name for name, paths in logs.items() if any(path.stat().st_size > FIRST_BYTES for path in paths)]
@@ -219,7 +219,7 @@ def listening(pid: int) -> list[tuple[str, int]]:
             continue
         for line in lines:
             _, local, _, state, *_ = line.split()
-            if state == LISTENS:
+            if state == TCP_LISTEN:
                 address, port = local.split(":")
                 words = [int(address[at : at + 8], 16) for at in range(0, len(address), 8)]
                 endpoints.append((socket.inet_ntop(family, struct.pack(f"={len(words)}I", *words)), int(port, 16)))

@@ -24,7 +24,7 @@ from harness.record.availability import kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
 from harness.systems.awaiting import awaited
 from harness.systems.hooks import client_nodes
-from harness.systems.system import Cluster, Refused, System, serves_cluster
+from harness.systems.system import Cluster, Refused, System, has_cluster_client
 from harness.workloads.workload import Request, Workload, ask
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
@@ -70,7 +70,7 @@ class Surge:
 
     key: str
     position: int
-    most_clients: int
+    max_clients: int
     rate: float
     reads: float
     """The share of reads."""
@@ -117,7 +117,7 @@ class BlackBoxClients:
         self.plan = plan
         self.system = system
         self.nodes = client_nodes(system, cluster)
-        self.numbers = [-1] if serves_cluster(system) else [node.number for node in self.nodes]
+        self.numbers = [-1] if has_cluster_client(system) else [node.number for node in self.nodes]
         """The node numbers that the history uses."""
         self.cluster = cluster
         self.workload = workload
@@ -137,7 +137,7 @@ class BlackBoxClients:
         """Guards the workload, the record and the counts. Never held during a call of a client."""
         self._serial = 0
         self._draw = stream(f"{plan.seed}/load")
-        self._pinned = plan.workload.pinned and not serves_cluster(system)
+        self._pinned = plan.workload.pinned and not has_cluster_client(system)
         rate, read_share = plan.workload.rate, workload.delegate_reads() if self._pinned else 0.0
         self._interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
         self._reader_rate = read_share and (rate * read_share / len(self.nodes) or READS_WITHOUT_RATE)
@@ -213,13 +213,13 @@ class BlackBoxClients:
 
     def end_surge(self, key: str) -> None:
         for ended in [one for one in self._surging if one[0] == key]:
-            self._surging.pop(ended).most_clients = 0
+            self._surging.pop(ended).max_clients = 0
         for client in self._clients:
             client.replaced |= client.surge is not None and client.surge.key == key
 
     def _add_surge_client(self, surge: Surge) -> None:
         with self.lock:
-            if surge.idle or surge.clients >= surge.most_clients:
+            if surge.idle or surge.clients >= surge.max_clients:
                 return
             surge.clients, surge.idle = surge.clients + 1, 1
         index = len(self.ok_counts) + 2 * len(self.nodes) + surge.clients - 1
@@ -361,7 +361,7 @@ class BlackBoxClients:
         time.sleep((due_ns - now_ns) / 1e9)
         with self.lock:
             surge.idle -= 1
-        client.replaced |= not surge.most_clients
+        client.replaced |= not surge.max_clients
         self._add_surge_client(surge)
         return time.monotonic_ns()
 

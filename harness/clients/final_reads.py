@@ -13,7 +13,7 @@ from typing import Any
 
 from harness.clients.black_box import BlackBoxClients, Client, close
 from harness.consistency_levels import WEAK, level_of
-from harness.systems.system import serves_cluster
+from harness.systems.system import has_cluster_client
 from harness.workloads.workload import Request
 
 RETRY_S = 0.1
@@ -35,7 +35,7 @@ class FinalReads:
         self._requests = per_client[0] if same else [one for requests in per_client for one in requests]
         if keys is not None:
             self._requests = [one for one in self._requests if one.key is None or one.key in keys]
-        names = [WHOLE_CLUSTER] if serves_cluster(clients.system) else [node.name for node in clients.nodes]
+        names = [WHOLE_CLUSTER] if has_cluster_client(clients.system) else [node.name for node in clients.nodes]
         self._states = dict.fromkeys(names, "asked")
         self._current: set[int] = set()
         """The requests, by index, to which some node gave an up-to-date answer."""
@@ -48,7 +48,7 @@ class FinalReads:
         """Each node's state: "asked" (no reply), "answers" (partly done), "answered" (done), "refuses" or its last error."""
         return dict(self._states)
 
-    def whole(self) -> bool:
+    def is_complete(self) -> bool:
         """Whether every node returned every acknowledged value, so that waiting would change nothing."""
         answers = list(self._complete.values())
         differ = self.clients.workload.final_reads_agree and any(one != answers[0] for one in answers)

@@ -32,7 +32,7 @@ from harness.systems.awaiting import awaited
 from harness.systems.find import describe_error, file_of
 from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, client_nodes, has_hook
 from harness.systems.state import StateWatcher
-from harness.systems.system import Cluster, Node, System, asks_leader, functions_of
+from harness.systems.system import Cluster, Node, System, defines_leader, functions_of
 from harness.workloads.catalogue import find_workload
 from nemesis.draws import stream
 
@@ -95,7 +95,7 @@ def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, 
         if count := len(rows):  # a client may append meanwhile, so only what was written is removed
             writer.write(rows[:count])
             del rows[:count]
-        reads = {} if final_reads is None else {"read_back": final_reads.states(), "whole": final_reads.whole()}
+        reads = {} if final_reads is None else {"read_back": final_reads.states(), "whole": final_reads.is_complete()}
         report = {"order": last_command, **clients.progress(), **reads, "actions": dict(operator.outcomes)}
         report["verification"] = verifier.report
         report["remarks"] = [*restarts.remarks(), *(programs.remarks() if programs else ())]
@@ -212,7 +212,7 @@ class _SetupCall:
                 time.sleep(POLL_S)
 
 
-def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
+def run_probe(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
     """Report which nodes are ready, which functions a client supports and which node is leader, until the harness exits."""
     _, system, programs = open_system(plan_text)
     asked, stored = client_nodes(system, cluster), b""
@@ -225,7 +225,7 @@ def ask_nodes(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
         stored = watcher.changes()
     nodes = {node.name: _ReadinessPoller(system, node, cluster) for node in asked}
     changed = threading.Event()
-    leader = _LeaderPoller(system, cluster, changed, line) if asks_leader(system) else None
+    leader = _LeaderPoller(system, cluster, changed, line) if defines_leader(system) else None
     offered: tuple[str, ...] = ()
     while True:
         changed.clear()

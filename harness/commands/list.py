@@ -225,7 +225,7 @@ def _models() -> list[dict[str, Any]]:
 
 
 def _systems() -> list[dict[str, Any]]:
-    from harness.systems.find import DEFAULT_SYSTEM, SHIPPED, load
+    from harness.systems.find import BUNDLED, DEFAULT_SYSTEM, load
     from nemesis.plan import DEFAULT_MIX, SystemUsed
 
     more = {"txn", "transfer", "balances", "add", "members", "increment", "count", "generate", "enqueue", "dequeue"}
@@ -235,7 +235,7 @@ def _systems() -> list[dict[str, Any]]:
         "settings": "",
         "about": "the built-in Paxos, which is tested if you give no --system",
     }
-    systems = [(name, load(SystemUsed(name))) for name in SHIPPED]
+    systems = [(name, load(SystemUsed(name))) for name in BUNDLED]
     return [paxos, *({"system": name, **_describe_system(one)} for name, one in systems)]
 
 

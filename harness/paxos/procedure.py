@@ -61,7 +61,7 @@ class PaxosProcedure:
         run.record("begin", -1, "power", run.names, backend.power_cut(everyone, "lost", run.plan.seed))
         evidence = backend.restart(everyone)
         back = run.until(lambda: min(backend.applied().values(), default=0) >= reached, run.plan.settle_ns)
-        backend.order_clients("read_back")
+        backend.send_to_clients("read_back")
         read = run.until(run.nothing_in_flight, run.plan.settle_ns)
         run.record(
             "end", -1, "power", run.names, evidence | {"reached_slot": reached, "all_back": back, "read_back": read}

@@ -102,7 +102,7 @@ class BlackBoxProcedure:
         hooks = (has_hook(self._system, name) for name in ("setup", "client_command"))
         if any(hooks) and self._backend.nodes_listen:  # so that the first call is likely to work
             self._run.until(self._set_up.all_listen, LISTEN_NS)
-        self._backend.ask_nodes()
+        self._backend.start_probe()
         self._run.until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
         self._set_up.must_be_ready()
         self._backend.start_clients(self._workload())
@@ -233,7 +233,7 @@ class BlackBoxProcedure:
         while True:
             late = self._system.final_reads_once or backend.now_ns() >= quiet_ends_ns
             run.note("last_questions", run.names, {})
-            backend.order_clients(command)
+            backend.send_to_clients(command)
             answered = self._until_all_answered()
             if late or backend.clients.nothing_is_missing():
                 return {"read_back": answered, "last_reads": backend.clients.final_reads()}
@@ -259,7 +259,7 @@ class BlackBoxProcedure:
         self._run.note("disks", self._run.names, self._set_up.disks())
         if remarks := self._client_report().get("remarks"):
             self._run.note("client_remarks", (), {"remarks": remarks})
-        if floods := self._set_up.floods():
+        if floods := self._set_up.nodes_with_truncated_logs():
             self._run.note("flood", tuple(floods), {"first_bytes": FIRST_BYTES})
         if not self._run.interrupted:
             self._backend.stop_agents()

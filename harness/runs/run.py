@@ -302,7 +302,7 @@ class Run:
         backend.watch(scheduler.watched_kinds)
         backend.start_clock()
         self.note("load", (), {"began_ns": backend.started_ns})
-        backend.order_clients("start")
+        backend.send_to_clients("start")
         scheduler.start()
         try:
             while (now_ns := backend.now_ns()) < (planned_ns := scheduler.plan.duration_ns) or (
@@ -348,7 +348,7 @@ class Run:
             view = backend.agents()[event.agent]
             scheduler.observe(event.agent, view.role, event.kind, event.slot, backend.now_ns())
             backend.watch(scheduler.watched_kinds)
-            backend.go_on(event)
+            backend.release_hold(event)
             self.watchdog.beat()
 
     def _heal(self) -> None:
@@ -375,13 +375,13 @@ class Run:
         self.phase = "settle"
         if self.complete:
             works = self._procedure.verify()
-            self.backend.order_clients("mark")
+            self.backend.send_to_clients("mark")
             bound_ns = self.plan.settle_ns if works else 2 * self.plan.timing.operation_timeout_ns
             progressed = self.until(self._all_clients_progressed, bound_ns)
             if works:
                 self.note("settled", (), {"every_client_progressed": progressed})
             self._procedure.under_load()
-        self.backend.order_clients("stop")
+        self.backend.send_to_clients("stop")
         self.until(self.nothing_in_flight, self.plan.timing.operation_timeout_ns + SECOND)
         if self._broken:
             self._heal_rest()
@@ -396,7 +396,7 @@ class Run:
 
     def _stop(self) -> None:
         self.phase = "stop"
-        self.backend.order_clients("finish")
+        self.backend.send_to_clients("finish")
         self.note("network", (), self.backend.network())
         self._procedure.stop()
 

@@ -14,7 +14,7 @@ from harness.record.search_files import SITES, write_json
 from harness.systems.hooks import undoing_actions
 from harness.systems.incarnation import process_names
 from harness.systems.resolve import system_of
-from harness.systems.system import Cluster, System, asks_leader
+from harness.systems.system import Cluster, System, defines_leader
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults import KINDS
@@ -128,7 +128,7 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         moments=getattr(backend, "moments", ()),
         log_events=tuple(system.log_events),
         actions=system.actions,
-        names_leader=asks_leader(system),
+        names_leader=defines_leader(system),
         failover_ns=int(system.failover_s * SECOND),
         excluded=excluded_kinds(system),
         processors=plan.virtual.processors,

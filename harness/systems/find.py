@@ -35,7 +35,7 @@ from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
 
 FOLDER = Path(__file__).parent
-SHIPPED = (
+BUNDLED = (
     *("etcd", "redis", "zookeeper", "rabbitmq", "nats", "beanstalkd", "gearmand", "mosquitto", "memcached"),
     *("postgresql", "mariadb", "tarantool", "antietcd", "pysyncobj", "pyraft", "paxos_package", "raft_kv", "maelstrom"),
     *("mongodb", "patroni", "ovsdb"),
@@ -84,9 +84,9 @@ def _named(text: str) -> SystemUsed:
         return SystemUsed(
             name, tuple(arguments), _text_of(file), directory="" if file.is_absolute() else str(Path.cwd())
         )
-    if name not in SHIPPED:
+    if name not in BUNDLED:
         here = f"; for your own file, write ./{name}.py" if Path(f"{name}.py").is_file() else ""
-        known = (DEFAULT_SYSTEM, *SHIPPED)
+        known = (DEFAULT_SYSTEM, *BUNDLED)
         raise SystemMistake(
             f"unknown system {name!r}{did_you_mean(name, known)}{here}; the bundled systems are "
             f"{', '.join(known)}. To test your own, start with `torture init my_store.py`"
@@ -100,8 +100,8 @@ def load(used: SystemUsed) -> System:
         return _with_settings(_complete(unpickled(used)), used)
     path, _, class_name = used.name.partition(".py:")
     if used.text is None:
-        if used.name not in SHIPPED:
-            raise SystemMistake(f"unknown system {used.name!r}{did_you_mean(used.name, SHIPPED)}")
+        if used.name not in BUNDLED:
+            raise SystemMistake(f"unknown system {used.name!r}{did_you_mean(used.name, BUNDLED)}")
         file, text = FOLDER / f"{used.name}.py", None
     else:
         file, text = Path(path + ".py" if class_name else used.name), used.text
@@ -134,7 +134,7 @@ def _with_settings(system: System, used: SystemUsed) -> System:
 
 
 @contextmanager
-def blamed(system: System) -> Iterator[None]:
+def as_system_mistake(system: System) -> Iterator[None]:
     """Turn an exception from a system's hooks into a SystemMistake that names the line of its file."""
     try:
         yield

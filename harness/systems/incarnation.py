@@ -12,7 +12,7 @@ import msgspec
 
 from harness.images.root import Root
 from harness.systems.container import Container
-from harness.systems.find import SystemMistake, blamed
+from harness.systems.find import SystemMistake, as_system_mistake
 from harness.systems.hooks import has_hook, images_of, node_roles
 from harness.systems.programs import search_path
 from harness.systems.system import Cluster, Node, System
@@ -68,7 +68,7 @@ def incarnation(
 ) -> Incarnation:
     """Describe the node's next start; set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk`` is true at the first
     start and after a wipe. ``inherited`` is the base environment, which the system and image extend. Raises UserError."""
-    with blamed(system):
+    with as_system_mistake(system):
         commands = _commands(system, node, cluster)
         own = {name: str(value) for name, value in system.environment(node, cluster).items()}
         files = dict(system.files(node, cluster)) if empty_disk else {}
@@ -94,7 +94,7 @@ def incarnation(
 
 def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]]:
     """Node -> the names of its processes; empty for a system with a single ``command``. Raises SystemMistake."""
-    with blamed(system):
+    with as_system_mistake(system):
         return {
             node.name: tuple(_commands(system, node, cluster))
             for node in cluster.nodes
@@ -104,7 +104,7 @@ def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]
 
 def client_command(system: System, node: Node, cluster: Cluster) -> tuple[str, ...]:
     """The command line of the system's client program for this node. Raises SystemMistake."""
-    with blamed(system):
+    with as_system_mistake(system):
         return _words(system, "client_command()", system.client_command(node, cluster))
 
 

@@ -16,13 +16,13 @@ from harness.maelstrom.setting import read_setting
 from harness.systems.system import Cluster, Node, Refused, System
 
 ENVELOPE = {"type", "in_reply_to", "msg_id"}
-CERTAIN = {1, 10, 11, 12, 14, MISSING, 21, PRECONDITION, 30}
+DEFINITE_ERRORS = {1, 10, 11, 12, 14, MISSING, 21, PRECONDITION, 30}
 """Maelstrom's definite error codes, which mean that the operation did not happen."""
-MOST_KEYS = 1_000_000
+MAX_KEY_ROTATIONS = 1_000_000
 """The most times that a workload's key slot can be rotated to a fresh key; see ``key_number``."""
-GOSSIPS = ("broadcast", "g-set", "g-counter", "pn-counter", "kafka")
+EVENTUAL_WORKLOADS = ("broadcast", "g-set", "g-counter", "pn-counter", "kafka")
 QUIET_S = 10.0
-"""How long Maelstrom waits before the final reads of the workloads in ``GOSSIPS``."""
+"""How long Maelstrom waits before the final reads of the workloads in ``EVENTUAL_WORKLOADS``."""
 
 
 class Maelstrom(System):
@@ -35,7 +35,7 @@ class Maelstrom(System):
         super().__init__(arguments)
         if arguments:
             self.options = read_setting(arguments)
-            self.quiet_s = QUIET_S if self.options.workload in GOSSIPS else 0.0
+            self.quiet_s = QUIET_S if self.options.workload in EVENTUAL_WORKLOADS else 0.0
             self.final_reads_once = self.options.one_mistake
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
@@ -76,7 +76,7 @@ class Client:
                 raise BadAnswer(f"in_reply_to is {reply.get('in_reply_to')!r}, but msg_id was {number}")
         if reply.get("type") == "error":
             text = f"error {reply.get('code')}: {reply.get('text', '')}"
-            raise Refused(text) if reply.get("code") in tuple(CERTAIN) else OSError(text)
+            raise Refused(text) if reply.get("code") in tuple(DEFINITE_ERRORS) else OSError(text)
         if reply.get("type") != f"{kind}_ok":
             raise BadAnswer(f"{kind} was answered with type {reply.get('type')!r}, not {kind}_ok")
         has = set(reply) - ENVELOPE
@@ -236,7 +236,7 @@ class Transactions(Client):
 def key_number(key: str) -> int:
     """``list3.12`` -> 3000012, ``x3`` -> 3."""
     slot, _, before = key.lstrip("listx").partition(".")
-    return int(slot) * MOST_KEYS + int(before) if before else int(slot)
+    return int(slot) * MAX_KEY_ROTATIONS + int(before) if before else int(slot)
 
 
 CLIENTS: dict[str, type[Client]] = {

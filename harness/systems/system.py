@@ -307,14 +307,14 @@ def functions_of(client: object) -> tuple[str, ...]:
 def offers(system: System) -> tuple[str, ...]:
     """The operations that the system's clients support, from the return annotation of ``connect``; empty if it has none."""
     try:
-        connect = type(system).connect_cluster if serves_cluster(system) else type(system).connect
+        connect = type(system).connect_cluster if has_cluster_client(system) else type(system).connect
         returned = typing.get_type_hints(connect).get("return", object)
     except (NameError, TypeError, AttributeError):  # an annotation that cannot be resolved is not an error
         return ()
     return functions_of(returned) if isinstance(returned, type) else ()
 
 
-def serves_cluster(system: System) -> bool:
+def has_cluster_client(system: System) -> bool:
     """Whether the system's clients choose their own node, because it defines ``connect_cluster`` instead of ``connect``."""
     return getattr(system.connect, "__func__", None) is System.connect
 
@@ -324,6 +324,6 @@ def replaces_nodes(system: System) -> bool:
     return type(system).replace is not System.replace
 
 
-def asks_leader(system: System) -> bool:
+def defines_leader(system: System) -> bool:
     """Whether the system defines ``leader``."""
     return type(system).leader is not System.leader

@@ -19,7 +19,7 @@ MISTAKES = ("NameError", "ImportError", "ModuleNotFoundError")
 class ClientHost(Protocol):
     """A backend that runs the clients of a system file."""
 
-    def order_clients(self, word: str) -> None: ...
+    def send_to_clients(self, word: str) -> None: ...
 
     def client_report(self) -> Mapping[str, Any]:
         """The latest report of the process that runs the clients."""
@@ -35,7 +35,7 @@ class Act(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
-            host.order_clients(f"act {active.index}/{node} {active.params['name']} {node}")
+            host.send_to_clients(f"act {active.index}/{node} {active.params['name']} {node}")
         return {}
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
@@ -59,7 +59,7 @@ class PauseClients(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
-            host.order_clients(f"pause {node}")
+            host.send_to_clients(f"pause {node}")
         return {"paused_before": host.client_report().get("paused", 0)}
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
@@ -67,7 +67,7 @@ class PauseClients(Steps):
             return {}
         host = _host(nodes)
         for node in active.targets:
-            host.order_clients(f"resume {node}")
+            host.send_to_clients(f"resume {node}")
         return {"clients_paused": host.client_report().get("paused", 0) - active.evidence["paused_before"]}
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
@@ -78,14 +78,16 @@ class Surge(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
-            host.order_clients("surge {} {} {clients} {per_second} {reads}".format(active.index, node, **active.params))
+            host.send_to_clients(
+                "surge {} {} {clients} {per_second} {reads}".format(active.index, node, **active.params)
+            )
         return {}
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if "unsupported" in active.evidence:
             return {}
         host = _host(nodes)
-        host.order_clients(f"end_surge {active.index}")
+        host.send_to_clients(f"end_surge {active.index}")
         return {"operations": host.client_report().get("surges", {}).get(str(active.index), 0)}
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:

@@ -84,7 +84,7 @@ class Model:
         self.cuts.pop(fault, None)
         return {"dropped": 1}
 
-    def order_clients(self, word: str) -> None:
+    def send_to_clients(self, word: str) -> None:
         order, *arguments = word.split()
         self.verification += order == "verify"
         if order == "act":

@@ -35,14 +35,14 @@ from harness.backends.boxes.members import BoxedNode, NamedProcess
 from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
 from harness.backends.boxes.network import NODES_MAX, node_address
 from harness.backends.boxes.node import write_files
-from harness.backends.client_processes import ClientProcesses, Helper, reports_of
+from harness.backends.client_processes import ClientProcesses, Helper, pending_reports
 from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
-from harness.backends.exits import SAID_LINES
+from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
 from harness.backends.startup import listening
 from harness.clients.context import call_in_context
-from harness.clients.processes import ask_nodes, replace_node, run_load
+from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
@@ -106,7 +106,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def start(self) -> None:
         """Create the boxes and disks, and start every node's program. Raises BackendError."""
-        must_protect_host(self.system)
+        require_isolation(self.system)
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
@@ -218,14 +218,14 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             raise BackendError(f"no process could be started in the clients' box; see {self.directory / 'logs'}")
         return helper
 
-    def ask_nodes(self) -> None:
-        self.clients.probe = self.run_in_clients_box(ask_nodes, encode_plan(self.plan), self.cluster)
+    def start_probe(self) -> None:
+        self.clients.probe = self.run_in_clients_box(run_probe, encode_plan(self.plan), self.cluster)
 
     def start_clients(self, workload: str) -> None:
         arguments = (encode_plan(self.plan), self.cluster, workload, str(self.directory))
         self.clients.load = self.run_in_clients_box(run_load, *arguments)
 
-    def order_clients(self, word: str) -> None:
+    def send_to_clients(self, word: str) -> None:
         self.clients.send(word)
 
     def client_totals(self) -> dict[str, int] | None:
@@ -243,7 +243,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     # -- triggers -----------------------------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Report these kinds of event. A disk blocks a watched file operation until ``go_on`` is called."""
+        """Report these kinds of event. A disk blocks a watched file operation until ``release_hold`` is called."""
         if self._watched == (watched := frozenset(kinds)):
             return
         self._watched = watched
@@ -251,7 +251,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             self._send(Watch(sorted(kind for kind in watched if kind.startswith(LOG))))
         self.disks.watch(watched)
 
-    def go_on(self, event: WatchedEvent) -> None:
+    def release_hold(self, event: WatchedEvent) -> None:
         self.disks.release(event)
 
     def sites_seen(self) -> list[Sighting]:
@@ -309,7 +309,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         helper = self.run_in_clients_box(replace_node, encode_plan(self.plan), self.cluster, node, REPLACE_S)
         if not self._wait(lambda: not helper.alive(), REPLACE_S + END_S, for_system=True):
             return f"replace() did not return within {REPLACE_S + END_S:g} s"
-        return str(next(reports_of(helper), f"the process that ran replace() died; see {self.directory / 'logs'}"))
+        return str(next(pending_reports(helper), f"the process that ran replace() died; see {self.directory / 'logs'}"))
 
     def _restart_processes(self, member: BoxedNode) -> Evidence:
         requests = member.restart_requests()
@@ -470,7 +470,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     # -- diagnosis ----------------------------------------------------------------------------------------------------
 
-    def last_lines(self, name: str, count: int = SAID_LINES, process: str = "") -> list[str]:
+    def last_lines(self, name: str, count: int = EXIT_OUTPUT_LINES, process: str = "") -> list[str]:
         return self._named(name).last_lines(count, process)
 
     def written_to_image(self, name: str) -> list[str]:
@@ -484,7 +484,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return None if disk is None else disk.counts()
 
 
-def must_protect_host(system: System) -> None:
+def require_isolation(system: System) -> None:
     """Raises UserError if this host cannot protect its files from being overwritten by the nodes."""
     found = abilities()
     if found.boxes:

@@ -56,7 +56,7 @@ class Disks:
     def release(self, event: WatchedEvent) -> None:
         """Complete the file operation that is held at this event, if there is one."""
         if (event.kind in MOMENTS or event.kind.startswith(FILE)) and event.agent in self.controls:
-            self.controls[event.agent].go_on(event.kind, event.number)
+            self.controls[event.agent].release_hold(event.kind, event.number)
 
     @contextmanager
     def released(self, nodes: Iterable[int]) -> Iterator[None]:

@@ -24,7 +24,7 @@ from harness.backends.python_command import python
 
 PROBE_S = 20.0
 APPARMOR = Path("/proc/sys/kernel/apparmor_restrict_unprivileged_userns")
-MOST_USERS = Path("/proc/sys/user/max_user_namespaces")
+MAX_USER_NAMESPACES = Path("/proc/sys/user/max_user_namespaces")
 TUN = "/dev/net/tun"
 DEBIAN = Path("/proc/sys/kernel/unprivileged_userns_clone")
 
@@ -163,7 +163,7 @@ def _advice(error: OSError) -> str:
     if _contains(DEBIAN, "0"):
         return f"user namespaces are off: sudo sysctl -w kernel.{DEBIAN.name}=1"
     if error.errno == errno.ENOSPC:
-        return f"user namespaces are off: sudo sysctl -w user.{MOST_USERS.name}=10000"
+        return f"user namespaces are off: sudo sysctl -w user.{MAX_USER_NAMESPACES.name}=10000"
     if _in_container():
         return (
             "this container forbids namespaces: start it with --security-opt seccomp=unconfined --security-opt "

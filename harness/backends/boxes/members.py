@@ -10,7 +10,7 @@ from harness.backends.boxes.image_root import ASSERTIONS
 from harness.backends.boxes.messages import Program, RestartProcess, Start
 from harness.backends.boxes.private_files import boot_id
 from harness.backends.contract import CannotRun
-from harness.backends.exits import SAID_LINES
+from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.backends.real_time import Member
 from harness.errors import UserError
 from harness.record import assertions
@@ -63,7 +63,7 @@ class BoxedNode(Member):
             self.expected_to_die = True
             self.victim.kill()
 
-    def last_lines(self, count: int = SAID_LINES, process: str = "") -> list[str]:
+    def last_lines(self, count: int = EXIT_OUTPUT_LINES, process: str = "") -> list[str]:
         """Return the last output of the named process, or else of the first one."""
         return last_lines(self.log(self.or_first(process)), count)
 

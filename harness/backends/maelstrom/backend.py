@@ -46,9 +46,9 @@ IDLE_MAX_S = 10.0
 """How long an idle program may take to answer ``init``. The original Maelstrom applies this limit even to busy programs."""
 START_MAX_S = 300.0
 """How long a busy program may take to answer ``init``: 25 JVMs on a small machine need minutes."""
-NOT_HERE = "Maelstrom nodes are ordinary processes: the harness does not control their disks, clocks or memory"
+NO_DEVICE_FAULTS = "Maelstrom nodes are ordinary processes: the harness does not control their disks, clocks or memory"
 UNSUPPORTED = {
-    kind.name: NOT_HERE
+    kind.name: NO_DEVICE_FAULTS
     for kind in KINDS.values()
     if kind.device in ("disk", "clock", "memory", "members", "lifecycle", "simulation") or kind.name == "power"
 }
@@ -170,14 +170,14 @@ class MaelstromBackend(RealTimeBackend[Member]):
             self._host = None
         shutil.rmtree(self._socket_directory, ignore_errors=True)
 
-    def ask_nodes(self) -> None:
+    def start_probe(self) -> None:
         """Nothing to do: the host reports ready nodes itself."""
 
     def start_clients(self, workload: str) -> None:
         assert self.clients.load is not None
         self.clients.load.queue.put(workload.encode())
 
-    def order_clients(self, word: str) -> None:
+    def send_to_clients(self, word: str) -> None:
         self.clients.send(word)
 
     def client_totals(self) -> dict[str, int] | None:
@@ -266,16 +266,16 @@ class MaelstromBackend(RealTimeBackend[Member]):
         }
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
-        raise NotSupported(NOT_HERE)
+        raise NotSupported(NO_DEVICE_FAULTS)
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
-        raise NotSupported(NOT_HERE)
+        raise NotSupported(NO_DEVICE_FAULTS)
 
     def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
         return {}
 
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        raise NotSupported(NOT_HERE)
+        raise NotSupported(NO_DEVICE_FAULTS)
 
     # -- diagnosis ----------------------------------------------------------------------------------------------------
 

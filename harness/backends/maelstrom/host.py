@@ -311,7 +311,7 @@ class Host:
             program.ignored = True
         if (program.number, kind) not in self._reported:
             self._reported.add((program.number, kind))
-            program.say(f"host: mistake: {text}")
+            program.log_note(f"host: mistake: {text}")
             self._notify("mistake", program.number, program.incarnation, kind, text)
 
     def _send_line(self, program: Program, line: bytes) -> None:
@@ -349,7 +349,7 @@ class Host:
         if lines is None:
             self._ignore(program.output)
             return
-        if lines and program.early is not None:
+        if lines and program.held is not None:
             self._deliver_held(program)
         for line in lines:
             if program.ignored or not line.strip():
@@ -410,8 +410,8 @@ class Host:
             self.counts["undeliverable"] += 1
             self._record(source, target, kind, sent_ns, due_ns, "lost")
             return
-        if program.early is not None:
-            program.early.append((source, target, kind, line, sent_ns))
+        if program.held is not None:
+            program.held.append((source, target, kind, line, sent_ns))
             return
         self._send_line(program, line)
         now_ns = time.monotonic_ns()
@@ -420,7 +420,7 @@ class Host:
 
     def _await_reading(self, program: Program) -> None:
         """Once the node has read ``init``, set a timer to deliver its held messages: it may be waiting for its peers."""
-        if program.early is None or self.nodes.get(program.number) is not program:
+        if program.held is None or self.nodes.get(program.number) is not program:
             return
         wait_ns, then = (
             (FIRST_OUTPUT_NS, self._deliver_held) if program.has_read() else (READ_POLL_NS, self._await_reading)
@@ -429,9 +429,9 @@ class Host:
 
     def _deliver_held(self, program: Program) -> None:
         """Deliver the peer messages that were held until the node's first output."""
-        early, program.early = program.early or [], None
+        held, program.held = program.held or [], None
         now_ns = time.monotonic_ns()
-        for message in early:
+        for message in held:
             self._deliver(*message, now_ns)
 
     def _record(self, source: int, target: int, kind: str, sent_ns: int, time_ns: int, fate: str) -> None:

@@ -19,13 +19,13 @@ from harness.record.log_lines import last_lines
 
 FAR_BEHIND = 1000
 """The backlog, in lines, at which a program counts as far behind."""
-MOST_WAITING = 100_000
+MAX_BACKLOG = 100_000
 """The maximum number of lines buffered for a program that does not read its input. Further lines are dropped."""
 FIRST_POLL_NS, LONGEST_POLL_NS = 200_000, 5_000_000
 """The initial and maximum intervals for polling an input pipe that the program has not emptied."""
 FINAL_READS = 16
 """The maximum number of reads from a dead program's output, since its children may keep printing."""
-SAID_LINES = 5
+EXIT_OUTPUT_LINES = 5
 SEARCHED_LINES = 200
 """How many lines from the end of a dead program's log are searched for the reason of its exit."""
 _STACK_FRAME = re.compile(r"\s+(at |\.\.\. \d+ more)")
@@ -44,7 +44,7 @@ class Program:
         """Whether the node has answered ``init``."""
         self.ready = False
         """Whether the node has answered ``init`` and, if it was sent, ``topology``."""
-        self.early: list[tuple[int, int, str, bytes, int]] | None = []
+        self.held: list[tuple[int, int, str, bytes, int]] | None = []
         """Peer messages that are held until the node's first output; None afterwards."""
         self.ignored = False
         """Whether the node's output is ignored from now on."""
@@ -81,7 +81,7 @@ class Program:
     def send(self, line: bytes) -> bool:
         """Write or buffer a line. Returns whether ``send_backlog`` must be called after ``poll_ns``."""
         if self.waiting:
-            if len(self.waiting) < MOST_WAITING:
+            if len(self.waiting) < MAX_BACKLOG:
                 self.waiting.append(line)
             else:
                 self.overflowed += 1
@@ -131,7 +131,7 @@ class Program:
             assert pipe is not None
             pipe.close()
 
-    def say(self, text: str) -> None:
+    def log_note(self, text: str) -> None:
         self.log.note(text)
 
     def has_read(self) -> bool:
@@ -153,7 +153,7 @@ class Program:
 def last_output(log: Path) -> list[str]:
     """Return a dead program's last output, without the stack frames that Java and JavaScript print after the reason."""
     lines = last_lines(log, SEARCHED_LINES)
-    return ([line for line in lines if not _STACK_FRAME.match(line)] or lines)[-SAID_LINES:]
+    return ([line for line in lines if not _STACK_FRAME.match(line)] or lines)[-EXIT_OUTPUT_LINES:]
 
 
 def environment() -> dict[str, str]:

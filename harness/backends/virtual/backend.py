@@ -30,7 +30,7 @@ from harness.backends.virtual.nodes import FOR_CLIENTS, VirtualNode, inherited_e
 from harness.backends.virtual.remote import remote_simulation
 from harness.backends.virtual.support import must_be_supported
 from harness.clients.context import call_in_context
-from harness.clients.processes import ask_nodes, replace_node, run_load
+from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import UserError
 from harness.ipc.seq_queue import SeqQueue
 from harness.lines.own_code import OwnCode
@@ -39,7 +39,7 @@ from harness.systems.container import containers, hostnames
 from harness.systems.find import located
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of, system_used
-from harness.systems.system import asks_leader, replaces_nodes
+from harness.systems.system import defines_leader, replaces_nodes
 from nemesis.faults import KINDS, Parameter, beyond_disks
 from nemesis.plan import MILLISECOND, SECOND, Plan, Virtual, encode_plan, members
 from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
@@ -236,7 +236,7 @@ class VirtualBackend:
     def fault_begins(self) -> None:
         self._code.fault_begins()
 
-    def go_on(self, event: WatchedEvent) -> None:
+    def release_hold(self, event: WatchedEvent) -> None:
         """Nothing runs between steps, so no node needs to be held."""
 
     def _report(self, node: int, kind: str) -> None:
@@ -266,11 +266,11 @@ class VirtualBackend:
             msgspec.structs.replace(self.plan, faults=(), storm=None, duration_ns=SECOND, name="run", virtual=Virtual())
         )
 
-    def ask_nodes(self) -> None:
-        self.clients.probe = self.run_in_clients_box(ask_nodes, self._plan_for_clients(), self.cluster)
+    def start_probe(self) -> None:
+        self.clients.probe = self.run_in_clients_box(run_probe, self._plan_for_clients(), self.cluster)
 
     def poll_leader(self, lazily: bool) -> None:
-        if self.clients.probe is not None and asks_leader(self.system):
+        if self.clients.probe is not None and defines_leader(self.system):
             with suppress(queue.Full, EOFError):  # leader() may hang; the death of its process is noticed elsewhere
                 self.clients.probe.queue.put(msgspec.msgpack.encode(lazily), block=False)
 
@@ -279,7 +279,7 @@ class VirtualBackend:
             run_load, self._plan_for_clients(), self.cluster, workload, RUN_DIRECTORY
         )
 
-    def order_clients(self, word: str) -> None:
+    def send_to_clients(self, word: str) -> None:
         self.clients.send(word)
 
     def client_totals(self) -> dict[str, int] | None:

@@ -50,7 +50,9 @@ class Toy:
     def _nothing(self, *_: object) -> dict[str, Any]:
         return {}
 
-    start = stop_agents = abort = watch = go_on = ask_nodes = start_clients = network = heal_everything = _nothing
+    start = stop_agents = abort = watch = release_hold = run_probe = start_clients = network = heal_everything = (
+        _nothing
+    )
 
     def close(self) -> None:
         self._writer.close()
@@ -86,7 +88,7 @@ class Toy:
         self._writer.write([Operation(time_ns=self._clock_ns, type="ok", value=asked or self._value, **row)])
         self._clock_ns += 1
 
-    def order_clients(self, word: str) -> None:
+    def send_to_clients(self, word: str) -> None:
         self._order = word
         if word in ("mark", "read_back"):
             self._operate("read")

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from harness.errors import UserError
-from harness.systems.find import SHIPPED, load, named
+from harness.systems.find import BUNDLED, load, named
 from harness.systems.system import offers
 from nemesis.plan import Cluster, Plan, PlanError, SystemUsed, decode_plan, encode_plan, members
 
@@ -108,7 +108,7 @@ def test_unknown_name_or_missing_file_lists_the_alternatives(tmp_path: Path) -> 
 
 
 def test_every_bundled_system_loads_and_declares_its_operations() -> None:
-    for name in SHIPPED:
+    for name in BUNDLED:
         if name == "maelstrom":
             continue  # what its clients offer depends on the workload, and there is nothing to install
         system = load(SystemUsed(name))

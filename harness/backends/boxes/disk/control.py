@@ -36,7 +36,7 @@ class DiskGone(HarnessFault):
 
 
 class DiskEvent(msgspec.Struct, frozen=True, tag=True):
-    """A watched event. The disk is blocked until ``go_on``, ``release_all`` or ``power_off``."""
+    """A watched event. The disk is blocked until ``release_hold``, ``release_all`` or ``power_off``."""
 
     kind: str
     """One of ``MOMENTS``, or a file site: a trigger pattern such as ``file:rename *.tmp`` (see ``nemesis.sites``)."""
@@ -100,9 +100,9 @@ class DiskControl:
         """Return each file site reached since the previous call, with its count."""
         return [(site, times) for _, site, times in self.ask("sites_seen")]
 
-    def go_on(self, kind: str = "", number: int = 0) -> None:
+    def release_hold(self, kind: str = "", number: int = 0) -> None:
         """Release the request that is blocked at this event (by default, at any event), if there is one."""
-        self.ask("go_on", kind, number)
+        self.ask("release_hold", kind, number)
 
     def release_all(self) -> None:
         """Complete all held operations and slow syncs, so that a killed program can exit."""

@@ -141,7 +141,7 @@ class Server:
             return
         self.counts["holds_expired"] += 1
         self.harness_responds = False
-        self.go_on()
+        self.release_hold()
 
     def answer_kernel(self) -> None:
         try:
@@ -180,7 +180,7 @@ class Server:
         self.reply(unique, b"", number)
 
     def reply(self, unique: int, body: bytes, error: int = 0) -> None:
-        """Send the reply. If the operation matched watched sites, first hold the reply at each one until ``go_on``."""
+        """Send the reply. If the operation matched watched sites, first hold the reply at each one until ``release_hold``."""
         while self._reached:
             if self._holds_at(site := self._reached.pop(0)) and not error and self.held is None:
                 self._hold(wire.DiskEvent(site, unique, ""), unique, lambda: self.reply(unique, body))
@@ -301,7 +301,7 @@ class Server:
         return self.harness_responds and kind in self.watched
 
     def hold(self, kind: wire.Moment, number: int, inode: Inode, reply: bytes, synced: bool = False) -> Reply:
-        """Report the event, and answer the request at ``go_on``. With ``synced``, sync the file before the answer."""
+        """Report the event, and answer the request at ``release_hold``. With ``synced``, sync the file before the answer."""
         unique = self.unique
 
         def answer() -> None:
@@ -323,7 +323,7 @@ class Server:
     def sites_seen(self) -> list[Sighting]:
         return self._sites.sites_seen()[:SIGHTINGS_PER_MESSAGE]
 
-    def go_on(self, kind: str = "", number: int = 0) -> None:
+    def release_hold(self, kind: str = "", number: int = 0) -> None:
         """Answer the held request. If an event is named, do so only if the request is held at that event."""
         held = self.held
         if held is not None and (not kind or (kind, number) == (held.event.kind, held.event.number)):
@@ -332,7 +332,7 @@ class Server:
 
     def release_all(self) -> None:
         watched, self.watched = self.watched, frozenset()
-        self.go_on()
+        self.release_hold()
         while self.slow_syncs:
             self._end_slow_sync()
         self.watched = watched
@@ -399,7 +399,7 @@ class Server:
         self.slow_sync_ns = delay_ns
 
     def count(self) -> dict[str, int]:
-        unsynced_bytes, unsynced_names = self.volume.in_doubt()
+        unsynced_bytes, unsynced_names = self.volume.unsynced_totals()
         return {
             **self.counts,
             "appends_refused": self.volume.refused,
@@ -417,7 +417,7 @@ class Server:
         "ping": lambda self: None,
         "watch": watch,
         "sites_seen": sites_seen,
-        "go_on": go_on,
+        "release_hold": release_hold,
         "release_all": release_all,
         "power_off": power_off,
         "power_cut": power_cut,

@@ -595,7 +595,7 @@ class Volume:
                     found[inode.number] = inode
         return [found[number] for number in sorted(found)]
 
-    def in_doubt(self) -> tuple[int, int]:
+    def unsynced_totals(self) -> tuple[int, int]:
         """Return the number of bytes and of name changes that a power cut could undo."""
         self._expire()
         return sum(change.length for inode in self._unsynced for change in inode.unsynced), len(self._names)

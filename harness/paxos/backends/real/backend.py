@@ -223,7 +223,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
-    def order_clients(self, word: str) -> None:
+    def send_to_clients(self, word: str) -> None:
         self._commands += 1
         for address in self.client_addresses:
             self._send_command(address, word, self._commands)
@@ -244,12 +244,13 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     # -- the agents' events and state ----------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Make agents wait for ``go_on`` at exactly these kinds of event. ``would_forget`` is not available on this backend."""
+        """Make agents wait for ``release_hold`` at exactly these kinds of event. ``would_forget`` is not available on this
+        backend."""
         bits = sum(WATCH_BITS[kind] for kind in frozenset(kinds) - SIMULATOR_ONLY)
         for panel in self._panels:
             panel.words[Word.WATCHED] = bits
 
-    def go_on(self, event: WatchedEvent) -> None:
+    def release_hold(self, event: WatchedEvent) -> None:
         self._panels[event.agent].words[Word.GO] = event.number
 
     def applied(self) -> dict[str, int]:

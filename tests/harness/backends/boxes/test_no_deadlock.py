@@ -52,10 +52,10 @@ def test_resuming_an_old_disk_event_does_not_unblock_a_later_write(start: Start)
     run = start(nodes=2)
     hold_a_write(run, "n1")
     stale = next_event(run)
-    run.world.go_on(stale)
+    run.world.release_hold(stale)
     assert run.ask("n1", "keep more", timeout_s=0.05) == "TimeoutError"
     next_event(run)
-    run.world.go_on(stale)
+    run.world.release_hold(stale)
     counts = run.world.disks.controls[0].counts()
     assert counts["syncs"] == 0 or counts["holds_expired"]
 

@@ -35,7 +35,7 @@ def test_power_can_fail_after_a_sync_but_before_it_returns(start: Start) -> None
     run = start()
     run.world.watch(["synced"])
     assert run.ask("n1", "keep new", timeout_s=0.3) == "TimeoutError"
-    run.world.go_on(next_event(run))  # the file is synced; now its name
+    run.world.release_hold(next_event(run))  # the file is synced; now its name
     assert next_event(run).kind == "synced"
     run.world.power_cut([0], "lost", 1)
     run.world.watch([])
@@ -58,7 +58,7 @@ def test_log_line_fires_a_trigger_event(start: Start) -> None:
     run.ask("n2", "say mark my words")
     event = next_event(run)
     assert (event.agent, event.kind) == (1, "said:marked")
-    run.world.go_on(event)
+    run.world.release_hold(event)
     assert not run.world.events
 
 

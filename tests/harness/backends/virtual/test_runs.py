@@ -15,7 +15,7 @@ from harness.errors import UserError
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
-from harness.systems.find import SHIPPED
+from harness.systems.find import BUNDLED
 from nemesis.plan import SECOND, load_plan
 from tests.harness.runs.habits import plan_with
 
@@ -111,7 +111,7 @@ def test_a_maelstrom_run_replays_exactly(tmp_path):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("name", [name for name in SHIPPED if name != "maelstrom"])
+@pytest.mark.parametrize("name", [name for name in BUNDLED if name != "maelstrom"])
 def test_a_bundled_system_runs_and_replays_exactly(name, tmp_path):
     try:
         first = run(plan(name, seconds=3), tmp_path, adaptive=True)

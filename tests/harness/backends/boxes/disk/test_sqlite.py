@@ -65,7 +65,7 @@ def cut_everywhere(disk: Disk, pragmas: list[str], unsynced: str) -> list[tuple[
         os.close(said)
         for passed in range(boundary):
             if passed:
-                disk.control.go_on()
+                disk.control.release_hold()
             if disk.next_event(program) is None:
                 os.close(heard)
                 return found
