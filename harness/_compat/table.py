@@ -378,9 +378,12 @@ paxos_impl.leases from harness._compat.paxos_roles: Leases
 paxos_impl.marker: MOST_LINES=MAX_LINES
 paxos_impl.multi_op: MOST_PARTS=MAX_PARTS MOST_READ=MAX_READ_CHARACTERS
 paxos_impl.mutants.acceptor: VoteToldAtPromise=ReportsPromiseAsVoteBallot PromiseTellsTheLastEight=ReportsLastEightVotes
-    VouchesForOneMore=LogsCommitTooHigh
-paxos_impl.mutants.checksums planted bugs: AsksOnce=K10 DamagedButLeads=K07 DamagedButServes=K06 MajorityOfTheHeard=K11
-    OneVoiceIsEnough=K05 SnapshotCountsAtOnce=K08 SumOfALaterSlot=K03 SumOfAnotherSlot=K04
+    VouchesForOneMore=LogsCommitTooHigh CutsAllVotes=CompactsAllVotes OldAnswerAlwaysHolds=ConfirmsStalePages
+    PromiseWithoutFloor=PromiseHidesCompaction
+paxos_impl.mutants.checksums: SumWithoutSessions=ChecksumOmitsSessions SumInOrderOfWriting=ChecksumDependsOnWriteOrder
+    OldSumsStay=KeepsOldChecksums
+    planted bugs: AsksOnce=K10 DamagedButLeads=K07 DamagedButServes=K06 MajorityOfTheHeard=K11 OneVoiceIsEnough=K05
+        SnapshotCountsAtOnce=K08 SumOfALaterSlot=K03 SumOfAnotherSlot=K04
 paxos_impl.mutants.election: TakesForeignBallot=AdoptsBallotFromNack
     planted bugs: BackoffWithoutBound=E25 BallotWithoutOwner=P04 EqualTimeouts=E15 IgnoresNacks=EQ1
         IgnoresRoundsSeen=E22 KeepsPreparing=EQ4 LogsTheRoundBefore=E27 NoBackoff=EQ2 NoCheckQuorum=E20 NoPreVote=E14
@@ -388,8 +391,9 @@ paxos_impl.mutants.election: TakesForeignBallot=AdoptsBallotFromNack
         SkipsRounds=EQ3 StandsOnlyOnce=E21 TriesAgainAtOnce=P24
 paxos_impl.mutants.epochs: RetryIsBoundAnew=RetryChangesEpoch
     planted bugs: NoNewEpoch=B01
-paxos_impl.mutants.large planted bugs: AnyLength=D09 LeavesOutOneMore=D06 NeverGoesBack=D07 ThawsUnderTheChecksum=D04
-    WaitingValuesTakeRoom=D05
+paxos_impl.mutants.large: PromiseBeginsAgain=PromiseNeverResumes WritesNotKeptApart=WritesLeakIntoSnapshot
+    planted bugs: AnyLength=D09 LeavesOutOneMore=D06 NeverGoesBack=D07 ThawsUnderTheChecksum=D04
+        WaitingValuesTakeRoom=D05
 paxos_impl.mutants.learner planted bugs: AsksItself=L30 AsksOnce=L24 AsksOnePeer=L25 ChosenNotLogged=L20
     ConfirmsAnyBallot=L01 ConfirmsOlderVotes=L05 RecoversEveryVote=L22 RecoversVotesFirst=L21 SecondValueReplaces=LQ1
     ServesOneSlotOff=L29 ServesUpToANoOp=L35 ServesVotes=L07 VouchesForSnapshot=L23
@@ -400,15 +404,18 @@ paxos_impl.mutants.member_changes: ChangesWhoeverIsThere=AppliesStaleChange Gran
         TellsOperatorsUnconfirmed=M49 TriesAfterItsRemoval=M43
 paxos_impl.mutants.members: TakesPartTooEarly=RejoinsTooEarly VotesForItsOldSelf=VotesBeforeReadmission
     AnyDecreeWillDo=ReusesOldReadmission TakesPartBeforeTheSync=RejoinsBeforeSync
-    FloorOfTheLearned=ReportsLearnedAsCompacted
+    FloorOfTheLearned=ReportsLearnedAsCompacted InForceAtOnce=ChangeTakesEffectEarly NeedsNoDecree=RejoinsWithoutDecree
     planted bugs: OldSelfCounts=M04
 paxos_impl.mutants.memory: MarkerStandsStill=MarkerNeverUpdated WholeLogLacksSomething=CompleteLogSeemsTruncated
-    ForgetsThatItForgot=DataLossNotRecorded
+    ForgetsThatItForgot=DataLossNotRecorded PromisesWithoutMemory=PromisesAfterDataLoss
+    VotesWithoutMemory=VotesAfterDataLoss GrantsWithoutMemory=GrantsPreVoteAfterDataLoss
     planted bugs: StandsWithoutMemory=M17
 paxos_impl.mutants.multi_op: JustEnoughIsTooLittle=AtLeastIsStrict NoDebts=ClampsSumAtZero
+    GuardLooksAgain=GuardIsReevaluated
 paxos_impl.mutants.pairs from harness._compat.retired: AT_ONCE LEASES MEMBERS READ_INDEX WAITING Waiting
 paxos_impl.mutants.proposer: WaitsForWhatIsGone=WaitsForCompactedValues
-    GivesUpForWhatLearnersKnow=StepsDownBehindLearners
+    GivesUpForWhatLearnersKnow=StepsDownBehindLearners NoOpIsNothing=IgnoresNoOpVotes
+    AnswersWhenTaken=AcknowledgesOnReceipt IgnoresFloors=IgnoresCompaction
     planted bugs: AcceptedUpTo=P22 AdoptsFirst=P11 AdoptsLastOfEqual=PQ2 AdoptsLowest=P10 AdoptsMostFrequent=P12
         ChosenByOneVote=P28 CommitsOverGaps=P31 ComparesVotesByRound=P54 CountsItself=P47 CountsItselfTwice=P38
         CountsOldAccepted=P30 CountsOldPromises=P08 CutsAfterOneLearner=P61 GoesOnBehindItsOwnSlots=P56 HalfIsEnough=P01
@@ -416,15 +423,19 @@ paxos_impl.mutants.proposer: WaitsForWhatIsGone=WaitsForCompactedValues
         NextSlotFromOwnLog=P16 NoOpAtTheTopIsNothing=P48 PreparesAboveGaps=P15 PreparesAboveOwnCommit=P34
         ProposesOwnValue=P14 ProposesRetriesAgain=P46 RetransmitsAnotherCommand=P18 RetransmitsMore=P42
         RetransmitsNothing=P27 ShiftsInherited=P37 StableAtOneLearner=P33 TakesOverWithoutWord=P62 WindowCountsSlots=P60
-paxos_impl.mutants.reads: LastAnswers=AnswersReadsOnStepDown
+paxos_impl.mutants.reads: LastAnswers=AnswersReadsOnStepDown OnlyPreVotes=LeaseBlocksOnlyPreVotes
     planted bugs: AnyAnswerWillDo=R10 AsksNobody=R01 ClocksAreEqual=R13 CountsTwice=R05 FollowerAnswers=R09
         FromTheAnswer=R11 FromTheLatestBeat=R12 HeardLately=R08 KeepsItsLeases=R18 LeadsSoHasLease=R14 NotYetApplied=R04
         OldAnswerCounts=R02 OldVotesCount=R06 OneLeaseIsEnough=R17 OwnCommitIndex=R03
-paxos_impl.mutants.snapshot: SkipsBehindSnapshot=SkipsSlotsAfterSnapshot
+paxos_impl.mutants.snapshot: SkipsBehindSnapshot=SkipsSlotsAfterSnapshot CutsBeforeCheckpoint=CompactsBeforeCheckpoint
+    CutsBeforeName=CompactsBeforeNameSync
     planted bugs: CutsWhenTaken=N09 FetchesAllPages=NQ3 InstallsOlder=N03 LabelTooHigh=N02 LabelTooLow=N01
         MixesPages=N08 PagesAsTheyCame=N16 SendsNoSnapshot=N10
 paxos_impl.mutants.storage: WritesOverACut=OverwritesUnsyncedTruncation BegunIsDone=StartedSyncCountsAsDone
-paxos_impl.mutants.transport planted bugs: SharesTheBatch=T03
+    CutsAtDamage=TruncatesAtDamage ReadIsDurable=RecoveredCountsAsDurable
+    CheckpointOpensTheGate=CheckpointBypassesBarrier
+paxos_impl.mutants.transport: TakesNewForStale=DropsNewIncarnation
+    planted bugs: SharesTheBatch=T03
 paxos_impl.node from harness._compat.retired: T
 paxos_impl.operator: Wish=ChangeRequest
 paxos_impl.process.host: say=print_to_log

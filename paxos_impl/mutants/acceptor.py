@@ -1,4 +1,4 @@
-"""Planted bugs of the acceptor: its promises and votes, and how it logs and reports them."""
+"""Planted bugs of the Paxos acceptor: its promises and votes, and how it logs and reports them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,13 @@ from paxos_impl.log import Checkpoint, PromiseRecord, VoteRecord
 from paxos_impl.messages import NO_BALLOT, Accept, Accepted, Ballot, PastVote, Prepare, Promise, Value
 from paxos_impl.mutants.registry import mutant
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PMS, 2.2", oracle="vote", breaks="A")
+harmless = partial(bug, breaks="", oracle="")
+durable_vote_bug = partial(bug, rule="a vote is durable before it is sent", paper="PTP, 2.3", breaks="AD")
+promise_report_bug = partial(bug, rule="a promise reports every vote", paper="PMS, 2.2, phase 1b")
+chosen_report_bug = partial(bug, rule="a promise reports chosen values too", paper="PMS, 3", deployments="collapsed")
+checkpoint_bug = partial(bug, rule="a checkpoint contains all durable state", paper="PML, 5.5")
 
 
 @bug(
@@ -29,14 +35,7 @@ class PromiseNotLogged(Acceptor):
         pass
 
 
-@bug(
-    "A02",
-    rule="a vote is durable before it is sent",
-    paper="PTP, 2.3",
-    breaks="AD",
-    source="an earlier Paxos",
-    difficulty="easy",
-)
+@durable_vote_bug("A02", source="an earlier Paxos")
 class VoteNotLogged(Acceptor):
     """A vote is not written to the log."""
 
@@ -44,7 +43,7 @@ class VoteNotLogged(Acceptor):
         pass
 
 
-@bug("A04", rule="accepting is promising", source="an earlier Paxos; cassandra PR 1327", oracle="promise")
+@bug("A04", rule="a vote also raises the promise", source="an earlier Paxos; cassandra PR 1327", oracle="promise")
 class AcceptDoesNotPromise(Acceptor):
     """Accepting does not raise the promise."""
 
@@ -52,7 +51,7 @@ class AcceptDoesNotPromise(Acceptor):
         pass
 
 
-@bug("A05", rule="accept unless a higher ballot was promised", oracle="promise", difficulty="easy")
+@bug("A05", rule="accept unless a higher ballot was promised", oracle="promise")
 class AcceptIgnoresPromise(Acceptor):
     """The acceptor accepts without checking its promise."""
 
@@ -68,7 +67,7 @@ class LowerBallotOverwrites(Acceptor):
         return slot in self.votes or super().may_accept(ballot, slot)
 
 
-@bug("A08", rule="a promise reports every vote", paper="PMS, 2.2, phase 1b", difficulty="easy")
+@promise_report_bug("A08")
 class PromiseWithoutVotes(Acceptor):
     """A promise omits the votes."""
 
@@ -76,13 +75,7 @@ class PromiseWithoutVotes(Acceptor):
         return [vote for vote in super().promise_content(slot) if vote.chosen]
 
 
-@bug(
-    "A09",
-    rule="a promise reports every vote and every chosen value",
-    paper="PMS, 3",
-    source="paxi (reproduced)",
-    deployments="collapsed",
-)
+@chosen_report_bug("A09", source="paxi (reproduced)")
 class PromiseWithoutChosen(Acceptor):
     """A promise omits the slots that are known to be chosen."""
 
@@ -90,7 +83,7 @@ class PromiseWithoutChosen(Acceptor):
         return [vote for vote in super().promise_content(slot) if not vote.chosen]
 
 
-@bug("A11", rule="votes outlive promises", paper="PTP, 2.3", difficulty="easy")
+@bug("A11", rule="votes outlive promises", paper="PTP, 2.3")
 class PromiseResetsVotes(Acceptor):
     """A new promise forgets the votes."""
 
@@ -101,11 +94,10 @@ class PromiseResetsVotes(Acceptor):
 
 @bug(
     "L11",
-    rule="a vote lasts until a higher ballot's replaces it",
+    rule="only a higher ballot replaces a vote",
     paper="PTP, 2.3",
     breaks="DA",
     source="PySyncObj (reproduced); Raft 5.3",
-    difficulty="hard",
 )
 class LateAcceptTruncates(Acceptor):
     """A late duplicate of an Accept deletes the votes after its slot."""
@@ -117,7 +109,7 @@ class LateAcceptTruncates(Acceptor):
         super().on_accept(source, message)
 
 
-@bug("A17", rule="prevVote keeps the ballot of the vote", paper="PTP, 2.3", source="EPaxos, arXiv 1906.10917")
+@bug("A17", rule="a vote is reported with its own ballot", paper="PTP, 2.3", source="EPaxos, arXiv 1906.10917")
 class ReportsPromiseAsVoteBallot(Acceptor):
     """One variable holds both the promised ballot and the ballot of the vote."""
 
@@ -126,7 +118,7 @@ class ReportsPromiseAsVoteBallot(Acceptor):
         return [vote if vote.chosen else msgspec.structs.replace(vote, ballot=self.promised) for vote in content]
 
 
-@bug("A20", rule="accepting is promising, across restarts too", oracle="promise")
+@bug("A20", rule="a vote also raises the promise, even after a restart", oracle="promise")
 class RecoveredVoteDoesNotPromise(Acceptor):
     """A vote read back from the log does not raise the promise."""
 
@@ -136,7 +128,7 @@ class RecoveredVoteDoesNotPromise(Acceptor):
         self.promised = promised
 
 
-@bug("A21", rule="a checkpoint holds all that must not be forgotten", paper="PML, 5.5", oracle="promise")
+@checkpoint_bug("A21", oracle="promise")
 class CheckpointWithoutPromise(Acceptor):
     """The checkpoint omits the promise."""
 
@@ -145,7 +137,7 @@ class CheckpointWithoutPromise(Acceptor):
         return msgspec.structs.replace(made, promised=NO_BALLOT)
 
 
-@bug("A22", rule="a checkpoint holds all that must not be forgotten", paper="PML, 5.5", breaks="AD")
+@checkpoint_bug("A22", breaks="AD")
 class CheckpointWithoutVotes(Acceptor):
     """The checkpoint omits the votes."""
 
@@ -154,16 +146,16 @@ class CheckpointWithoutVotes(Acceptor):
         return msgspec.structs.replace(made, votes=())
 
 
-@bug("A23", rule="a promise reports every vote", paper="PMS, 2.2, phase 1b", difficulty="hard")
+@promise_report_bug("A23")
 class FirstPageIsLast(Acceptor):
-    """A promise of many pages says that its first page is the last."""
+    """A promise that needs several messages (pages) marks the first one as the last."""
 
     def promise_pages(self, message: Prepare) -> Iterator[Promise]:
         first = next(iter(super().promise_pages(message)))
         yield msgspec.structs.replace(first, last=True)
 
 
-@bug("A24", rule="a promise reports every vote in the slots asked for", paper="PMS, 3")
+@bug("A24", rule="a promise reports every vote in the requested slots", paper="PMS, 3")
 class PromiseSkipsFirstSlot(Acceptor):
     """A promise begins one slot too high."""
 
@@ -181,7 +173,7 @@ class SameValueIsNoNewVote(Acceptor):
 
 
 @bug("A26", rule="only chosen slots covered by snapshots are compacted", paper="PML, 5.5")
-class CutsAllVotes(Acceptor):
+class CompactsAllVotes(Acceptor):
     """Compaction also deletes the votes above the compaction point."""
 
     def cut(self, floor: int) -> None:
@@ -190,7 +182,7 @@ class CutsAllVotes(Acceptor):
         super().cut(floor)
 
 
-@bug("A27", rule="P1a", oracle="promise", difficulty="easy")
+@bug("A27", rule="an acceptor never lowers its promise (P1a)", oracle="promise")
 class PromisesAnything(Acceptor):
     """The acceptor promises a lower ballot after a higher one."""
 
@@ -199,12 +191,7 @@ class PromisesAnything(Acceptor):
         super().on_prepare(source, message)
 
 
-@bug(
-    "A28",
-    rule="neither the promise nor a vote ever decreases, even across restarts",
-    paper="PTP, 2.3",
-    oracle="promise",
-)
+@bug("A28", rule="the promise survives a restart", paper="PTP, 2.3", oracle="promise")
 class PromiseNotRecovered(Acceptor):
     """Recovery reads the votes after the checkpoint, but not the promises."""
 
@@ -212,7 +199,7 @@ class PromiseNotRecovered(Acceptor):
         pass
 
 
-@bug("A29", rule="a promise reports every vote", paper="PMS, 2.2, phase 1b", difficulty="easy")
+@promise_report_bug("A29")
 class ReportsLastEightVotes(Acceptor):
     """A promise reports only the last eight votes."""
 
@@ -220,16 +207,16 @@ class ReportsLastEightVotes(Acceptor):
         return super().promise_content(slot)[-8:]
 
 
-@bug("A30", rule="a promise reports every vote and every chosen value", paper="PMS, 3", deployments="collapsed")
+@chosen_report_bug("A30")
 class PromiseAboveOwnCommit(Acceptor):
-    """A promise omits the slots that the acceptor's log has as chosen."""
+    """A promise omits the slots up to the acceptor's own commit index."""
 
     def promise_content(self, slot: int) -> list[PastVote]:
         return super().promise_content(max(slot, self.chosen_in_log() + 1))
 
 
 @bug("A31", rule="a promise reports the compaction point", paper="PML, 5.5")
-class PromiseWithoutFloor(Acceptor):
+class PromiseHidesCompaction(Acceptor):
     """A promise does not report that values were compacted."""
 
     def promise_pages(self, message: Prepare) -> Iterator[Promise]:
@@ -237,7 +224,7 @@ class PromiseWithoutFloor(Acceptor):
             yield msgspec.structs.replace(page, floor=0)
 
 
-@bug("A32", rule="a vote is durable before it is sent", paper="PTP, 2.3", breaks="AD")
+@durable_vote_bug("A32")
 class LogsTheFirstOfABatch(Acceptor):
     """Only the first vote of a batch is logged."""
 
@@ -246,7 +233,7 @@ class LogsTheFirstOfABatch(Acceptor):
             super().log_vote(ballot, slot, value)
 
 
-@bug("A33", rule="the vote cast last in a slot counts", paper="PTP, 2.3", breaks="AD")
+@bug("A33", rule="the last vote in a slot counts", paper="PTP, 2.3", breaks="AD")
 class RecoversTheFirstVote(Acceptor):
     """Recovery keeps the first vote of a slot, not the last."""
 
@@ -257,7 +244,7 @@ class RecoversTheFirstVote(Acceptor):
             self.votes[record.slot] = first
 
 
-@bug("A34", rule="ballots belong to one node", paper="PTP, 2.1, B1", oracle="promise")
+@bug("A34", rule="each ballot belongs to one node", paper="PTP, 2.1, B1", oracle="promise")
 class LogsTheRoundOnly(Acceptor):
     """Only the round of a promise is logged, not its node."""
 
@@ -265,13 +252,7 @@ class LogsTheRoundOnly(Acceptor):
         self.context.log.append(PromiseRecord((ballot[0], 0)))
 
 
-@bug(
-    "A35",
-    rule="a checkpoint holds all that must not be forgotten",
-    paper="PML, 5.5",
-    oracle="promise",
-    difficulty="hard",
-)
+@checkpoint_bug("A35", oracle="promise")
 class CheckpointPromisesTheHighestVote(Acceptor):
     """The checkpoint's promise is the highest ballot voted in."""
 
@@ -295,19 +276,19 @@ class AcknowledgesWhatItRefuses(Acceptor):
 
 @bug(
     "A37",
-    rule="every slot up to the logged commit index has its chosen value in the log",
+    rule="the log holds all values up to its commit index",
     paper="PML, 5.5",
     oracle="decision",
     deployments="collapsed",
 )
 class LogsCommitTooHigh(Acceptor):
-    """The log claims one slot more than is chosen."""
+    """The logged commit index is one too high."""
 
     def chosen_in_log(self) -> int:
         return super().chosen_in_log() + 1
 
 
-@bug("A38", rule="lastTried is kept across checkpoints", paper="PTP, 2.3", oracle="ballot", deployments="collapsed")
+@bug("A38", rule="a checkpoint keeps the last round tried", paper="PTP, 2.3", oracle="ballot", deployments="collapsed")
 class CheckpointWithoutRound(Acceptor):
     """The checkpoint forgets the round."""
 
@@ -315,12 +296,10 @@ class CheckpointWithoutRound(Acceptor):
         return super().checkpoint(slot, state, 0, chosen)
 
 
-@bug(
+@harmless(
     "AQ1",
     rule="a repeated Accept is answered again",
-    breaks="",
     equivalent="a ballot has one value per slot, so the value need not be compared",
-    oracle="",
 )
 class KnowsVoteByBallot(Acceptor):
     """A repeated Accept is recognised by its ballot alone."""
@@ -330,12 +309,10 @@ class KnowsVoteByBallot(Acceptor):
         return vote is not None and vote[0] == ballot
 
 
-@bug(
+@harmless(
     "AQ2",
-    rule="P1a",
-    breaks="",
+    rule="an acceptor never lowers its promise (P1a)",
     equivalent="the candidate loses one promise at most and tries again with a higher ballot",
-    oracle="",
 )
 class StrictPrepare(Acceptor):
     """A repeated Prepare of the promised ballot is refused."""
@@ -344,9 +321,9 @@ class StrictPrepare(Acceptor):
         return self.precedes(self.promised, ballot)
 
 
-@bug("A40", rule="earlier pages stay valid only until the next vote", oracle="vote, promise")
-class OldAnswerAlwaysHolds(Acceptor):
-    """An acceptor confirms its pages for an earlier ballot, although it has voted since."""
+@bug("A40", rule="promise pages can be reused only until the next vote", oracle="vote, promise")
+class ConfirmsStalePages(Acceptor):
+    """An acceptor lets a candidate reuse the pages of an earlier promise, although it has voted since."""
 
     def holds_since(self, ballot: Ballot) -> bool:
         return True

@@ -1,4 +1,4 @@
-"""Planted bugs in comparing the replicas' states."""
+"""Planted bugs in detecting corrupted memory, for which replicas compare checksums of their states."""
 
 from __future__ import annotations
 
@@ -15,35 +15,31 @@ from paxos_impl.proposing.leadership import Leadership
 from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.sessions import StateMachine
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 SEEN = "simulated, lockstep with damaged memory"
-
 bug = partial(mutant, paper="PML, 6.2", oracle="checksum", seen_in=SEEN, breaks="R")
+false_alarm_bug = partial(bug, breaks="P", seen_in="simulated, lockstep")
 
 
-@bug("K01", rule="the checksum covers all that a snapshot has")
-class SumWithoutSessions(StateMachine):
+@bug("K01", rule="the checksum covers everything in a snapshot")
+class ChecksumOmitsSessions(StateMachine):
     """The checksum omits the sessions."""
 
     def checksum_of_rest(self, outcomes: int) -> int:
         return outcomes
 
 
-@bug("K02", rule="equal states have equal checksums", breaks="P", seen_in="simulated, lockstep")
-class SumInOrderOfWriting(StateMachine):
+@false_alarm_bug("K02", rule="equal states have equal checksums")
+class ChecksumDependsOnWriteOrder(StateMachine):
     """The checksum depends on the order in which keys were written."""
 
     def checksum_of(self, entries: Iterable[tuple[str, Any]]) -> int:
         return super().checksum_of(enumerate(entries))  # type: ignore[arg-type]
 
 
-@bug(
-    "K03",
-    rule="every replica computes the checksum of its state after the same slot",
-    breaks="P",
-    seen_in="simulated, lockstep",
-)
+@false_alarm_bug("K03", rule="all replicas compute the checksum at the same slot")
 class ChecksumsLaterSlot(Checksums):
-    """The checksum is computed at a later slot than that of the decree."""
+    """The checksum is computed later than the slot of the log entry (decree) that requests it."""
 
     def begin_checksum(self) -> None:
         if "checksum" not in self.context.timers:
@@ -51,7 +47,7 @@ class ChecksumsLaterSlot(Checksums):
             self.set_timer("checksum", self.config.heartbeat_ns // 4)
 
 
-@bug("K04", rule="checksums of one slot are compared", breaks="P", seen_in="simulated, lockstep")
+@false_alarm_bug("K04", rule="only checksums of the same slot are compared")
 class ComparesChecksumsOfOtherSlots(Checksums):
     """A peer's checksum counts for the latest slot, whichever slot it names."""
 
@@ -59,7 +55,7 @@ class ComparesChecksumsOfOtherSlots(Checksums):
         super().note_checksum(learner, max(slot, self.undecided), checksum)
 
 
-@bug("K05", rule="a state is damaged if a majority has another one", breaks="P")
+@bug("K05", rule="a state is damaged only if it differs from the majority's", breaks="P")
 class OneMismatchMeansDamage(Checksums):
     """A replica considers its state damaged as soon as one peer's checksum differs."""
 
@@ -92,7 +88,7 @@ class UsesUnconfirmedSnapshot(Snapshots):
         return True
 
 
-@bug("K09", rule="a damaged replica gets a good state from others", oracle="checksum, decision")
+@bug("K09", rule="a damaged replica fetches the state from its peers", oracle="checksum, decision")
 class RepairedFromItself(Learner):
     """A damaged state is kept, and only later values are fetched from peers."""
 
@@ -119,8 +115,8 @@ class MajorityOfReplies(Checksums):
         return checksum if count > len(told) // 2 else None
 
 
-@bug("K12", rule="the checksums of a state say nothing about its replacement", breaks="P", difficulty="hard")
-class OldSumsStay(Learner):
+@bug("K12", rule="a repair invalidates the old checksums", breaks="P")
+class KeepsOldChecksums(Learner):
     """After a repair, the old checksums count for the new state."""
 
     def forget_checksums(self) -> None:

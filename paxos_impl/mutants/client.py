@@ -1,4 +1,4 @@
-"""Planted bugs of the client sessions: what is executed once, and what a client may call a failure."""
+"""Planted bugs of client sessions: executing each command once, and reporting its outcome correctly."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from paxos_impl.messages import OK, Command, Reply
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.sessions import DUPLICATE, Outcome, Session, StateMachine
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="Ongaro's thesis, 6.3", oracle="witness, linearizability", breaks="L")
+exactly_once_bug = partial(bug, breaks="X", oracle="exactly-once")
 
 
-@bug("C01", rule="a command is executed once", breaks="X", oracle="exactly-once", difficulty="easy")
+@exactly_once_bug("C01", rule="a command is executed once")
 class NoDeduplication(StateMachine):
     """A retry that is chosen again is executed again."""
 
@@ -22,29 +24,15 @@ class NoDeduplication(StateMachine):
         pass
 
 
-@bug(
-    "C02",
-    rule="sessions are part of the replicated state",
-    breaks="X",
-    source="curvine #676",
-    oracle="exactly-once",
-    difficulty="easy",
-)
+@exactly_once_bug("C02", rule="sessions are part of the replicated state", source="curvine #676")
 class DeduplicatesAtTheLeader(StateMachine):
-    """Only the leader's memory has the executed commands, so a command that is chosen twice is executed twice."""
+    """Only the leader filters out retries, so a command that is chosen twice is executed twice."""
 
     def is_duplicate(self, session: Session, command: Command) -> bool:
         return False
 
 
-@bug(
-    "C05",
-    rule="a command of a session that is gone is not executed",
-    breaks="X",
-    source="apache/iggy PR 3934",
-    oracle="exactly-once",
-    difficulty="hard",
-)
+@exactly_once_bug("C05", rule="an evicted session's commands are not executed", source="apache/iggy PR 3934")
 class ExecutesWithoutSession(StateMachine):
     """A command whose session was evicted is still executed."""
 
@@ -54,10 +42,9 @@ class ExecutesWithoutSession(StateMachine):
 
 @bug(
     "C07",
-    rule="fail means that the operation definitely did not happen",
+    rule="fail means that the operation had no effect",
     paper="Jepsen's histories; design of the client session",
     source="phantom entries, Kongfy blog on Paxos ghost entries",
-    difficulty="easy",
 )
 class TimeoutIsFailure(ClientSession):
     """A timeout is reported as a failure."""
@@ -66,9 +53,9 @@ class TimeoutIsFailure(ClientSession):
         return True
 
 
-@bug("C11", rule="sessions end by the log, never by a clock", breaks="RX", oracle="decision")
+@bug("C11", rule="sessions expire in log order, never by a clock", breaks="RX", oracle="decision")
 class ExpiresByClock(Learner):
-    """A session ends after a time on the applying node's clock."""
+    """A session expires after a timeout on the local clock."""
 
     def apply(self, slot: int) -> None:
         used: dict[int, int] = self.__dict__.setdefault("used_ns", {})
@@ -79,9 +66,9 @@ class ExpiresByClock(Learner):
         super().apply(slot)
 
 
-@bug("C20", rule="an answer names the operation it is for")
+@bug("C20", rule="a reply applies only to the operation that it names")
 class TakesAnyAnswer(ClientSession):
-    """A client takes the answer to an earlier operation for that to the current one."""
+    """A client mistakes the reply to an earlier operation for the reply to the current one."""
 
     def answers(self, reply: Reply, operation: Command) -> bool:
         return self.session > 0
@@ -89,20 +76,19 @@ class TakesAnyAnswer(ClientSession):
 
 @bug(
     "C21",
-    rule="every operation of a session has a seq of its own",
+    rule="sequence numbers are unique in a session",
     breaks="IX",
     source="sequence numbers that wrap",
     oracle="exactly-once, witness",
-    difficulty="easy",
 )
 class NumbersWrap(ClientSession):
-    """Operation numbers wrap around after eight."""
+    """Sequence numbers wrap around after eight."""
 
     def next_seq(self) -> int:
         return self.seq % 8 + 1
 
 
-@bug("C22", rule="a retry gets the same answer", difficulty="easy")
+@bug("C22", rule="a retry gets the same answer")
 class ForgetsTheResult(StateMachine):
     """The session remembers that a command was executed, not what it returned."""
 
@@ -110,7 +96,7 @@ class ForgetsTheResult(StateMachine):
         super().remember(session, command, [False, None] if command.f == "cas" else result)
 
 
-@bug("C23", rule="a command is executed once, also one without effect", breaks="X", oracle="exactly-once")
+@exactly_once_bug("C23", rule="a command is executed once, even if it fails")
 class FailedCasNotRemembered(StateMachine):
     """A compare-and-set that failed is not remembered, so its retry may succeed."""
 
@@ -119,7 +105,7 @@ class FailedCasNotRemembered(StateMachine):
             super().remember(session, command, result)
 
 
-@bug("C24", rule="only the same seq is answered from the session", difficulty="easy", deployments="collapsed")
+@bug("C24", rule="a cached result answers only a retry", deployments="collapsed")
 class AnswersFromTheSession(StateMachine):
     """A leader answers a new command with the result of the previous one."""
 
@@ -128,7 +114,7 @@ class AnswersFromTheSession(StateMachine):
         return None if session is None or not session.seq else Outcome("duplicate", "ok", session.result)
 
 
-@bug("C25", rule="the least recently used session is evicted", breaks="P", oracle="liveness", difficulty="hard")
+@bug("C25", rule="the least recently used session is evicted", breaks="P", oracle="liveness")
 class EvictsTheNewest(StateMachine):
     """The most recently used session is evicted."""
 
@@ -136,13 +122,7 @@ class EvictsTheNewest(StateMachine):
         return next(reversed(self.sessions))
 
 
-@bug(
-    "C26",
-    rule="a retry repeats the command under the same session",
-    breaks="X",
-    oracle="witness, exactly-once",
-    difficulty="easy",
-)
+@bug("C26", rule="a retry uses the same session", breaks="X", oracle="witness, exactly-once")
 class RetriesUnderAnotherSession(ClientSession):
     """A retry after a timeout opens another session."""
 
@@ -151,7 +131,7 @@ class RetriesUnderAnotherSession(ClientSession):
         return super().must_try_next_server()
 
 
-@bug("C27", rule="fail means that the operation definitely did not happen", difficulty="hard")
+@bug("C27", rule="fail means that the operation had no effect")
 class ExpiryIsFailure(ClientSession):
     """An expired session is reported as a failure."""
 
@@ -169,13 +149,13 @@ class ForgetsTheVersion(ClientSession):
 
 @bug(
     "CQ1",
-    rule="only the same seq is answered from the session",
+    rule="a cached result answers only a retry",
     breaks="",
     equivalent="a client has one operation in flight and knows to which one an answer belongs",
     oracle="",
 )
 class AnswersLowerSeq(StateMachine):
-    """A seq below the last one is answered with the last result."""
+    """A command with an old sequence number is answered with the latest result."""
 
     def answer_again(self, session: Session, command: Command) -> Outcome:
         if command.seq < session.seq:
@@ -183,7 +163,7 @@ class AnswersLowerSeq(StateMachine):
         return super().answer_again(session, command)
 
 
-@bug("C30", rule="a repeated read is read again", oracle="witness")
+@bug("C30", rule="a retried read is executed again", oracle="witness")
 class RepeatedReadFromSession(StateMachine):
     """A retried read is answered from its session, which does not keep the results of reads."""
 

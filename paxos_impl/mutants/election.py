@@ -12,20 +12,15 @@ from paxos_impl.proposing.election import Election
 from paxos_impl.proposing.followers import Followers
 from paxos_impl.proposing.leadership import Leadership
 
-bug = partial(mutant, breaks="P")
-liveness_bug = partial(bug, oracle="liveness")
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
+bug = partial(mutant, paper="PTP, 2.3", breaks="A", oracle="ballot")
+liveness_bug = partial(mutant, paper="PMS, 2.4", breaks="P", oracle="liveness")
+harmless = partial(mutant, paper="PMS, 2.4", breaks="")
+durable_round_bug = partial(bug, rule="a round is durable before its Prepare is sent")
+ballot_owner_bug = partial(bug, rule="each ballot belongs to one node", paper="PTP, 2.1, B1")
 
 
-@bug(
-    "P03",
-    rule="lastTried is durable before its Prepare is sent",
-    paper="PTP, 2.3",
-    breaks="A",
-    source="an earlier Paxos; phxpaxos #145",
-    oracle="ballot",
-    difficulty="deep",
-    deployments="classic",
-)
+@durable_round_bug("P03", source="an earlier Paxos; phxpaxos #145", deployments="classic")
 class RoundIsNotLogged(Leadership):
     """The round of a ballot is not logged, so a restart reuses the ballot."""
 
@@ -33,15 +28,7 @@ class RoundIsNotLogged(Leadership):
         pass
 
 
-@bug(
-    "P04",
-    rule="ballots belong to one node",
-    paper="PTP, 2.1, B1",
-    breaks="A",
-    source="an earlier Paxos",
-    oracle="ballot",
-    difficulty="easy",
-)
+@ballot_owner_bug("P04", source="an earlier Paxos")
 class BallotHasNoOwner(Leadership):
     """Ballots do not contain their node's id, so two nodes use the same one."""
 
@@ -49,7 +36,7 @@ class BallotHasNoOwner(Leadership):
         return (self.round + 1, self.config.proposers[0])
 
 
-@bug("P05", rule="ballots are totally ordered", paper="PTP, 2.1, B1", breaks="A", oracle="promise")
+@bug("P05", rule="ballots are totally ordered", paper="PTP, 2.1, B1", oracle="promise")
 class ComparesRoundsOnly(Acceptor):
     """Ballots are compared by round only."""
 
@@ -57,7 +44,7 @@ class ComparesRoundsOnly(Acceptor):
         return first[0] < second[0]
 
 
-@bug("P05", rule="ballots are totally ordered", breaks="A")
+@bug("P05", rule="ballots are totally ordered")
 class ProposerComparesRoundsOnly(Proposer):
     """Ballots are compared by round only."""
 
@@ -65,14 +52,7 @@ class ProposerComparesRoundsOnly(Proposer):
         return first[0] < second[0]
 
 
-@bug(
-    "P20",
-    rule="a ballot belongs to the node it names",
-    paper="PTP, 2.1, B1",
-    breaks="A",
-    source="shared ballot field, as in paxi",
-    oracle="ballot",
-)
+@ballot_owner_bug("P20", source="shared ballot field, as in paxi")
 class AdoptsBallotFromNack(Proposer):
     """A refused proposer takes the ballot in the Nack as its own."""
 
@@ -82,7 +62,7 @@ class AdoptsBallotFromNack(Proposer):
             self.leadership.ballot = message.promised
 
 
-@liveness_bug("P24", rule="backoff", paper="PMS, 2.4", source="duelling proposers")
+@liveness_bug("P24", rule="a proposer backs off after a lost election", source="duelling proposers")
 class RetriesWithoutBackoff(Election):
     """A proposer that loses an election begins the next one at once."""
 
@@ -94,7 +74,9 @@ class RetriesWithoutBackoff(Election):
         return False
 
 
-@liveness_bug("E14", rule="pre-vote", paper="Ongaro's thesis, 9.6", source="etcd #9241; SecureValueRecovery #4")
+@liveness_bug(
+    "E14", rule="pre-vote comes first", paper="Ongaro's thesis, 9.6", source="etcd #9241; SecureValueRecovery #4"
+)
 class SkipsPreVote(Election):
     """There is no pre-vote, so a returning node deposes the leader."""
 
@@ -102,11 +84,9 @@ class SkipsPreVote(Election):
         self.begin_phase_1()
 
 
-@bug(
+@harmless(
     "E15",
     rule="each election timeout is random",
-    paper="PMS, 2.4",
-    breaks="",
     equivalent="among candidates of one round, the highest node gets all promises and wins",
 )
 class FixedTimeouts(Election):
@@ -116,14 +96,7 @@ class FixedTimeouts(Election):
         return self.config.election_timeout_ns
 
 
-@bug(
-    "E17",
-    rule="a leader that sees a higher ballot steps down",
-    paper="PMS, 2.3",
-    breaks="LDA",
-    oracle="decision",
-    difficulty="easy",
-)
+@bug("E17", rule="a leader that sees a higher ballot steps down", paper="PMS, 2.3", breaks="LDA", oracle="decision")
 class NackIsAcknowledgement(Proposer):
     """A Nack counts as a vote."""
 
@@ -134,15 +107,15 @@ class NackIsAcknowledgement(Proposer):
                 self.phases.on_chosen(slot, proposal.value)
 
 
-@liveness_bug("E20", rule="check-quorum", paper="Ongaro's thesis, 6.2", difficulty="hard")
+@liveness_bug("E20", rule="a leader that hears no quorum steps down", paper="Ongaro's thesis, 6.2")
 class SkipsCheckQuorum(Followers):
-    """A leader that hears from no acceptor keeps leading."""
+    """A leader that hears from no acceptor keeps leading (no check-quorum)."""
 
     def hears_quorum(self) -> bool:
         return True
 
 
-@liveness_bug("E21", rule="campaign after an election timeout without a leader", paper="PMS, 2.4")
+@liveness_bug("E21", rule="a node without a leader keeps campaigning")
 class CampaignsOnlyOnce(Election):
     """A node that has stepped down never campaigns again."""
 
@@ -151,7 +124,7 @@ class CampaignsOnlyOnce(Election):
         self.clear_timer("election")
 
 
-@liveness_bug("E22", rule="next ballot = a round above every one seen", paper="PTP, 2.3")
+@liveness_bug("E22", rule="a new round is above every round seen", paper="PTP, 2.3")
 class IgnoresOtherRounds(Leadership):
     """A node ignores the rounds of others, so it never wins once it lags."""
 
@@ -159,15 +132,7 @@ class IgnoresOtherRounds(Leadership):
         pass
 
 
-@bug(
-    "E23",
-    rule="lastTried is read back",
-    paper="PTP, 2.3",
-    breaks="A",
-    oracle="ballot",
-    difficulty="deep",
-    deployments="classic",
-)
+@bug("E23", rule="the last round tried is recovered", deployments="classic")
 class RoundIsNotRecovered(Leadership):
     """A restart forgets the rounds of the log."""
 
@@ -175,14 +140,7 @@ class RoundIsNotRecovered(Leadership):
         pass
 
 
-@bug(
-    "E24",
-    rule="a new ballot needs a phase 1 of its own",
-    paper="PMS, 3",
-    breaks="A",
-    oracle="ballot",
-    difficulty="easy",
-)
+@bug("E24", rule="each ballot needs its own phase 1", paper="PMS, 3")
 class RaisesBallotWithoutPhase1(Election):
     """A leader refused by a higher ballot raises its round and continues without a new phase 1."""
 
@@ -193,7 +151,7 @@ class RaisesBallotWithoutPhase1(Election):
         return super().must_yield(promised)
 
 
-@liveness_bug("E25", rule="backoff is bounded", paper="PMS, 2.4", difficulty="hard")
+@liveness_bug("E25", rule="backoff is bounded")
 class UnboundedBackoff(Election):
     """Each lost election lengthens the wait, without a bound."""
 
@@ -206,7 +164,6 @@ class UnboundedBackoff(Election):
     rule="timestamps move with a clock that is set back",
     paper="Ongaro's thesis, 9.6",
     source="this project's own Paxos",
-    difficulty="deep",
 )
 class LeaderHeardInTheFuture(Acceptor):
     """After the clock is set back, the leader counts as heard in the future and is protected until then."""
@@ -215,14 +172,7 @@ class LeaderHeardInTheFuture(Acceptor):
         pass
 
 
-@bug(
-    "E26",
-    rule="next ballot = a round above every one tried",
-    paper="PTP, 2.3",
-    breaks="AP",
-    oracle="ballot, liveness",
-    difficulty="easy",
-)
+@bug("E26", rule="a new round is above every round tried", breaks="AP", oracle="ballot, liveness")
 class ReusesFailedBallot(Leadership):
     """A failed election is repeated with the same ballot."""
 
@@ -230,14 +180,7 @@ class ReusesFailedBallot(Leadership):
         return self.ballot if self.ballot[0] == self.round else super().next_ballot()
 
 
-@bug(
-    "E27",
-    rule="lastTried is durable before its Prepare is sent",
-    paper="PTP, 2.3",
-    breaks="A",
-    oracle="ballot",
-    difficulty="easy",
-)
+@durable_round_bug("E27")
 class LogsPreviousRound(Leadership):
     """The previous round is logged instead of the new one."""
 
@@ -245,7 +188,7 @@ class LogsPreviousRound(Leadership):
         super().log_round((ballot[0] - 1, ballot[1]))
 
 
-@liveness_bug("E28", rule="campaign after an election timeout without a leader", paper="PMS, 2.4")
+@liveness_bug("E28", rule="a node without a leader keeps campaigning")
 class PreVotesOnlyOnce(Election):
     """After a failed pre-vote, a node never tries again."""
 
@@ -254,12 +197,11 @@ class PreVotesOnlyOnce(Election):
         self.clear_timer("election")
 
 
-@bug(
+@harmless(
     "EQ1",
     rule="a leader that sees a higher ballot steps down",
-    breaks="",
-    equivalent="its slots get no quorum, and the next leader's heartbeat or check-quorum makes it step down",
     paper="PMS, 2.3 (the refusal is an optimisation)",
+    equivalent="its slots get no quorum, and the next leader's heartbeat or check-quorum makes it step down",
 )
 class NeverYieldsToNacks(Election):
     """A leader ignores Nacks."""
@@ -268,12 +210,10 @@ class NeverYieldsToNacks(Election):
         return False
 
 
-@bug(
+@harmless(
     "EQ2",
-    rule="backoff",
-    breaks="",
+    rule="a proposer backs off after a lost election",
     equivalent="timeouts are random and pre-vote lets one candidate through, so duels end by themselves",
-    paper="PMS, 2.4",
 )
 class ConstantBackoff(Election):
     """There is no backoff."""
@@ -282,12 +222,11 @@ class ConstantBackoff(Election):
         return 1
 
 
-@bug(
+@harmless(
     "EQ3",
-    rule="next ballot = a round above every one seen",
-    breaks="",
-    equivalent="ballots must increase, but need not be consecutive",
+    rule="a new round is above every round seen",
     paper="PTP, 2.3",
+    equivalent="ballots must increase, but need not be consecutive",
 )
 class SkipsTwoRounds(Leadership):
     """Each attempt skips two rounds."""
@@ -296,12 +235,10 @@ class SkipsTwoRounds(Leadership):
         return (self.round + 3, self.node)
 
 
-@bug(
+@harmless(
     "EQ4",
     rule="a ballot is given up after an election timeout",
-    breaks="",
     equivalent="the same Prepare is answered again, and a higher ballot still ends it",
-    paper="PMS, 2.4",
 )
 class RepeatsPhase1(Election):
     """A phase 1 that times out is repeated with the same ballot."""
@@ -313,13 +250,14 @@ class RepeatsPhase1(Election):
 
 @bug(
     "E30",
-    rule="a replica leads only when it has caught up",
+    rule="a lagging replica does not lead",
     paper="Ongaro's thesis, 3.6.1",
+    breaks="P",
     oracle="election",
     deployments="collapsed",
 )
 class LaggardMayLead(Acceptor):
-    """A replica that lags far behind gets pre-votes."""
+    """A replica that lags far behind is granted pre-votes."""
 
     def is_caught_up(self, learned: int) -> bool:
         return True

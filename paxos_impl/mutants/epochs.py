@@ -1,4 +1,4 @@
-"""Planted bugs of epochs."""
+"""Planted bugs of epochs. Each leader begins a new one, and an operation that is bound to an older one must be refused."""
 
 from __future__ import annotations
 
@@ -11,9 +11,8 @@ from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.sessions import APPLIED, OUTDATED, Outcome, StateMachine
 
-SEEN = "simulated, lockstep with bound operations"
-
-bug = partial(mutant, paper="PML, 5.3", oracle="epoch", seen_in=SEEN, breaks="L")
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
+bug = partial(mutant, paper="PML, 5.3", oracle="epoch", seen_in="simulated, lockstep with bound operations", breaks="L")
 
 
 @bug("B01", rule="the epoch changes with each new leader")
@@ -24,7 +23,7 @@ class BeginsNoEpoch(OwnDecrees):
         pass
 
 
-@bug("B02", rule="no two leaders have one epoch")
+@bug("B02", rule="no two leaders share an epoch")
 class SharedEpoch(StateMachine):
     """A leader keeps the epoch of the previous leader."""
 
@@ -32,7 +31,7 @@ class SharedEpoch(StateMachine):
         super().begin_epoch(self.epoch() or slot)
 
 
-@bug("B03", rule="the epoch is checked at the operation's place in the log")
+@bug("B03", rule="the epoch is checked when the operation is executed")
 class NotCheckedWhenExecuted(StateMachine):
     """The epoch is checked when a leader receives the operation, not when it is executed."""
 
@@ -40,7 +39,7 @@ class NotCheckedWhenExecuted(StateMachine):
         return False
 
 
-@bug("B04", rule="all attempts name the epoch of the first one")
+@bug("B04", rule="a retry keeps the epoch of the first attempt")
 class RetryChangesEpoch(ClientSession):
     """A retry is bound to the epoch of the new leader."""
 

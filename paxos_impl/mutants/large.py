@@ -1,4 +1,4 @@
-"""Planted bugs that need long promises, large states or requests beyond the limits."""
+"""Planted bugs that show only with large data: long promises, large states or oversized requests."""
 
 from __future__ import annotations
 
@@ -15,20 +15,22 @@ from paxos_impl.proposing.phases import FLIGHT_BYTES, Phases
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.sessions import FORGOTTEN, StateMachine
 
-bug = partial(mutant, breaks="P")
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
+bug = partial(mutant, paper="PMS, 3", breaks="P")
 liveness_bug = partial(bug, oracle="liveness")
+snapshot_bug = partial(bug, paper="PML, 5.5", oracle="decision")
 
 
 @liveness_bug("D01", rule="a promise resumes at the slot that the candidate requests", paper="PTP, 3.1")
-class PromiseBeginsAgain(Acceptor):
+class PromiseNeverResumes(Acceptor):
     """After a restart an acceptor sends only the first pages of its promise."""
 
     def is_same_promise(self, message: Prepare) -> bool:
         return False
 
 
-@bug("D02", rule="a snapshot holds the state after one slot", paper="PML, 5.5", breaks="R", oracle="decision")
-class WritesNotKeptApart(KeyValueStore):
+@snapshot_bug("D02", rule="a snapshot holds the state after one slot", breaks="R")
+class WritesLeakIntoSnapshot(KeyValueStore):
     """Writes during the encoding of a snapshot end up in that snapshot."""
 
     def freeze(self) -> dict[str, Any]:
@@ -36,17 +38,15 @@ class WritesNotKeptApart(KeyValueStore):
         return self.data
 
 
-@bug(
-    "D03", rule="the replica keeps applying while a snapshot is taken", paper="PML, 5.5", breaks="LR", oracle="decision"
-)
+@snapshot_bug("D03", rule="writes continue during a snapshot", breaks="LR")
 class WritesLostAtThaw(KeyValueStore):
     """Writes during the encoding of a snapshot are dropped afterwards."""
 
     def thaw(self) -> None:
-        self.data = getattr(self.data, "maps", [self.data])[-1]
+        self.data = getattr(self.data, "maps", [self.data])[-1]  # keep only the frozen layer of the ChainMap
 
 
-@bug("D04", rule="a checksum is that of exactly one slot", paper="PML, 6.2", breaks="R", oracle="checksum")
+@bug("D04", rule="a checksum covers the state at one slot", paper="PML, 6.2", breaks="R", oracle="checksum")
 class ThawsDuringChecksum(Scans):
     """Later writes reach the entries whose checksum is being computed."""
 
@@ -54,7 +54,7 @@ class ThawsDuringChecksum(Scans):
         return self.image is not None and self.summing is None
 
 
-@liveness_bug("D05", rule="only proposals count towards the bytes in flight", paper="PMS, 3")
+@liveness_bug("D05", rule="only proposals count towards the bytes in flight")
 class QueuedCommandsCountAsInFlight(Phases):
     """Waiting commands count as bytes in flight."""
 
@@ -62,13 +62,7 @@ class QueuedCommandsCountAsInFlight(Phases):
         return super().has_room() and sum(len(command.value or "") for command in self.requests.queue) < FLIGHT_BYTES
 
 
-@bug(
-    "D06",
-    rule="phase 1 covers every slot not known to be chosen",
-    paper="PMS, 3",
-    oracle="phase-1",
-    deployments="classic",
-)
+@bug("D06", rule="phase 1 covers every open slot", oracle="phase-1", deployments="classic")
 class Phase1SkipsOneMoreSlot(LearnerWatch):
     """Phase 1 skips the slot after the last one that a learner has applied."""
 
@@ -77,9 +71,7 @@ class Phase1SkipsOneMoreSlot(LearnerWatch):
         return applied and applied + 1
 
 
-@liveness_bug(
-    "D07", rule="phase 1 begins again if no peer can supply a learner", paper="PML, 5.5", deployments="classic"
-)
+@liveness_bug("D07", rule="phase 1 restarts if a learner cannot catch up", paper="PML, 5.5", deployments="classic")
 class NeverFetchesSkippedSlots(LearnerWatch):
     """A leader never fetches slots that its phase 1 skipped."""
 
@@ -102,7 +94,7 @@ class ForgetsTheSessionToo(StateMachine):
         self.sessions = {client: one for client, one in self.sessions.items() if one.result != FORGOTTEN}
 
 
-@bug("D09", rule="an oversized command is refused", paper="PMS, 3", breaks="V", oracle="proposal")
+@bug("D09", rule="an oversized command is refused", breaks="V", oracle="proposal")
 class AcceptsAnyLength(Requests):
     """A request over the size limit is proposed."""
 

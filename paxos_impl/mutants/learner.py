@@ -18,11 +18,17 @@ from paxos_impl.replica import Replica
 from paxos_impl.sessions import Outcome
 from paxos_impl.tally import Tally
 
-bug = partial(mutant, oracle="decision", breaks="A")
-liveness_bug = partial(bug, breaks="P", oracle="liveness")
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
+bug = partial(mutant, paper="PMS, 2.3", oracle="decision", breaks="A")
+liveness_bug = partial(bug, paper="PML, 4.2", breaks="P", oracle="liveness")
+store_bug = partial(bug, paper="the specification of the store", breaks="L", oracle="witness, linearizability")
+stale_read_bug = partial(store_bug, paper="Ongaro's thesis, 6.4", deployments="collapsed")
+recovery_bug = partial(bug, paper="PTP, 2.2", deployments="collapsed")
+tally_bug = partial(bug, rule="choosing takes a quorum in one ballot")
+catch_up_bug = partial(liveness_bug, rule="a lagging learner keeps asking its peers in turn")
 
 
-@bug("L01", rule="chosen = a quorum in one ballot", paper="PMS, 2.3")
+@tally_bug("L01")
 class MixedBallots(Tally):
     """Votes of different ballots are added up."""
 
@@ -30,7 +36,7 @@ class MixedBallots(Tally):
         return (0, 0)
 
 
-@bug("L01", rule="chosen = a quorum in one ballot", oracle="")
+@tally_bug("L01")
 class ConfirmsVotesOfAnyBallot(ChosenValues):
     """A commit index confirms a vote of any ballot."""
 
@@ -38,15 +44,15 @@ class ConfirmsVotesOfAnyBallot(ChosenValues):
         return True
 
 
-@bug("L02", rule="chosen = a quorum in one ballot", paper="PMS, 2.3", difficulty="hard", deployments="classic")
+@tally_bug("L02", deployments="classic")
 class AddsUpByValue(Tally):
     """Votes for the same value are added up over ballots."""
 
     def counted_under(self, ballot: Ballot, value: Value) -> Ballot:
-        return (zlib.crc32(repr(value).encode()), -2)
+        return (zlib.crc32(repr(value).encode()), -2)  # a fake ballot that identifies the value
 
 
-@bug("L03", rule="a quorum counts each acceptor once", paper="PMS, 2.3", deployments="classic")
+@bug("L03", rule="a quorum counts each acceptor once", deployments="classic")
 class CountsVotes(Tally):
     """Learners count votes, not voters."""
 
@@ -55,7 +61,7 @@ class CountsVotes(Tally):
         return super().add(len(voters), ballot, slot, value)
 
 
-@bug("L04", rule="slot s is applied when every lower slot is", paper="PMS, 3", breaks="IL", difficulty="easy")
+@bug("L04", rule="slots are applied in order", paper="PMS, 3", breaks="IL")
 class AppliesOutOfOrder(Learner):
     """A chosen slot is applied before lower ones are known."""
 
@@ -64,17 +70,15 @@ class AppliesOutOfOrder(Learner):
             self.apply(slot)
 
 
-@bug(
-    "L05", rule="a commit index confirms only votes of that leader's ballot", paper="PMS, 2.3", deployments="collapsed"
-)
+@bug("L05", rule="a commit index confirms only its own ballot's votes", deployments="collapsed")
 class ConfirmsVotesOfOlderBallots(ChosenValues):
-    """A node takes its own vote as chosen once any leader's commit index covers the slot."""
+    """A node treats its own vote as chosen once any leader's commit index covers the slot."""
 
     def is_chosen_vote(self, vote: tuple[Ballot, Value], ballot: Ballot) -> bool:
         return vote[0] <= ballot
 
 
-@bug("L07", rule="catch-up serves chosen values only", paper="PMS, 2.3", deployments="collapsed")
+@bug("L07", rule="catch-up serves chosen values only", deployments="collapsed")
 class ServesOwnVotes(CatchUpServer):
     """Catch-up serves votes as if they were chosen."""
 
@@ -85,7 +89,7 @@ class ServesOwnVotes(CatchUpServer):
         return tuple(values)
 
 
-@bug("L10", rule="applying is deterministic", paper="PMS, 3", breaks="R", difficulty="easy")
+@bug("L10", rule="applying is deterministic", paper="PMS, 3", breaks="R")
 class DependsOnHashOrder(KeyValueStore):
     """The state depends on the order in which a dictionary was filled."""
 
@@ -94,7 +98,7 @@ class DependsOnHashOrder(KeyValueStore):
         return super().append(key, value)
 
 
-@bug("L33", rule="a chosen value never changes", paper="PMS, 2.3", breaks="DA", oracle="decision, liveness")
+@bug("L33", rule="a chosen value never changes", breaks="DA", oracle="decision, liveness")
 class LateLearnTruncates(Learner):
     """A late catch-up reply deletes the chosen values after it."""
 
@@ -104,13 +108,7 @@ class LateLearnTruncates(Learner):
         super().on_learn(source, message)
 
 
-@bug(
-    "L20",
-    rule="the log holds the chosen value of every slot that it claims",
-    paper="PTP, 2.2",
-    breaks="AD",
-    deployments="collapsed",
-)
+@recovery_bug("L20", rule="the log holds all values up to its commit index", breaks="AD")
 class ChosenValueNotLogged(ChosenValues):
     """A chosen value that differs from the node's vote is not logged."""
 
@@ -118,12 +116,7 @@ class ChosenValueNotLogged(ChosenValues):
         pass
 
 
-@bug(
-    "L21",
-    rule="recovery takes the chosen record of a slot, else the vote cast last",
-    paper="PTP, 2.2",
-    deployments="collapsed",
-)
+@recovery_bug("L21", rule="recovery prefers a chosen value to a vote")
 class RecoveryPrefersVotes(ChosenValues):
     """Recovery prefers the node's vote to the chosen value."""
 
@@ -133,7 +126,7 @@ class RecoveryPrefersVotes(ChosenValues):
         return commit, values | votes
 
 
-@bug("L22", rule="only slots up to the logged commit index are known chosen", paper="PMS, 2.3", deployments="collapsed")
+@bug("L22", rule="recovery trusts only the logged commit index", deployments="collapsed")
 class RecoveryTreatsVotesAsChosen(ChosenValues):
     """Recovery treats each of the node's votes as a chosen value."""
 
@@ -144,12 +137,11 @@ class RecoveryTreatsVotesAsChosen(ChosenValues):
 
 @bug(
     "L23",
-    rule="every slot up to the logged commit index has its chosen value in the log",
+    rule="the log holds all values up to its commit index",
     paper="PML, 5.5",
     breaks="DA",
     oracle="decision, liveness",
     deployments="collapsed",
-    difficulty="deep",
 )
 class LogClaimsInstalledSlots(Snapshots):
     """After a snapshot is installed, the log claims slots that it does not hold."""
@@ -158,18 +150,16 @@ class LogClaimsInstalledSlots(Snapshots):
         return self.chosen.learned
 
 
-@liveness_bug("L24", rule="ask one peer after the other until nothing is missing", paper="PML, 4.2")
+@catch_up_bug("L24")
 class RequestsValuesOnce(CatchUpClient):
     """A learner that misses values asks for them only once."""
 
     def on_catch_up_due(self) -> None:
         super().on_catch_up_due()
-        self.set_timer("catch_up", 1 << 62)
+        self.set_timer("catch_up", 1 << 62)  # never
 
 
-@liveness_bug(
-    "L25", rule="ask one peer after the other until nothing is missing", paper="PML, 4.2", deployments="classic"
-)
+@catch_up_bug("L25", deployments="classic")
 class AlwaysAsksSamePeer(CatchUpClient):
     """A learner that misses values asks the same peer forever."""
 
@@ -177,7 +167,7 @@ class AlwaysAsksSamePeer(CatchUpClient):
         return max(self.commit_source, 0)
 
 
-@liveness_bug("L26", rule="a learner notices that it misses the last value", paper="PML, 4.2", difficulty="easy")
+@liveness_bug("L26", rule="a learner notices that it misses the last value")
 class IgnoresCommitIndex(Learner):
     """A learner ignores the commit index in heartbeats, so it may never learn the last value."""
 
@@ -189,9 +179,9 @@ class IgnoresCommitIndex(Learner):
 @bug(
     "L27",
     rule="a reply does not change once it is sent",
+    paper="Ongaro's thesis, 6.3",
     breaks="LR",
     oracle="decision, witness",
-    paper="Ongaro's thesis, 6.3",
     seen_in="simulated",
 )
 class ReadsShareTheList(KeyValueStore):
@@ -208,14 +198,7 @@ class ReadsShareTheList(KeyValueStore):
         return len(items)
 
 
-@bug(
-    "L28",
-    rule="compare-and-set compares the whole value",
-    breaks="L",
-    oracle="witness, linearizability",
-    difficulty="easy",
-    paper="the specification of the store",
-)
+@store_bug("L28", rule="compare-and-set compares the whole value")
 class ComparesExistence(KeyValueStore):
     """Compare-and-set succeeds on any key that was written."""
 
@@ -223,15 +206,7 @@ class ComparesExistence(KeyValueStore):
         return (found is None) == (expected is None)
 
 
-@bug(
-    "E01",
-    rule="reads go through the log",
-    paper="Ongaro's thesis, 6.4",
-    breaks="L",
-    source="etcd #741",
-    oracle="witness, linearizability",
-    deployments="collapsed",
-)
+@stale_read_bug("E01", rule="reads go through the log", source="etcd #741")
 class ReadsLocally(Replica):
     """A leader that may be deposed answers reads from its own state."""
 
@@ -241,15 +216,7 @@ class ReadsLocally(Replica):
         return super().outcome_of(command)
 
 
-@bug(
-    "E02",
-    rule="reads go through the log",
-    paper="Ongaro's thesis, 6.4",
-    breaks="L",
-    source="etcd #7331; tikv PR 6340; redisraft PR 22",
-    oracle="witness, linearizability",
-    deployments="collapsed",
-)
+@stale_read_bug("E02", rule="reads go through the log", source="etcd #7331; tikv PR 6340; redisraft PR 22")
 class ReadsWithoutBarrier(Replica):
     """A new leader that hears a quorum answers reads before the slots it inherited are applied."""
 
@@ -261,17 +228,9 @@ class ReadsWithoutBarrier(Replica):
         return super().outcome_of(command)
 
 
-@bug(
-    "C10",
-    rule="every answer comes from the log",
-    paper="Ongaro's thesis, 6.4",
-    breaks="L",
-    source="scylladb #6299; CASSANDRA-12126",
-    oracle="witness, linearizability",
-    deployments="collapsed",
-)
+@stale_read_bug("C10", rule="a command is answered only when it is chosen", source="scylladb #6299; CASSANDRA-12126")
 class FailedCasTakesNoSlot(Replica):
-    """A compare-and-set that would fail now is answered without a slot."""
+    """A compare-and-set that would fail on the local state is answered without going through the log."""
 
     def outcome_of(self, command: Command) -> Outcome | None:
         store = self.learner.machine.store
@@ -280,21 +239,15 @@ class FailedCasTakesNoSlot(Replica):
         return super().outcome_of(command)
 
 
-@bug("L29", rule="catch-up serves the slots asked for", paper="PML, 4.2", difficulty="easy")
+@bug("L29", rule="catch-up serves the requested slots", paper="PML, 4.2")
 class ServesNextSlot(CatchUpServer):
-    """Catch-up serves the values of one slot too high."""
+    """Catch-up serves values that are shifted by one slot."""
 
     def values_to_serve(self, slot: int) -> tuple[Value, ...]:
         return super().values_to_serve(slot + 1)
 
 
-@liveness_bug(
-    "L30",
-    rule="ask one peer after the other until nothing is missing",
-    paper="PML, 4.2",
-    difficulty="easy",
-    deployments="collapsed",
-)
+@catch_up_bug("L30", deployments="collapsed")
 class CatchesUpFromItself(CatchUpClient):
     """A learner that misses values asks itself."""
 
@@ -310,22 +263,15 @@ class ReadsOlderThanSeen(Learner):
         return True
 
 
-@bug(
-    "L32",
-    rule="a tombstone is a value",
-    paper="the specification of the store",
-    breaks="L",
-    oracle="witness, linearizability",
-    difficulty="easy",
-)
+@store_bug("L32", rule="a tombstone is a value")
 class TombstoneIsAbsent(KeyValueStore):
     """Compare-and-set treats a deleted key as never written."""
 
     def matches(self, found: object, expected: object) -> bool:
-        return super().matches(None if isinstance(found, dict) else found, expected)
+        return super().matches(None if isinstance(found, dict) else found, expected)  # only tombstones are dicts
 
 
-@bug("L34", rule="chosen = a quorum in one ballot", paper="PTP, 2.1, B1", difficulty="hard", deployments="classic")
+@tally_bug("L34", paper="PTP, 2.1, B1", deployments="classic")
 class AddsUpByRound(Tally):
     """Votes of one round are added up, whichever node leads."""
 
@@ -333,9 +279,7 @@ class AddsUpByRound(Tally):
         return (ballot[0], 0)
 
 
-@liveness_bug(
-    "L35", rule="catch-up serves every chosen value from the slot asked for", paper="PML, 4.2", difficulty="hard"
-)
+@liveness_bug("L35", rule="catch-up serves no-ops too")
 class ServingStopsAtNoOp(CatchUpServer):
     """Catch-up stops at a no-op, because an empty value looks like no value."""
 
@@ -350,7 +294,6 @@ class ServingStopsAtNoOp(CatchUpServer):
     breaks="",
     source="an earlier Paxos",
     equivalent="no second value ever comes while agreement holds; together with another bug, it hides the crash",
-    paper="PMS, 2.3",
     oracle="",
 )
 class SecondValueOverwrites(ChosenValues):

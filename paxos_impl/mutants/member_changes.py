@@ -16,18 +16,20 @@ from paxos_impl.proposing.slots import Proposal
 from paxos_impl.replica import Replica
 from paxos_impl.sessions import StateImage, StateMachine
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, oracle="members", seen_in="runs where members change", deployments="collapsed", breaks="P")
+quorum_bug = partial(bug, rule="only the slot's members count for a quorum", paper="PTP, 3.3.6", breaks="A")
 
 
 @bug(
     "M30",
-    rule="a quorum is more than half of the members of its slot",
+    rule="a quorum is a majority of the slot's members",
     paper="PTP, 3.3.6",
     breaks="A",
     oracle="members, decision",
 )
 class KeepsFoundingQuorumSize(Quorums):
-    """A quorum keeps the size that it had when the cluster was founded."""
+    """The quorum size stays that of the initial membership."""
 
     def majority_of(self, members: Membership) -> int:
         return self.config.quorum
@@ -35,7 +37,7 @@ class KeepsFoundingQuorumSize(Quorums):
 
 @bug(
     "M31",
-    rule="a leader that was removed begins no slot in which it is not a member",
+    rule="a leader proposes only while it is a member",
     paper="Ongaro's thesis, 4.2.2",
     breaks="A",
     source="hashicorp/raft #81",
@@ -47,12 +49,7 @@ class RemovedLeaderProposes(Quorums):
         return True
 
 
-@bug(
-    "M32",
-    rule="a leader that was removed steps down when all earlier slots are chosen",
-    paper="Ongaro's thesis, 4.2.2",
-    source="etcd-io/raft #77",
-)
+@bug("M32", rule="a removed leader steps down", paper="Ongaro's thesis, 4.2.2", source="etcd-io/raft #77")
 class StaysAfterItsRemoval(Proposer):
     """A removed leader stops proposing but does not step down, so the cluster waits for it."""
 
@@ -60,25 +57,15 @@ class StaysAfterItsRemoval(Proposer):
         pass
 
 
-@bug(
-    "M33",
-    rule="an agent is added only when it has caught up",
-    paper="Ongaro's thesis, 4.2.1",
-    source="RedisLabs/redisraft #125",
-)
+@bug("M33", rule="a new member must have caught up", paper="Ongaro's thesis, 4.2.1", source="RedisLabs/redisraft #125")
 class AddsLaggingNode(Changes):
-    """An agent is added before it has caught up, so slots wait for it."""
+    """A node is added before it has caught up, so new slots must wait for it."""
 
     def has_caught_up(self, node: int) -> bool:
         return True
 
 
-@bug(
-    "M34",
-    rule="no change leaves the new members without a live quorum",
-    paper="Ongaro's thesis, 4.2",
-    source="etcd-io/etcd #6156",
-)
+@bug("M34", rule="the new members must have a live quorum", paper="Ongaro's thesis, 4.2", source="etcd-io/etcd #6156")
 class RemovesNeededMember(Changes):
     """A member is removed although the others have no live quorum without it."""
 
@@ -88,7 +75,7 @@ class RemovesNeededMember(Changes):
 
 @bug(
     "M35",
-    rule="phase 1 needs a quorum in every membership whose slots it covers",
+    rule="phase 1 needs a quorum of each open membership",
     paper="PMS, 3",
     breaks="AP",
     source="camunda/camunda #61854",
@@ -101,7 +88,7 @@ class PreparesOnlyLatestMembers(Quorums):
         return [self.local.members().latest]
 
 
-@bug("M36", rule="a leader without promises from the next members repeats phase 1", paper="PMS, 3", breaks="A")
+@bug("M36", rule="a leader needs promises from the new members", paper="PMS, 3", breaks="A")
 class SkipsPromisesOfNewMembers(Quorums):
     """A leader continues with new members that have not promised its ballot."""
 
@@ -111,7 +98,7 @@ class SkipsPromisesOfNewMembers(Quorums):
 
 @bug(
     "M38",
-    rule="a decree changes the members that it names",
+    rule="a change applies only to the membership that it names",
     paper="PTP, 3.3.6",
     breaks="AP",
     source="atomix/copycat #23 (Raft's single-server changes, 2015)",
@@ -123,13 +110,7 @@ class AppliesStaleChange(Members):
         return True
 
 
-@bug(
-    "M38",
-    rule="a new leader changes nothing until it has applied the inherited slots",
-    paper="Ongaro's thesis, 4.1",
-    breaks="AP",
-    source="atomix/copycat #23 (Raft's single-server changes, 2015)",
-)
+@bug("M38", rule="a new leader applies the inherited slots before any change")
 class ChangesBeforeApplyingInherited(Changes):
     """A new leader changes the members before it has applied the inherited slots."""
 
@@ -155,7 +136,7 @@ class RemovesBeforeItAdds(Members):
     oracle="members, decision",
 )
 class KeepsItsOldMembers(StateMachine):
-    """An agent that installs a snapshot, or restarts from one, keeps the members that it knew before."""
+    """A node that installs a snapshot, or restarts from one, keeps the members that it knew before."""
 
     def restore(self, data: bytes) -> StateImage:
         terms = self.members.terms
@@ -164,31 +145,17 @@ class KeepsItsOldMembers(StateMachine):
         return image
 
 
-@bug(
-    "M41",
-    rule="a quorum consists of members of its slot",
-    paper="PTP, 3.3.6",
-    breaks="A",
-    source="camunda/camunda #58080",
-    oracle="members, promise",
-)
+@quorum_bug("M41", source="camunda/camunda #58080", oracle="members, promise")
 class NonMembersCount(Quorums):
-    """Messages from agents that are not members of the slot count towards its quorum."""
+    """Messages from nodes that are not members of the slot count towards its quorum."""
 
     def is_member(self, node: int, incarnation: int, members: Membership) -> bool:
         return True
 
 
-@bug(
-    "M42",
-    rule="a quorum consists of members of its slot",
-    paper="PTP, 3.3.6",
-    breaks="A",
-    source="etcd-io/etcd #5004",
-    oracle="decision",
-)
+@quorum_bug("M42", source="etcd-io/etcd #5004", oracle="decision")
 class CountsVotesByLatestMembers(Quorums):
-    """Votes are counted by the latest members, also in slots that have others."""
+    """Votes are counted against the latest membership, even in slots of an earlier one."""
 
     def counts_vote(self, source: int, slot: int, proposal: Proposal) -> bool:
         proposal.members = self.local.members().latest
@@ -199,7 +166,7 @@ class CountsVotesByLatestMembers(Quorums):
     "M43", rule="only a member of an open slot campaigns", paper="Ongaro's thesis, 4.2.3", source="canonical/raft #137"
 )
 class RemovedNodeCampaigns(Quorums):
-    """A removed agent keeps campaigning."""
+    """A removed node keeps campaigning."""
 
     def may_campaign(self) -> bool:
         return True
@@ -207,25 +174,20 @@ class RemovedNodeCampaigns(Quorums):
 
 @bug(
     "M44",
-    rule="a node that does not know of its removal must not disrupt the cluster",
+    rule="a removed node does not disrupt the cluster",
     paper="Ongaro's thesis, 4.2.3",
     source="logcabin/logcabin #56",
 )
 class GrantsPreVoteToRemovedNode(Replica):
-    """An agent that was removed and does not know it gets pre-votes."""
+    """A node that is unaware of its removal is granted pre-votes."""
 
     def knows_as_removed(self, candidate: int, learned: int) -> bool:
         return False
 
 
-@bug(
-    "M45",
-    rule="pre-votes are counted by the members of the slots that phase 1 will cover",
-    paper="Ongaro's thesis, 9.6",
-    oracle="election",
-)
+@bug("M45", rule="pre-votes need the same quorums as phase 1", paper="Ongaro's thesis, 9.6", oracle="election")
 class PreVoteUsesFoundingQuorum(Election):
-    """A candidate counts pre-votes against the quorum size of the founding members."""
+    """A candidate counts pre-votes against the quorum size of the initial membership."""
 
     def has_pre_votes(self) -> bool:
         return len(self.pre_votes) >= self.config.quorum
@@ -233,7 +195,7 @@ class PreVoteUsesFoundingQuorum(Election):
 
 @bug(
     "M46",
-    rule="a leader must hear a quorum of the members",
+    rule="only members count for check-quorum",
     paper="Ongaro's thesis, 6.2",
     source="atomix/copycat #155",
     oracle="leader",
@@ -245,12 +207,7 @@ class CheckQuorumCountsNonMembers(Quorums):
         return range(len(self.config.names))
 
 
-@bug(
-    "M49",
-    rule="the last answer to an operator needs confirmation, like a read",
-    paper="Ongaro's thesis, 6.4",
-    breaks="L",
-)
+@bug("M49", rule="a leader confirms its leadership before it reports success", paper="Ongaro's thesis, 6.4", breaks="L")
 class AnswersOperatorUnconfirmed(Changes):
     """A leader that may be deposed tells an operator from its own state that a change is done."""
 
@@ -258,13 +215,9 @@ class AnswersOperatorUnconfirmed(Changes):
         return True
 
 
-@bug(
-    "M50",
-    rule="a removed agent may be switched off when a quorum of the new members can do without it",
-    paper="Ongaro's thesis, 4.1",
-)
+@bug("M50", rule="a change is done only when a quorum of the new members knows it", paper="Ongaro's thesis, 4.1")
 class AnswersOperatorEarly(Changes):
-    """An operator is told that a change is done when only the leader knows it."""
+    """The operator who requested a change is told that it is done when only the leader knows of it."""
 
     def new_members_know_change(self) -> bool:
         return True

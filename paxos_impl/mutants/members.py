@@ -1,4 +1,4 @@
-"""Planted bugs of membership by decree."""
+"""Planted bugs in readmitting a node that lost its disk. That takes a decree: an internal command in the log."""
 
 from __future__ import annotations
 
@@ -13,18 +13,19 @@ from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.replica import Replica
 from paxos_impl.sessions import StateImage, StateMachine
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, oracle="members", seen_in="runs with lost disks", deployments="collapsed", breaks="A")
 
 
-@bug("M01", rule="a decree in slot n is in force from slot n + window on", paper="PMS, 3", source="etcd #5004")
-class InForceAtOnce(Members):
-    """New members count at once, not a window later."""
+@bug("M01", rule="a change in slot n takes effect at n + window", paper="PMS, 3", source="etcd #5004")
+class ChangeTakesEffectEarly(Members):
+    """New members count from the next slot on, although proposals for it may already be in flight."""
 
     def in_force_from(self, slot: int) -> int:
         return slot + 1
 
 
-@bug("M04", rule="a quorum consists of members of its slot", paper="PTP, 3.3.6", difficulty="hard")
+@bug("M04", rule="only the slot's members count for a quorum", paper="PTP, 3.3.6")
 class OldIncarnationCounts(Quorums):
     """Messages that a readmitted member sent before it lost its disk still count."""
 
@@ -32,20 +33,15 @@ class OldIncarnationCounts(Quorums):
         return node in members
 
 
-@bug(
-    "M07",
-    rule="a node that lost its disk rejoins as a new member, by decree",
-    paper="PML, 5.1",
-    source="rethinkdb #5289",
-)
-class NeedsNoDecree(Members):
+@bug("M07", rule="a node that lost its disk must be readmitted", paper="PML, 5.1", source="rethinkdb #5289")
+class RejoinsWithoutDecree(Members):
     """A node that lost its disk rejoins without a decree."""
 
     def first_slot_of(self, node: int, since: int) -> int | None:
         return super().first_slot_of(node, since) or 1
 
 
-@bug("M09", rule="a promise is complete", paper="PTP, 3.3.6", source="scylladb #5251")
+@bug("M09", rule="a promise covers all earlier slots", paper="PTP, 3.3.6", source="scylladb #5251")
 class RejoinsTooEarly(Replica):
     """A readmitted member votes before it knows what was chosen without it."""
 
@@ -60,7 +56,6 @@ class RejoinsTooEarly(Replica):
     breaks="AR",
     source="pikiwidb-raft #385; canonical/raft #250",
     oracle="decision, members",
-    difficulty="hard",
 )
 class SnapshotWithoutMembers(StateMachine):
     """Snapshots do not contain the members."""
@@ -69,14 +64,7 @@ class SnapshotWithoutMembers(StateMachine):
         return self.encode(StateImage(slot, outcomes, self.store.snapshot(), self.sessions))
 
 
-@bug(
-    "M20",
-    rule="a leader without promises from the next members repeats phase 1",
-    paper="PMS, 3",
-    breaks="P",
-    oracle="liveness",
-    difficulty="hard",
-)
+@bug("M20", rule="a leader needs promises from the new members", paper="PMS, 3", breaks="P", oracle="liveness")
 class NeverAsksNewMembers(Proposer):
     """A leader ignores new members, and waits forever for promises that it never requested."""
 
@@ -84,7 +72,7 @@ class NeverAsksNewMembers(Proposer):
         pass
 
 
-@bug("M21", rule="a readmitted member votes only from its readmission on", paper="PMS, 3", difficulty="deep")
+@bug("M21", rule="a readmitted member votes only from its readmission on", paper="PMS, 3")
 class VotesBeforeReadmission(Acceptor):
     """A readmitted member votes in slots from before its readmission."""
 
@@ -92,7 +80,7 @@ class VotesBeforeReadmission(Acceptor):
         return True
 
 
-@bug("M22", rule="a member is a node plus its first incarnation", paper="PML, 5.1", difficulty="hard")
+@bug("M22", rule="each data loss needs its own readmission", paper="PML, 5.1")
 class ReusesOldReadmission(Members):
     """A node that lost its disk twice mistakes its first readmission for the second."""
 
@@ -102,10 +90,9 @@ class ReusesOldReadmission(Members):
 
 @bug(
     "M23",
-    rule="a promise is complete, also after a restart",
+    rule="a promise covers all earlier slots, even after a restart",
     paper="PML, 5.5",
     seen_in="runs with lost disks and power cuts",
-    difficulty="hard",
 )
 class RejoinsBeforeSync(Replica):
     """A readmitted member votes before its snapshot is durable, so a power loss erases the earlier slots."""
@@ -123,7 +110,7 @@ class RejoinsBeforeSync(Replica):
     seen_in="simulated, lockstep, free",
 )
 class NewMemberConfirmsAnybody(Acceptor):
-    """A readmitted member confirms a leader in slots from before its readmission."""
+    """A readmitted member acknowledges heartbeats for slots from before its readmission."""
 
     def may_confirm(self, message: Heartbeat) -> bool:
         return True
@@ -131,7 +118,7 @@ class NewMemberConfirmsAnybody(Acceptor):
 
 @bug(
     "M48",
-    rule="a floor is covered by a snapshot",
+    rule="a snapshot covers all compacted slots",
     paper="PML, 5.5",
     breaks="P",
     oracle="promise",

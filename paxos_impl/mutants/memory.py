@@ -1,4 +1,4 @@
-"""Planted bugs of nodes that have lost their disk."""
+"""Planted bugs in handling the loss of a disk. A node detects it with a marker file, and must then stop voting."""
 
 from __future__ import annotations
 
@@ -10,15 +10,14 @@ from paxos_impl.messages import Accept, AnyMessage, Heartbeat, Prepare, PreVote
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposing.election import Election
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 5.1", oracle="memory", seen_in="runs with lost disks", breaks="AD")
+detection_bug = partial(bug, oracle="promise, vote")
+marker_bug = partial(detection_bug, rule="the marker records the durable offset", seen_in="runs with disk damage")
+abstention_bug = partial(bug, rule="a node that lost its disk abstains")
 
 
-@bug(
-    "S04",
-    rule="a disk with neither marker nor log was lost",
-    source="rethinkdb #5289; atlasdb #1504",
-    oracle="promise, vote",
-)
+@detection_bug("S04", rule="an empty disk means data loss", source="rethinkdb #5289; atlasdb #1504")
 class LostDiskIsNew(Marker):
     """A node mistakes a lost disk for a new one, and votes again."""
 
@@ -26,14 +25,7 @@ class LostDiskIsNew(Marker):
         return False
 
 
-@bug(
-    "M10",
-    rule="the marker says how far the log was durable",
-    source="protocol-aware recovery (FAST 2018)",
-    oracle="promise, vote",
-    seen_in="runs with disk damage",
-    difficulty="hard",
-)
+@marker_bug("M10", source="protocol-aware recovery (FAST 2018)")
 class MarkerNotCompared(Marker):
     """The log is not compared with the marker, so a damaged last record looks like a torn one."""
 
@@ -41,13 +33,7 @@ class MarkerNotCompared(Marker):
         return False
 
 
-@bug(
-    "M11",
-    rule="the marker says how far the log was durable",
-    oracle="promise, vote",
-    seen_in="runs with disk damage",
-    difficulty="hard",
-)
+@marker_bug("M11")
 class MarkerNeverUpdated(Marker):
     """The marker is written once and never again."""
 
@@ -56,13 +42,7 @@ class MarkerNeverUpdated(Marker):
             super().note(durable)
 
 
-@bug(
-    "M12",
-    rule="a log is truncated only if it ends before the marker's offset",
-    breaks="P",
-    difficulty="easy",
-    seen_in="simulated, lockstep, free",
-)
+@bug("M12", rule="an intact log is not reported as data loss", breaks="P", seen_in="simulated, lockstep, free")
 class CompleteLogSeemsTruncated(Marker):
     """A complete log is mistaken for a truncated one."""
 
@@ -70,12 +50,7 @@ class CompleteLogSeemsTruncated(Marker):
         return 0 < end <= self.durable
 
 
-@bug(
-    "M13",
-    rule="a node that lost its disk abstains, even after further restarts",
-    oracle="promise, vote",
-    difficulty="hard",
-)
+@detection_bug("M13", rule="data loss is remembered across restarts")
 class DataLossNotRecorded(Marker):
     """After one more restart, a node forgets that it lost its disk."""
 
@@ -84,24 +59,24 @@ class DataLossNotRecorded(Marker):
         self.files.create(self.name)
 
 
-@bug("M14", rule="a node that lost its disk abstains")
-class PromisesWithoutMemory(Acceptor):
+@abstention_bug("M14")
+class PromisesAfterDataLoss(Acceptor):
     """A node that lost its disk still promises."""
 
     def may_answer(self, message: AnyMessage) -> bool:
         return isinstance(message, Prepare)
 
 
-@bug("M15", rule="a node that lost its disk abstains")
-class VotesWithoutMemory(Acceptor):
+@abstention_bug("M15")
+class VotesAfterDataLoss(Acceptor):
     """A node that lost its disk still votes."""
 
     def may_answer(self, message: AnyMessage) -> bool:
         return isinstance(message, Accept | Heartbeat)
 
 
-@bug("M16", rule="a node that lost its disk abstains", breaks="P")
-class GrantsWithoutMemory(Acceptor):
+@abstention_bug("M16", breaks="P")
+class GrantsPreVoteAfterDataLoss(Acceptor):
     """A node that lost its disk still grants pre-votes."""
 
     def may_answer(self, message: AnyMessage) -> bool:

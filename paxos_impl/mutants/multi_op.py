@@ -1,4 +1,4 @@
-"""Planted bugs in commands that are several operations at once."""
+"""Planted bugs of multi-key commands, which test a guard and then run either a then-list or an else-list of operations."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from paxos_impl.kv import KeyValueStore
 from paxos_impl.multi_op import number
 from paxos_impl.mutants.registry import mutant
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 5.6", oracle="witness, linearizability", breaks="L")
 
 
-@bug("G01", rule="the then-list is executed only if all tests hold", difficulty="easy")
+@bug("G01", rule="the then-list runs only if all tests hold")
 class GuardAlwaysHolds(KeyValueStore):
     """The guard is ignored."""
 
@@ -20,7 +21,7 @@ class GuardAlwaysHolds(KeyValueStore):
         return True
 
 
-@bug("G02", rule="the then-list is executed only if all tests hold", difficulty="easy")
+@bug("G02", rule="the then-list runs only if all tests hold")
 class OneTestIsEnough(KeyValueStore):
     """One passing test is enough, so an empty guard never holds."""
 
@@ -29,7 +30,7 @@ class OneTestIsEnough(KeyValueStore):
 
 
 @bug("G03", rule="the guard is evaluated once, before all operations")
-class GuardLooksAgain(KeyValueStore):
+class GuardIsReevaluated(KeyValueStore):
     """The guard is evaluated again before each operation, after earlier ones have changed what it tests."""
 
     def multi(self, guard: list[Any], lists: list[Any]) -> list[Any]:
@@ -81,11 +82,9 @@ class LastOnAKeyWins(KeyValueStore):
         ]
 
 
-@bug(
-    "G08", rule="an add operation adds to the stored number", paper="the specification of the store", difficulty="easy"
-)
+@bug("G08", rule="add stores the exact sum", paper="the specification of the store")
 class ClampsSumAtZero(KeyValueStore):
-    """A sum is never negative, so money appears from nowhere."""
+    """A negative sum is clamped to zero, so money appears from nowhere."""
 
     def add(self, key: str, amount: int) -> int:
         self.data[key] = max(0, number(self.data.get(key)) + amount)

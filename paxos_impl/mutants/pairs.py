@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class Pair(NamedTuple):
-    """Mutants planted together. ``ids``: joined by ``+``; ``why``: how they interact."""
+    """Two bugs that are planted together. ``ids``: their ids, joined by ``+``; ``why``: how they interact."""
 
     ids: str
     why: str

@@ -31,8 +31,14 @@ from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Proposal, Slots
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PMS, 2.2", oracle="vote", breaks="A")
-liveness_bug = partial(bug, breaks="P", oracle="liveness")
+liveness_bug = partial(bug, paper="PMS, 3", breaks="P", oracle="liveness")
+harmless = partial(bug, breaks="", oracle="")
+quorum_bug = partial(bug, rule="a quorum counts each acceptor once", paper="PTP, 2.1, B2", oracle="promise")
+value_choice_bug = partial(bug, rule="propose the value of the highest-ballot vote (P2c)")
+retransmission_bug = partial(bug, rule="retransmission repeats the same value")
+compaction_bug = partial(bug, paper="PML, 5.5", deployments="classic")
 
 
 @bug("P01", rule="any two quorums intersect", paper="PTP, 2.1, B2", oracle="promise, decision")
@@ -43,13 +49,7 @@ class QuorumIsHalf(Quorums):
         return len(nodes) >= len(self.config.acceptors) // 2
 
 
-@bug(
-    "P07",
-    rule="a quorum counts each acceptor once",
-    paper="PTP, 2.1, B2",
-    source="xnnyygn/xraft #27; coyote-samples #8",
-    oracle="promise",
-)
+@quorum_bug("P07", source="xnnyygn/xraft #27; coyote-samples #8")
 class CountsPromises(Proposer):
     """Promises are counted per message, not per sender."""
 
@@ -70,7 +70,7 @@ class CountsPromisesOfOldBallots(Phases):
         return self.leadership.state == "preparing"
 
 
-@bug("P10", rule="P2c: the value of the highest-ballot vote")
+@value_choice_bug("P10")
 class AdoptsLowestBallot(Phases):
     """The leader adopts the vote of the lowest ballot."""
 
@@ -78,7 +78,7 @@ class AdoptsLowestBallot(Phases):
         return min(votes, key=lambda vote: (not vote.chosen, vote.ballot)).value if votes else NO_OP
 
 
-@bug("P11", rule="P2c: the value of the highest-ballot vote")
+@value_choice_bug("P11")
 class AdoptsFirstVote(Phases):
     """The leader adopts the first vote reported."""
 
@@ -86,7 +86,7 @@ class AdoptsFirstVote(Phases):
         return votes[0].value if votes else NO_OP
 
 
-@bug("P12", rule="P2c: the value of the highest-ballot vote", difficulty="hard")
+@value_choice_bug("P12")
 class AdoptsMostFrequentValue(Phases):
     """The leader adopts the value that most acceptors report."""
 
@@ -97,8 +97,8 @@ class AdoptsMostFrequentValue(Phases):
         return next(vote.value for vote in votes if repr(vote.value) == most)
 
 
-@bug("P13", rule="only a missing vote means that nothing was accepted", source="an earlier Paxos")
-class NoOpIsNothing(PromiseBook):
+@bug("P13", rule="a vote for a no-op counts like any other", source="an earlier Paxos")
+class IgnoresNoOpVotes(PromiseBook):
     """A vote for a no-op counts as no vote."""
 
     def add(self, source: int, message: Promise) -> None:
@@ -109,7 +109,7 @@ class NoOpIsNothing(PromiseBook):
                 del self.votes[slot]
 
 
-@bug("P14", rule="P2c: the value of the highest-ballot vote", difficulty="easy")
+@value_choice_bug("P14")
 class IgnoresReportedVotes(Phases):
     """The leader proposes its own value although a vote was reported."""
 
@@ -117,7 +117,7 @@ class IgnoresReportedVotes(Phases):
         return self.next_batch()
 
 
-@bug("P15", rule="phase 1 covers every slot that is proposed in", paper="PMS, 3", oracle="ballot, vote")
+@bug("P15", rule="a leader proposes only in slots that phase 1 covered", paper="PMS, 3", oracle="ballot, vote")
 class PreparesAfterGaps(Phases):
     """Phase 1 begins above the gaps, but they are still closed with no-ops."""
 
@@ -133,7 +133,7 @@ class NextSlotIgnoresPromises(Phases):
         return self.slots.commit
 
 
-@liveness_bug("P17", rule="gaps are closed with no-ops", paper="PMS, 3", source="paxi, an open to-do")
+@liveness_bug("P17", rule="gaps are closed with no-ops", source="paxi, an open to-do")
 class NeverClosesGaps(Phases):
     """Gaps are never closed."""
 
@@ -141,9 +141,9 @@ class NeverClosesGaps(Phases):
         return [slot for slot in super().slots_to_close(reported, top) if slot in reported]
 
 
-@bug("P18", rule="retransmission repeats the same value", paper="PMS, 2.2; PTP, 2.1, B1", source="an earlier Paxos")
+@retransmission_bug("P18", paper="PMS, 2.2; PTP, 2.1, B1", source="an earlier Paxos")
 class RetransmitsNextBatch(Phases):
-    """A retransmission carries another command in the same slot and ballot."""
+    """A retransmission carries a different command in the same slot and ballot."""
 
     def value_to_retransmit(self, slot: int, proposal: Proposal) -> Value:
         return self.next_batch() if self.requests.queue else proposal.value
@@ -157,7 +157,7 @@ class VoteCoversLowerSlots(Phases):
         return tuple(slot for slot in self.slots.proposals if slot <= message.slot)
 
 
-@liveness_bug("P25", rule="the leader retransmits undecided slots", paper="PMS, 3", source="an earlier Paxos")
+@liveness_bug("P25", rule="the leader retransmits undecided slots", source="an earlier Paxos")
 class NoRetransmission(Phases):
     """An Accept is never retransmitted."""
 
@@ -177,7 +177,7 @@ class RetryRaisesBallot(Proposer):
             super().on_retransmit_due()
 
 
-@bug("P27", rule="retransmission repeats the same value", breaks="VA", source="an earlier Paxos", difficulty="easy")
+@retransmission_bug("P27", breaks="VA", source="an earlier Paxos")
 class RetransmitsNoOp(Phases):
     """A retransmission carries a no-op."""
 
@@ -185,7 +185,7 @@ class RetransmitsNoOp(Phases):
         return NO_OP
 
 
-@bug("P28", rule="chosen = a quorum in one ballot", paper="PMS, 2.3", breaks="DA", oracle="decision", difficulty="easy")
+@bug("P28", rule="choosing takes a quorum in one ballot", paper="PMS, 2.3", breaks="DA", oracle="decision")
 class OneVoteChooses(Quorums):
     """A value counts as chosen after the first vote."""
 
@@ -193,7 +193,7 @@ class OneVoteChooses(Quorums):
         return len(proposal.accepted_by) >= 1
 
 
-@bug("P29", rule="a promise counts only when all its pages have arrived", difficulty="hard")
+@bug("P29", rule="a promise counts only when all its pages have arrived")
 class LastPageIsEnough(PromiseBook):
     """A promise counts as soon as its last page arrives."""
 
@@ -209,7 +209,7 @@ class CountsVotesOfOldBallots(Phases):
         return self.leadership.state == "leading"
 
 
-@bug("P31", rule="the commit index is the end of the contiguous run of chosen slots", paper="PMS, 3", oracle="decision")
+@bug("P31", rule="the commit index stops at the first gap", paper="PMS, 3", oracle="decision")
 class CommitIndexSkipsGaps(Slots):
     """The commit index is the highest chosen slot, even after a gap."""
 
@@ -224,7 +224,6 @@ class CommitIndexSkipsGaps(Slots):
     breaks="LX",
     source="phantom entries, Kongfy blog on Paxos ghost entries",
     oracle="witness, linearizability",
-    difficulty="hard",
 )
 class RefusesProposed(Proposer):
     """A leader that steps down refuses commands that it has already proposed."""
@@ -236,14 +235,11 @@ class RefusesProposed(Proposer):
         super().on_stepped_down()
 
 
-@bug(
+@compaction_bug(
     "P33",
-    rule="compact only what a majority of the learners has in durable snapshots",
-    paper="PML, 5.5",
+    rule="compaction needs durable snapshots at a majority of the learners",
     breaks="DP",
     oracle="durability, liveness",
-    deployments="classic",
-    difficulty="hard",
 )
 class StableAfterOneSnapshot(LearnerWatch):
     """Values are compacted as soon as one learner has a durable snapshot of them."""
@@ -252,9 +248,7 @@ class StableAfterOneSnapshot(LearnerWatch):
         return max((self.durable.get(learner, 0) for learner in self.config.learners), default=0)
 
 
-@liveness_bug(
-    "P34", rule="phase 1 covers every slot not in durable snapshots (classic)", paper="PMS, 3", deployments="classic"
-)
+@liveness_bug("P34", rule="phase 1 covers every slot not in a snapshot", deployments="classic")
 class PreparesAfterOwnCommit(LearnerWatch):
     """Phase 1 begins above the commit index of the last leadership, although learners may still miss values."""
 
@@ -262,8 +256,8 @@ class PreparesAfterOwnCommit(LearnerWatch):
         return max(self.slots.commit, super().known_prefix())
 
 
-# ``leave_to_learners`` usually masks this, because learners report the compaction too. See tests/regressions/test_planted.py.
-@liveness_bug("P35", rule="only a new phase 1 above the compacted slots is safe", paper="PML, 5.5", difficulty="deep")
+# This bug is usually masked, because learners report the compaction too. See tests/regressions/test_planted.py.
+@liveness_bug("P35", rule="a leader stops proposing in compacted slots", paper="PML, 5.5")
 class IgnoresTruncated(Proposer):
     """The leader continues after an acceptor reports that its slots are compacted."""
 
@@ -271,7 +265,7 @@ class IgnoresTruncated(Proposer):
         pass
 
 
-@bug("P36", rule="a new command takes the next slot above everything known", paper="PMS, 3", difficulty="easy")
+@bug("P36", rule="a new command takes the next slot above everything known", paper="PMS, 3")
 class SlotTakenTwice(Proposer):
     """The slot of the latest batch is used again."""
 
@@ -281,7 +275,7 @@ class SlotTakenTwice(Proposer):
             self.slots.next_slot -= 1
 
 
-@bug("P37", rule="each inherited value stays in its slot", paper="PMS, 3", difficulty="easy")
+@bug("P37", rule="each inherited value stays in its slot", paper="PMS, 3")
 class ShiftsInheritedValues(Phases):
     """Inherited values move by one slot."""
 
@@ -293,14 +287,7 @@ class ShiftsInheritedValues(Phases):
             self.slots.inherited = type(self.slots.inherited)(zip(slots, values[1:] + values[:1], strict=True))
 
 
-@bug(
-    "P38",
-    rule="a quorum counts each acceptor once",
-    paper="PTP, 2.1, B2",
-    oracle="promise",
-    difficulty="easy",
-    deployments="collapsed",
-)
+@quorum_bug("P38", deployments="collapsed")
 class OwnNodeCountsTwice(Quorums):
     """A node counts itself twice."""
 
@@ -319,7 +306,7 @@ class CountsRefusals(Proposer):
             super().on_nack(source, message)
 
 
-@bug("P40", rule="phase 1 ends once", difficulty="easy")
+@bug("P40", rule="phase 1 ends once")
 class LatePromiseRestartsLeadership(Phases):
     """Each promise after the quorum makes the leader take over again."""
 
@@ -327,15 +314,15 @@ class LatePromiseRestartsLeadership(Phases):
         return self.leadership.state in ("preparing", "leading") and message.ballot == self.leadership.ballot
 
 
-@bug("P41", rule="slots that an acceptor has compacted are chosen", paper="PML, 5.5", difficulty="easy")
-class IgnoresFloors(Proposer):
+@bug("P41", rule="slots that an acceptor has compacted are chosen", paper="PML, 5.5")
+class IgnoresCompaction(Proposer):
     """A new leader ignores that acceptors have compacted slots."""
 
     def skip_compacted(self, floors: dict[int, int]) -> None:
         pass
 
 
-@bug("P42", rule="retransmission repeats the same value", paper="PTP, 2.1, B1", difficulty="easy")
+@retransmission_bug("P42", paper="PTP, 2.1, B1")
 class RetransmitsLargerBatch(Phases):
     """Waiting commands are added to a value when it is retransmitted."""
 
@@ -345,7 +332,7 @@ class RetransmitsLargerBatch(Phases):
         return proposal.value
 
 
-@liveness_bug("P43", rule="waiting commands are proposed in order of arrival", paper="PMS, 3")
+@liveness_bug("P43", rule="waiting commands are proposed in order of arrival")
 class DropsCommandAfterBatch(OwnDecrees):
     """The command that does not fit into a batch is lost."""
 
@@ -358,13 +345,12 @@ class DropsCommandAfterBatch(OwnDecrees):
 
 @bug(
     "P44",
-    rule="every answer comes from the log",
+    rule="a command is answered only when it is chosen",
     paper="Ongaro's thesis, 6.3",
     breaks="DL",
     oracle="durability",
-    difficulty="easy",
 )
-class AnswersWhenTaken(Proposer):
+class AcknowledgesOnReceipt(Proposer):
     """A write is acknowledged when it is received, not when it is chosen."""
 
     def on_request(self, source: int, message: Request) -> None:
@@ -374,7 +360,7 @@ class AnswersWhenTaken(Proposer):
             self.send(client_address(command.client), Reply(command.client, command.seq, "ok", None, self.node))
 
 
-@bug("P45", rule="a promise counts only when all its pages have arrived", paper="PMS, 2.2, phase 1b", difficulty="hard")
+@bug("P45", rule="a promise counts only when all its pages have arrived", paper="PMS, 2.2, phase 1b")
 class OverlooksAGapBetweenPages(PromiseBook):
     """A promise with a gap of one slot between its pages counts as complete."""
 
@@ -386,13 +372,7 @@ class OverlooksAGapBetweenPages(PromiseBook):
         return slot
 
 
-@bug(
-    "P47",
-    rule="a value is chosen when a quorum has voted, and each vote is durable",
-    breaks="AD",
-    oracle="decision",
-    deployments="collapsed",
-)
+@bug("P47", rule="only durable votes count", breaks="AD", oracle="decision", deployments="collapsed")
 class OwnVoteCountsEarly(Quorums):
     """The leader counts its own vote as soon as it proposes."""
 
@@ -400,7 +380,7 @@ class OwnVoteCountsEarly(Quorums):
         return self.is_quorum({*proposal.accepted_by, self.node}, len(self.acceptors_of(proposal)) // 2 + 1)
 
 
-@bug("P48", rule="only a missing vote means that nothing was accepted", difficulty="deep")
+@bug("P48", rule="a vote for a no-op counts like any other")
 class IgnoresTrailingNoOps(Phases):
     """A slot in which only a no-op was accepted counts as free."""
 
@@ -408,12 +388,7 @@ class IgnoresTrailingNoOps(Phases):
         return super().top_slot({slot: votes for slot, votes in reported.items() if any(vote.value for vote in votes)})
 
 
-@liveness_bug(
-    "P46",
-    rule="a retry of a command that waits or is in flight adds nothing",
-    difficulty="deep",
-    paper="Ongaro's thesis, 6.3",
-)
+@liveness_bug("P46", rule="a retry of a pending command is ignored", paper="Ongaro's thesis, 6.3")
 class ProposesRetries(Requests):
     """A retry of a command in flight is proposed again, so retries crowd out new commands under overload."""
 
@@ -427,7 +402,6 @@ class ProposesRetries(Requests):
     paper="PML, 4.2",
     source="this project's own Paxos",
     seen_in="runs with small snapshots in which a minority stays broken",
-    difficulty="deep",
     deployments="collapsed",
 )
 class WaitsForCompactedValues(Proposer):
@@ -440,10 +414,8 @@ class WaitsForCompactedValues(Proposer):
 @liveness_bug(
     "P50",
     rule="slots that learners have in durable snapshots are left to them",
-    paper="PMS, 3",
     source="this project's own Paxos",
     seen_in="slow acceptors, a snapshot after every few slots",
-    difficulty="deep",
     deployments="classic",
 )
 class StepsDownBehindLearners(Proposer):
@@ -453,7 +425,7 @@ class StepsDownBehindLearners(Proposer):
         self.election.step_down(f"slots up to {floor} are decided")
 
 
-@bug("P54", rule="ballots are ordered by round, then by node", paper="PTP, 2.1, B1", difficulty="deep")
+@bug("P54", rule="ballots are ordered by round, then by node", paper="PTP, 2.1, B1")
 class ComparesVotesByRoundOnly(Phases):
     """Among votes of one round, the leader adopts the first one reported, whichever node led."""
 
@@ -461,7 +433,7 @@ class ComparesVotesByRoundOnly(Phases):
         return max(votes, key=lambda vote: (vote.chosen, vote.ballot[0])).value if votes else NO_OP
 
 
-@liveness_bug("P56", rule="new commands go right above every slot reported", paper="PMS, 3", difficulty="deep")
+@liveness_bug("P56", rule="new commands go right above every slot reported")
 class ResumesAfterOwnOldSlots(Phases):
     """A re-elected leader continues after the slots of its earlier leadership, which no acceptor reported."""
 
@@ -471,12 +443,10 @@ class ResumesAfterOwnOldSlots(Phases):
         self.slots.next_slot = max(before, self.slots.next_slot)
 
 
-@bug(
+@harmless(
     "PQ2",
-    rule="P2c: the value of the highest-ballot vote",
-    breaks="",
+    rule="propose the value of the highest-ballot vote (P2c)",
     equivalent="votes of one ballot in one slot have one value",
-    oracle="",
 )
 class AdoptsLastOfEqualBallots(Phases):
     """Among votes of equal ballots, the leader adopts the last one reported."""
@@ -485,13 +455,11 @@ class AdoptsLastOfEqualBallots(Phases):
         return super().value_to_propose(slot, votes[::-1])
 
 
-@bug(
+@harmless(
     "PQ3",
     rule="new commands go above every slot reported",
-    breaks="",
-    equivalent="phase 1 covers the extra slot, so a no-op may close it",
     paper="PMS, 3",
-    oracle="",
+    equivalent="phase 1 covers the extra slot, so a no-op may close it",
 )
 class SkipsOneSlot(Phases):
     """New commands begin one slot higher than necessary, and a no-op fills the gap."""
@@ -502,7 +470,7 @@ class SkipsOneSlot(Phases):
 
 @bug(
     "P60",
-    rule="no slot further than the window from the first open one",
+    rule="proposals stay within the window",
     paper="PMS, 3",
     breaks="P",
     oracle="proposal",
@@ -515,14 +483,7 @@ class WindowCountsSlotsInFlight(Phases):
         return True
 
 
-@bug(
-    "P61",
-    rule="compaction waits for a majority of the reachable learners",
-    paper="PML, 5.5",
-    breaks="D",
-    oracle="stable",
-    deployments="classic",
-)
+@compaction_bug("P61", rule="compaction waits for a majority of the reachable learners", breaks="D", oracle="stable")
 class CompactsAfterOneLearner(LearnerWatch):
     """The log is compacted after the first learner's snapshot, although all learners are reachable."""
 
@@ -530,7 +491,7 @@ class CompactsAfterOneLearner(LearnerWatch):
         return max(self.durable.values(), default=0)
 
 
-@bug("P62", rule="only the acceptor knows whether it has voted since", oracle="vote, promise", difficulty="hard")
+@bug("P62", rule="promise pages are reused only if the acceptor confirms them", oracle="vote, promise")
 class ReusesUnconfirmedPages(PromiseCollector):
     """A candidate reuses promise pages of an earlier ballot without the acceptor's confirmation."""
 

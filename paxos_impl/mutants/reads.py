@@ -1,4 +1,4 @@
-"""Planted bugs of reads that take no slot: by index, and by lease."""
+"""Planted bugs of reads that bypass the log, using either a read index or a leader lease."""
 
 from __future__ import annotations
 
@@ -23,13 +23,12 @@ def read_mutant(id_: str, about: str = "", *, rule: str, paper: str, by: str, **
     return bug(id_, about, rule=rule, paper=paper, breaks="" if "equivalent" in more else "L", **more)
 
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 by_index = partial(read_mutant, paper="Ongaro's thesis, 6.4", by="index")
 by_lease = partial(read_mutant, paper="PML, 5.2", by="lease")
 
 
-@by_index(
-    "R01", rule="a quorum answers a heartbeat that was sent after the read arrived", source="d-engine #381; rafter #8"
-)
+@by_index("R01", rule="a quorum confirms the leader after the read arrives", source="d-engine #381; rafter #8")
 class SkipsLeadershipCheck(Reads):
     """A leader answers reads without confirming that it still leads."""
 
@@ -37,7 +36,7 @@ class SkipsLeadershipCheck(Reads):
         return True
 
 
-@by_index("R02", rule="a quorum answers a heartbeat that was sent after the read arrived")
+@by_index("R02", rule="a quorum confirms the leader after the read arrives")
 class CountsEarlierHeartbeat(Reads):
     """An answer to the heartbeat before the read counts."""
 
@@ -47,7 +46,7 @@ class CountsEarlierHeartbeat(Reads):
 
 @by_index(
     "R03",
-    rule="the index is never below the last slot that phase 1 found open",
+    rule="the read index covers all inherited slots",
     source="etcd #7331; tikv #9239; redisraft #22",
 )
 class ReadsAtOwnCommitIndex(Reads):
@@ -93,9 +92,7 @@ class AnswersReadsOnStepDown(Proposer):
         super().on_stepped_down()
 
 
-@by_index(
-    "R08", rule="a quorum answers a heartbeat that was sent after the read arrived", source="consul #54; jraft #25"
-)
+@by_index("R08", rule="a quorum confirms the leader after the read arrives", source="consul #54; jraft #25")
 class TrustsCheckQuorum(Reads):
     """A leader answers reads if it has heard from a quorum within an election timeout."""
 
@@ -103,7 +100,7 @@ class TrustsCheckQuorum(Reads):
         return self.followers.hears_quorum()
 
 
-@by_index("R09", rule="only a leader answers from its state", source="tikv #6340", difficulty="easy")
+@by_index("R09", rule="only a leader answers from its state", source="tikv #6340")
 class FollowerAnswersReads(Requests):
     """A follower answers reads too."""
 
@@ -116,7 +113,7 @@ class FollowerAnswersReads(Requests):
             super().refuse(command)
 
 
-@by_index("R10", rule="a late answer to an earlier heartbeat says nothing new", source="etcd #20418")
+@by_index("R10", rule="a reply confirms only its own heartbeat", source="etcd #20418")
 class LateAnswerCountsAsLatest(Reads):
     """A late answer to an old heartbeat counts as an answer to the latest one."""
 
@@ -140,7 +137,7 @@ class LeaseStartsAtLatestHeartbeat(Leases):
         super().note_lease(source, self.followers.beat)
 
 
-@by_lease("R13", rule="the leader shortens a lease by the allowed clock drift", source="jraft #34", difficulty="hard")
+@by_lease("R13", rule="the leader shortens a lease by the allowed clock drift", source="jraft #34")
 class IgnoresClockDrift(Leases):
     """The leader does not allow for clock drift."""
 
@@ -148,7 +145,7 @@ class IgnoresClockDrift(Leases):
         return self.config.election_timeout_ns
 
 
-@by_lease("R14", rule="a lease ends", source="tikv #964")
+@by_lease("R14", rule="a lease expires", source="tikv #964")
 class LeaseNeverExpires(Leases):
     """A leader relies on its leases for as long as it leads."""
 
@@ -158,19 +155,17 @@ class LeaseNeverExpires(Leases):
 
 @by_lease(
     "R15",
-    rule="an acceptor that granted a lease refuses the Prepare itself",
+    rule="a lease also blocks Prepares",
     source="raft #108 of HashiCorp; jraft #25",
 )
-class OnlyPreVotes(Acceptor):
+class LeaseBlocksOnlyPreVotes(Acceptor):
     """A lease blocks pre-votes, but not Prepares."""
 
     def must_wait_for_leases(self, ballot: Ballot) -> bool:
         return False
 
 
-@by_lease(
-    "R16", rule="after each start, an acceptor makes no new promise for one lease period", source="cockroach #59874"
-)
+@by_lease("R16", rule="a restarted acceptor waits for one lease period", source="cockroach #59874")
 class ForgetsTheLease(Acceptor):
     """An acceptor that restarts has forgotten the lease that it granted."""
 
@@ -178,9 +173,9 @@ class ForgetsTheLease(Acceptor):
         pass
 
 
-@by_lease("R17", rule="with leases of a quorum the leader answers at once", difficulty="easy")
+@by_lease("R17", rule="a leader needs leases from a quorum")
 class OwnLeaseSuffices(Leases):
-    """A leader treats its own lease as the leases of a quorum."""
+    """A leader relies on a single lease, such as its own, instead of a quorum of leases."""
 
     def holds_lease(self, slot: int) -> bool:
         since_ns = self.context.now_ns - self.lease_ns()

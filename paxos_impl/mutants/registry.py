@@ -1,6 +1,6 @@
 """Planted bugs: how a mutant is defined, looked up and planted.
 
-A mutant is a subclass of one class of the protocol code that overrides one rule method in a few lines::
+A planted bug (a *mutant*) is a deliberate bug that the harness must detect. It is a subclass that overrides one method::
 
     from paxos_impl.acceptor import Acceptor
     from paxos_impl.mutants.registry import mutant
@@ -57,6 +57,15 @@ FAMILIES = (
     "epochs",
     "large",
 )
+"""The modules of bundled bugs."""
+_MEASURED = {
+    "easy": "A02 A05 A08 A11 A27 A29 C01 C02 C07 C21 C22 C24 C26 E17 E24 E26 E27 G01 G02 G08 L04 L10 L26 L28 L29 L30 "
+    "L32 M12 N07 N13 P04 P14 P27 P28 P36 P37 P38 P40 P41 P42 P44 R09 R17 S24 S28 T03 T21 T22",
+    "hard": "A13 A15 A23 A35 C05 C25 C27 E20 E25 K12 L02 L11 L34 L35 M04 M10 M11 M13 M20 M22 M23 N03 N06 N16 P12 P29 "
+    "P32 P33 P45 P62 R13 S02 S03 S06 S07 S08 S25 S26",
+    "deep": "E18 E23 L23 M21 N08 N09 P03 P35 P46 P48 P49 P50 P54 P56 S22 S23 S39",
+}
+"""The measured difficulty of the bundled bugs; the rest are medium. It is kept here so that measuring changes no hash."""
 
 
 class MutantError(ValueError):
@@ -65,22 +74,18 @@ class MutantError(ValueError):
 
 @dataclasses.dataclass(frozen=True)
 class Mutant:
-    """One planted bug. ``classes`` pairs each field of ``Parts`` that it replaces with its own class."""
+    """One planted bug, as described to ``mutant``. ``classes``: (field of ``Parts``, the class that replaces it)."""
 
     id: str
     about: str
     rule: str
     paper: str
     breaks: str
-    """A agreement, V validity, I integrity or order, D durability, L linearizability, X exactly-once, P progress,
-    R replicas diverge."""
     source: str
     oracle: str
-    """The family of oracles expected to see it."""
     seen_in: str
     difficulty: str
     equivalent: str
-    """Why it breaks nothing on its own; empty for a real bug."""
     deployments: tuple[str, ...]
     family: str
     classes: tuple[tuple[str, type], ...]
@@ -113,8 +118,16 @@ def mutant(
     equivalent: str = "",
     deployments: str | Sequence[str] = DEPLOYMENTS,
 ) -> Callable[[Class], Class]:
-    """Mark a class as a planted bug. ``about`` defaults to its docstring. ``paper`` may use the abbreviations in
-    ``PAPERS``. ``difficulty`` is easy, medium, hard or deep, as measured."""
+    """Mark a class as a planted bug. ``about`` describes it, and defaults to the class's docstring.
+
+    * ``rule``: the protocol rule that it violates. ``paper`` cites the rule, and may use the abbreviations in ``PAPERS``.
+    * ``breaks``: a letter for each property that is lost. A agreement, V validity, I integrity or order, D durability,
+      L linearizability, X exactly-once, P progress, R replicas diverge.
+    * ``equivalent``: for a harmless change, which must not be detected, the reason why it breaks nothing.
+    * ``source``: a real system that had this bug. ``oracle``: the checks that are expected to detect it.
+    * ``seen_in`` and ``deployments``: the backends or runs, and the deployments, in which it can show.
+    * ``difficulty``: how hard it is to detect: easy, medium, hard or deep.
+    """
     places = (deployments,) if isinstance(deployments, str) else tuple(deployments)
     _validate(id_, places)
     for short, title in PAPERS.items():
@@ -123,9 +136,11 @@ def mutant(
     def mark(class_: Class) -> Class:
         place = place_of(class_)
         _must_override(class_, place)
+        package, _, family = class_.__module__.rpartition(".")
+        measured = (level for level, ids in _MEASURED.items() if package == __package__ and id_ in ids.split())
         made = Mutant(
             id_, about or _as_phrase(class_.__doc__ or ""), rule, paper, breaks, source, oracle, seen_in,
-            difficulty, equivalent, places, class_.__module__.rpartition(".")[2], ((place, class_),),
+            next(measured, difficulty), equivalent, places, family, ((place, class_),),
         )  # fmt: skip
         setattr(class_, "__mutant__", made)  # noqa: B010
         module = sys.modules.get(class_.__module__)
@@ -277,7 +292,7 @@ def _line_of(error: BaseException, path: Path) -> str:
 def find(name: str, source_hash: str = "") -> list[Mutant]:
     """Look up ``A01``, ``A01+P05`` or ``FILE.py:ID``. Raises MutantError if ``source_hash`` does not match."""
     found = [_find_one(part) for part in name.split("+")]
-    if source_hash and source_hash != hash_of(found) and source_hash != _released_hash(name, found):
+    if source_hash and source_hash != hash_of(found) and source_hash not in _released_hashes(name, found):
         raise MutantError(
             f"the source of {name} is not the one the plan was made with; plant it anew with --mutant {name}"
         )
@@ -302,11 +317,11 @@ def hash_of(mutants: Iterable[Mutant]) -> str:
     return _combine([one.source_hash for one in mutants])
 
 
-def _released_hash(name: str, mutants: list[Mutant]) -> str:
-    """The hash that earlier releases stored in plans, when the bundled bugs had another source but the same behaviour."""
-    lines = Path(__file__).with_name("released_hashes.txt").read_text().splitlines()
-    released = dict(line.split() for line in lines if not line.startswith("#"))
-    return _combine([released.get(part, one.source_hash) for part, one in zip(name.split("+"), mutants, strict=True)])
+def _released_hashes(name: str, mutants: list[Mutant]) -> Iterator[str]:
+    """The hashes that earlier versions stored in plans, when the bundled bugs had another source but the same behaviour."""
+    for version in Path(__file__).with_name("released_hashes.txt").read_text().split("\n\n"):
+        known = dict(line.split() for line in version.splitlines() if not line.startswith("#"))
+        yield _combine([known.get(part, one.source_hash) for part, one in zip(name.split("+"), mutants, strict=True)])
 
 
 def _combine(hashes: list[str]) -> str:

@@ -16,16 +16,15 @@ from paxos_impl.log import Log
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.sessions import Session, StateImage, StateMachine
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 5.5", oracle="decision", breaks="R")
+harmless = partial(bug, breaks="", oracle="")
+install_bug = partial(bug, rule="installing a snapshot replaces the whole state")
+sessions_bug = partial(bug, rule="sessions are part of every snapshot", paper="Ongaro's thesis, 6.3")
 
 
-@bug(
-    "C03",
-    rule="sessions are part of every snapshot",
-    paper="Ongaro's thesis, 6.3; PML, 5.5",
-    breaks="X",
-    source="atomix PR 1101",
-    oracle="exactly-once, decision",
+@sessions_bug(
+    "C03", paper="Ongaro's thesis, 6.3; PML, 5.5", breaks="X", source="atomix PR 1101", oracle="exactly-once, decision"
 )
 class SnapshotWithoutSessions(StateMachine):
     """Snapshots omit the sessions."""
@@ -42,7 +41,6 @@ class SnapshotWithoutSessions(StateMachine):
     source="NoKV #138; hashicorp/consul #3362",
     oracle="crash",
     seen_in="runs with power cuts",
-    difficulty="hard",
 )
 class NameBeforeContent(Log):
     """The checkpoint is renamed before its content is synced."""
@@ -53,28 +51,25 @@ class NameBeforeContent(Log):
 
 @bug(
     "S08",
-    rule="a checkpoint's name is synced before old segments are deleted",
+    rule="a checkpoint is durable before old segments are deleted",
     breaks="D",
     oracle="vote, promise",
     seen_in="runs with kills",
-    difficulty="hard",
 )
-class CutsBeforeCheckpoint(Log):
+class CompactsBeforeCheckpoint(Log):
     """The log is compacted before the checkpoint is durable."""
 
     def checkpoint_order(self) -> list[str]:
         return ["cut", "sync_content", "rename", "sync_name"]
 
 
-@bug(
+@harmless(
     "S27",
-    rule="a checkpoint's name is synced before old segments are deleted",
+    rule="a checkpoint is durable before old segments are deleted",
     paper="All File Systems Are Not Created Equal (OSDI 2014)",
-    breaks="",
     equivalent="changes of a directory reach the disk in order: old segments are gone only if the new name exists",
-    oracle="",
 )
-class CutsBeforeName(Log):
+class CompactsBeforeNameSync(Log):
     """The old segments are deleted before the checkpoint's name is synced."""
 
     def checkpoint_order(self) -> list[str]:
@@ -97,13 +92,7 @@ class SnapshotSlotTooHigh(Applier):
         return self.machine.image(self.applied + 1, self.outcomes)
 
 
-@bug(
-    "N03",
-    rule="only a snapshot that covers more is installed",
-    breaks="DR",
-    source="openraft PR 543; etcd PR 1763",
-    difficulty="hard",
-)
+@bug("N03", rule="only a newer snapshot is installed", breaks="DR", source="openraft PR 543; etcd PR 1763")
 class InstallsOlderSnapshot(SnapshotFetcher):
     """An older snapshot is installed over newer state."""
 
@@ -111,7 +100,7 @@ class InstallsOlderSnapshot(SnapshotFetcher):
         return True
 
 
-@bug("N04", rule="installing replaces everything", source="jgroups-raft #301")
+@install_bug("N04", source="jgroups-raft #301")
 class MergesSessions(StateMachine):
     """Installing a snapshot merges its sessions into the existing ones."""
 
@@ -122,7 +111,7 @@ class MergesSessions(StateMachine):
         return image
 
 
-@bug("N07", rule="installing replaces everything", source="nodedb #162", difficulty="easy")
+@install_bug("N07", source="nodedb #162")
 class DataNotLoaded(KeyValueStore):
     """Installing a snapshot advances the applied slot, but does not load the data."""
 
@@ -130,21 +119,20 @@ class DataNotLoaded(KeyValueStore):
         pass
 
 
-@bug("N08", rule="all pages come from one snapshot of one peer", oracle="decision, crash", difficulty="deep")
+@bug("N08", rule="all pages come from one snapshot of one peer", oracle="decision, crash")
 class MixesPagesOfTwoSnapshots(SnapshotFetcher):
     """Pages of two snapshots are combined."""
 
     def same_snapshot(self, source: int, slot: int) -> bool:
-        return self.pages_of != (-1, 0)
+        return self.pages_of != (-1, 0)  # any transfer is in progress
 
 
 @bug(
     "N09",
-    rule="values are compacted when a durable snapshot covers them",
+    rule="compaction waits for a durable snapshot",
     breaks="D",
     oracle="decision, liveness",
     deployments="collapsed",
-    difficulty="deep",
 )
 class CompactsBeforeDurable(Snapshots):
     """Values are compacted as soon as a snapshot is taken, before it is durable."""
@@ -163,7 +151,7 @@ class NeverSendsSnapshots(CatchUpServer):
         pass
 
 
-@bug("N11", rule="slot s is applied when every lower slot is")
+@bug("N11", rule="slots are applied in order")
 class SkipsSlotsAfterSnapshot(Learner):
     """Values learned above an installed snapshot are treated as applied."""
 
@@ -172,7 +160,7 @@ class SkipsSlotsAfterSnapshot(Learner):
         self.applier.applied = self.chosen.learned
 
 
-@bug("N12", rule="installing replaces everything")
+@install_bug("N12")
 class RestoresKnownKeys(KeyValueStore):
     """A restored store keeps only the keys it had before."""
 
@@ -181,7 +169,7 @@ class RestoresKnownKeys(KeyValueStore):
         super().restore({key: value for key, value in snapshot.items() if not known or key in known})
 
 
-@bug("N13", rule="a snapshot holds the whole state", breaks="RL", difficulty="easy")
+@bug("N13", rule="a snapshot holds the whole state", breaks="RL")
 class SnapshotWithoutTombstones(KeyValueStore):
     """Snapshots omit tombstones."""
 
@@ -189,7 +177,7 @@ class SnapshotWithoutTombstones(KeyValueStore):
         return {key: value for key, value in super().snapshot().items() if not isinstance(value, dict)}
 
 
-@bug("N14", rule="sessions are part of every snapshot", paper="Ongaro's thesis, 6.3")
+@sessions_bug("N14")
 class SnapshotSortsSessions(StateMachine):
     """Snapshots sort the sessions, which loses their eviction order."""
 
@@ -199,7 +187,7 @@ class SnapshotSortsSessions(StateMachine):
         )
 
 
-@bug("N15", rule="sessions are part of every snapshot", paper="Ongaro's thesis, 6.3", breaks="LX")
+@sessions_bug("N15", breaks="LX")
 class SnapshotWithoutResults(StateMachine):
     """Snapshots keep sessions without their results."""
 
@@ -208,7 +196,7 @@ class SnapshotWithoutResults(StateMachine):
         return msgspec.msgpack.encode(StateImage(slot, outcomes, self.store.snapshot(), bare))
 
 
-@bug("N16", rule="pages are joined in order of their numbers", oracle="decision, crash", difficulty="hard")
+@bug("N16", rule="pages are joined in order of their numbers", oracle="decision, crash")
 class JoinsPagesInArrivalOrder(SnapshotFetcher):
     """The pages of a snapshot are joined in order of arrival."""
 
@@ -216,13 +204,11 @@ class JoinsPagesInArrivalOrder(SnapshotFetcher):
         return b"".join(self.pages.values())
 
 
-@bug(
+@harmless(
     "NQ1",
-    rule="installing replaces everything",
-    breaks="",
+    rule="installing a snapshot replaces the whole state",
     source="jgroups-raft #301",
     equivalent="a delete leaves a tombstone, so the newer snapshot has every existing key",
-    oracle="",
 )
 class MergesKeys(KeyValueStore):
     """Installing a snapshot merges its keys into the existing ones."""
@@ -231,12 +217,10 @@ class MergesKeys(KeyValueStore):
         super().restore({**self.data, **snapshot})
 
 
-@bug(
+@harmless(
     "NQ3",
     rule="only a few pages are requested at a time",
-    breaks="",
     equivalent="pages are joined by number, in whatever order they arrive",
-    oracle="",
 )
 class RequestsAllPages(SnapshotFetcher):
     """All missing pages of a snapshot are requested at once."""

@@ -1,4 +1,4 @@
-"""Planted bugs of the log, the send barrier and recovery."""
+"""Planted bugs of the log, of recovery, and of the send barrier (``Gate``), which holds messages until the log is synced."""
 
 from __future__ import annotations
 
@@ -9,15 +9,14 @@ from paxos_impl.log import AnyRecord, Checkpoint, Log
 from paxos_impl.messages import Accepted, AnyMessage, Heartbeat, Prepare, Promise, Reply, Vote
 from paxos_impl.mutants.registry import mutant
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 4.1", seen_in="runs with power cuts", breaks="AD")
+barrier_bug = partial(bug, rule="a message waits for the sync that it relies on")
+damage_bug = partial(bug, paper="PML, 5.1", oracle="vote, promise", seen_in="runs with disk damage")
+file_system_bug = partial(bug, paper="All File Systems Are Not Created Equal (OSDI 2014)")
 
 
-@bug(
-    "A03",
-    rule="a message waits for the sync that it relies on",
-    source="PySyncObj #84; efficient/epaxos #28",
-    oracle="vote, promise, durability",
-)
+@barrier_bug("A03", source="PySyncObj #84; efficient/epaxos #28", oracle="vote, promise, durability")
 class AnswerBeforeSync(Gate):
     """Messages are sent before the sync that they rely on."""
 
@@ -25,13 +24,7 @@ class AnswerBeforeSync(Gate):
         return True
 
 
-@bug(
-    "A13",
-    rule="a duplicate waits at the send barrier too",
-    source="cocagne/paxos (reproduced)",
-    oracle="vote, promise",
-    difficulty="hard",
-)
+@bug("A13", rule="duplicates wait for the sync too", source="cocagne/paxos (reproduced)", oracle="vote, promise")
 class DuplicateBeforeSync(Gate):
     """A repeated answer is sent at once, even if the first one still waits for a sync."""
 
@@ -40,7 +33,7 @@ class DuplicateBeforeSync(Gate):
         return waits or super().may_leave(message, offset)
 
 
-@bug("S20", rule="a message waits for the sync that it relies on", oracle="vote, durability")
+@barrier_bug("S20", oracle="vote, durability")
 class AcceptedBeforeSync(Gate):
     """Votes are sent before they are durable."""
 
@@ -48,7 +41,7 @@ class AcceptedBeforeSync(Gate):
         return isinstance(message, Accepted) or super().may_leave(message, offset)
 
 
-@bug("S21", rule="a message waits for the sync that it relies on", paper="PTP, 2.3", breaks="A", oracle="promise")
+@barrier_bug("S21", paper="PTP, 2.3", breaks="A", oracle="promise")
 class PromiseBeforeSync(Gate):
     """Promises are sent before they are durable."""
 
@@ -58,11 +51,10 @@ class PromiseBeforeSync(Gate):
 
 @bug(
     "S22",
-    rule="lastTried is durable before its Prepare is sent",
+    rule="a round is durable before its Prepare is sent",
     paper="PTP, 2.3",
     breaks="A",
     oracle="ballot",
-    difficulty="deep",
     deployments="classic",
 )
 class PrepareBeforeSync(Gate):
@@ -79,7 +71,6 @@ class PrepareBeforeSync(Gate):
     source="cockroach #37102; rostam #94",
     oracle="vote, crash",
     seen_in="runs with full disks",
-    difficulty="hard",
 )
 class SwallowsWriteError(Log):
     """A write error is swallowed."""
@@ -88,31 +79,20 @@ class SwallowsWriteError(Log):
         pass
 
 
-@bug(
+@damage_bug(
     "S02",
-    rule="damage below what was known durable is corruption",
+    rule="damage in synced data is corruption",
     paper="PML, 5.1; protocol-aware recovery (FAST 2018)",
     breaks="DA",
-    oracle="vote, promise",
-    seen_in="runs with disk damage",
-    difficulty="hard",
 )
-class CutsAtDamage(Log):
+class TruncatesAtDamage(Log):
     """A damaged record in the middle is mistaken for a torn tail, so the rest is truncated."""
 
     def on_bad_record(self, name: str, position: int, bad: int, known: int) -> None:
         pass
 
 
-@bug(
-    "S03",
-    rule="a record is valid only if its checksum matches",
-    paper="PML, 5.1",
-    breaks="AR",
-    oracle="vote, decision",
-    seen_in="runs with disk damage",
-    difficulty="hard",
-)
+@damage_bug("S03", rule="a record is valid only if its checksum matches", breaks="AR", oracle="vote, decision")
 class ChecksumNotCompared(Log):
     """Checksums are stored and never compared."""
 
@@ -128,7 +108,6 @@ class ChecksumNotCompared(Log):
     source="cockroach #37102",
     oracle="vote, crash",
     seen_in="runs with sync errors",
-    difficulty="hard",
 )
 class TrustsFailedSync(Log):
     """A failed sync counts as done."""
@@ -139,7 +118,7 @@ class TrustsFailedSync(Log):
 
 @bug(
     "S10",
-    rule="a sync covers only what was written before it began",
+    rule="a sync covers only earlier writes",
     breaks="D",
     source="ra PR 637 (last_written)",
     oracle="vote, durability",
@@ -152,28 +131,15 @@ class SyncCoversTooMuch(Log):
         return super().end_sync()
 
 
-@bug(
-    "S23",
-    rule="recovered records count as durable only after a sync",
-    paper="All File Systems Are Not Created Equal (OSDI 2014)",
-    breaks="D",
-    oracle="vote",
-    difficulty="deep",
-)
-class ReadIsDurable(Log):
+@file_system_bug("S23", rule="recovered records count as durable only after a sync", breaks="D", oracle="vote")
+class RecoveredCountsAsDurable(Log):
     """What recovery reads counts as durable, although it may be only in the page cache."""
 
     def durable_after_recovery(self, known: int, end: int) -> int:
         return end
 
 
-@bug(
-    "S24",
-    rule="names are durable only when the directory is synced",
-    paper="All File Systems Are Not Created Equal (OSDI 2014)",
-    oracle="vote, promise",
-    difficulty="easy",
-)
+@file_system_bug("S24", rule="a new file is durable only after a directory sync", oracle="vote, promise")
 class DirectoryNotSynced(Log):
     """Directories are never synced, so a new segment is lost in a power loss."""
 
@@ -182,14 +148,7 @@ class DirectoryNotSynced(Log):
         super().begin_sync()
 
 
-@bug(
-    "S25",
-    rule="a tail that was never synced is truncated",
-    paper="PML, 5.1",
-    breaks="D",
-    oracle="crash, vote",
-    difficulty="hard",
-)
+@bug("S25", rule="a torn tail is truncated", paper="PML, 5.1", breaks="D", oracle="crash, vote")
 class KeepsTornTail(Log):
     """A torn tail is left in place, and new records follow it."""
 
@@ -197,15 +156,7 @@ class KeepsTornTail(Log):
         pass
 
 
-@bug(
-    "S26",
-    rule="damage below what was known durable is corruption",
-    paper="protocol-aware recovery (FAST 2018)",
-    breaks="D",
-    oracle="vote, promise",
-    seen_in="runs with disk damage",
-    difficulty="hard",
-)
+@damage_bug("S26", rule="damage in synced data is corruption", paper="protocol-aware recovery (FAST 2018)", breaks="D")
 class RecordsForgetDurable(Log):
     """A record does not store the durable offset, so damage looks like a torn tail."""
 
@@ -218,7 +169,6 @@ class RecordsForgetDurable(Log):
     rule="the log is read to its end",
     paper="PML, 5.5",
     oracle="vote, promise",
-    difficulty="easy",
     seen_in="simulated, lockstep, free",
 )
 class DropsTheLastRecord(Log):
@@ -229,9 +179,9 @@ class DropsTheLastRecord(Log):
         return checkpoint, records[:-1]
 
 
-@bug("S29", rule="a message waits for the sync that it relies on", breaks="D", oracle="vote, durability")
+@barrier_bug("S29", breaks="D", oracle="vote, durability")
 class ReleasesTooMuch(Gate):
-    """A sync releases all waiting messages, including those that came while it ran."""
+    """A sync releases all waiting messages, including those that were queued while it ran."""
 
     def release_durable(self) -> None:
         while self.held:
@@ -239,13 +189,7 @@ class ReleasesTooMuch(Gate):
             self._release(target, message)
 
 
-@bug(
-    "S30",
-    rule="a message waits for the sync that it relies on",
-    breaks="D",
-    oracle="vote, durability",
-    deployments="classic",
-)
+@barrier_bug("S30", breaks="D", oracle="vote, durability", deployments="classic")
 class VotesToLearnersBeforeSync(Gate):
     """Votes to learners do not wait for the log."""
 
@@ -253,8 +197,8 @@ class VotesToLearnersBeforeSync(Gate):
         return isinstance(message, Vote) or super().may_leave(message, offset)
 
 
-@bug("S31", rule="a message waits for the sync that it relies on", oracle="vote, promise")
-class CheckpointOpensTheGate(Gate):
+@barrier_bug("S31", oracle="vote, promise")
+class CheckpointBypassesBarrier(Gate):
     """While a checkpoint is written, no message waits for the log."""
 
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
@@ -268,7 +212,6 @@ class CheckpointOpensTheGate(Gate):
     source="this project's own Paxos",
     oracle="vote, agreement",
     seen_in="runs with power cuts that undo a truncation",
-    difficulty="deep",
 )
 class OverwritesUnsyncedTruncation(Log):
     """Records overwrite a truncated tail before the truncation is synced."""
@@ -277,12 +220,7 @@ class OverwritesUnsyncedTruncation(Log):
         return True
 
 
-@bug(
-    "S40",
-    rule="a node's messages to itself wait at the send barrier too",
-    oracle="decision",
-    seen_in="runs that see syncs",
-)
+@bug("S40", rule="messages to the node itself wait for the sync too", oracle="decision", seen_in="runs that see syncs")
 class OwnMessagesAtOnce(Gate):
     """A node's messages to itself do not wait, so a leader counts its own vote before it is durable."""
 
@@ -294,11 +232,7 @@ class OwnMessagesAtOnce(Gate):
 
 
 @bug(
-    "S41",
-    rule="only a finished sync makes records durable",
-    paper="PTP, 2.3",
-    oracle="decision, vote",
-    seen_in="runs that see syncs",
+    "S41", rule="only a finished sync counts", paper="PTP, 2.3", oracle="decision, vote", seen_in="runs that see syncs"
 )
 class StartedSyncCountsAsDone(Gate):
     """A sync that has begun counts as done."""
@@ -307,12 +241,11 @@ class StartedSyncCountsAsDone(Gate):
         return max(self.log.durable, self.log._covered or 0)
 
 
-@bug(
+@barrier_bug(
     "SQ1",
-    rule="a message waits for the sync that it relies on",
+    paper="PMS, 2.3",
     breaks="",
     equivalent="an answer relies on a quorum of votes that were durable when they were sent",
-    paper="PMS, 2.3",
     seen_in="simulated, lockstep, free",
 )
 class ReplyBeforeSync(Gate):
@@ -322,12 +255,11 @@ class ReplyBeforeSync(Gate):
         return isinstance(message, Reply) or super().may_leave(message, offset)
 
 
-@bug(
+@barrier_bug(
     "SQ2",
-    rule="a message waits for the sync that it relies on",
+    paper="PMS, 2.3",
     breaks="",
     equivalent="ballot and commit index rest on quorums that were durable when they answered",
-    paper="PMS, 2.3",
     seen_in="simulated, lockstep, free",
 )
 class HeartbeatBeforeSync(Gate):

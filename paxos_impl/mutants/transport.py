@@ -1,4 +1,4 @@
-"""Planted bugs between agents: stale messages, shared objects, messages that wait too long."""
+"""Planted bugs in passing messages between nodes: stale messages, shared objects and messages that wait too long."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.replica import Replica
 
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 4.1")
 liveness_bug = partial(bug, breaks="P", oracle="liveness")
+incarnation_bug = partial(liveness_bug, rule="only stale messages are dropped", deployments="collapsed")
 
 
 @bug(
@@ -22,7 +24,6 @@ liveness_bug = partial(bug, breaks="P", oracle="liveness")
     source="an upstream implementation mutates Proposal.value after sending",
     oracle="decision, crash",
     seen_in="simulated",
-    difficulty="easy",
 )
 class ReusesBatchList(OwnDecrees):
     """Every proposal shares one list, which is refilled for the next batch."""
@@ -43,21 +44,17 @@ class ReleasesOne(Gate):
             self._release(target, message)
 
 
-@liveness_bug(
-    "T21", rule="a message from an earlier incarnation is dropped", difficulty="easy", deployments="collapsed"
-)
-class TakesNewForStale(Replica):
+@incarnation_bug("T21")
+class DropsNewIncarnation(Replica):
     """A node treats every message from another incarnation as stale."""
 
     def is_stale(self, source: int, incarnation: int) -> bool:
         return self.incarnations.setdefault(source, incarnation) != incarnation
 
 
-@liveness_bug(
-    "T22", rule="a message from an earlier incarnation is dropped", difficulty="easy", deployments="collapsed"
-)
+@incarnation_bug("T22")
 class ComparesIncarnationsOfOthers(Replica):
-    """A node that has restarted less often than another is treated as stale."""
+    """Messages from a node that has restarted less often than another node are dropped as stale."""
 
     def is_stale(self, source: int, incarnation: int) -> bool:
         return super().is_stale(source, incarnation) or incarnation < max(self.incarnations.values(), default=0)
@@ -65,7 +62,7 @@ class ComparesIncarnationsOfOthers(Replica):
 
 @bug(
     "TQ1",
-    rule="a message from an earlier incarnation is dropped",
+    rule="only stale messages are dropped",
     breaks="",
     source="an earlier Paxos",
     equivalent="a message is sent only when its content is durable, so it is still true after a restart",

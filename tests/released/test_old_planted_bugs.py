@@ -8,6 +8,7 @@ from harness._compat import MovedMember
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import plan_for
 from paxos_impl.learner import Learner
+from paxos_impl.mutants import registry
 from paxos_impl.mutants.registry import MutantError, all_mutants, find, load_file, plant
 from paxos_impl.parts import CORRECT
 from paxos_impl.proposer import Proposer
@@ -88,3 +89,10 @@ def test_plans_with_released_hashes_still_find_their_bugs():
 )
 def test_planted_bug_files_from_an_earlier_commit_still_load(file):
     assert load_file(file)
+
+
+def test_hash_of_each_earlier_version_is_accepted():
+    listed = Path(registry.__file__).with_name("released_hashes.txt").read_text().splitlines()
+    hashes = [line.split()[1] for line in listed if line.startswith("P10 ")]
+    assert len(set(hashes)) > 1
+    assert all(find("P10", one) for one in hashes)

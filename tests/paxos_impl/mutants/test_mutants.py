@@ -87,6 +87,12 @@ def test_pairs_consist_of_known_mutants() -> None:
         assert plant(mutants) != CORRECT
 
 
+def test_measured_difficulty_applies_only_to_bundled_bugs(tmp_path: Path) -> None:
+    file = tmp_path / "mine.py"
+    file.write_text(OWN.replace("X1", "A02"))
+    assert [one.difficulty for one in find(f"A02+{file}:A02")] == ["easy", "medium"]
+
+
 def test_user_mutant_loads_from_a_file(tmp_path: Path) -> None:
     file = tmp_path / "mine.py"
     file.write_text(OWN)
