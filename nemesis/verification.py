@@ -10,6 +10,7 @@ from typing import Literal, cast
 
 import msgspec
 
+from nemesis.deadline import Deadline
 from nemesis.faults.clients import DONE, ClientHost
 from nemesis.faults.steps import Active, Nodes
 from nemesis.port import Evidence
@@ -49,7 +50,7 @@ class Verification:
         """Operator action -> the action that it undoes."""
         self.running = False
         self.failed = False
-        """Whether a verification has failed. If so, no further faults are injected, because they could hide the damage."""
+        """Whether a verification has timed out. If so, no further faults are injected, because they could hide the damage."""
         self._nodes = nodes
         self._host = cast(ClientHost, nodes.backend)
         self._order = Order(0, [], [], {}, None)
@@ -58,7 +59,8 @@ class Verification:
         self._removed: set[tuple[str, int]] = set()
         """(action, node) that may have taken the node out of service."""
         self._stage = ""
-        self._began_ns = self._stage_began_ns = self._limit_ns = 0
+        self._began_ns = self._limit_ns = 0
+        self._deadline: Deadline
 
     def note_fault(self, active: Active) -> None:
         kind, name = active.fault.kind, str(active.params.get("name", ""))
@@ -82,9 +84,10 @@ class Verification:
 
     def start(self, targets: Collection[int], limit_ns: int = 0) -> None:
         """Start a verification. ``limit_ns`` is the timeout for each stage: operations succeed, then state digests agree."""
-        self._began_ns = self._stage_began_ns = self._nodes.backend.now_ns()
+        self._began_ns = self._nodes.backend.now_ns()
         self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns
         self.running, self._stage = True, "operations"
+        self._deadline = Deadline(self._nodes.backend, self._limit_ns)
         self._send(targets)
 
     def _send(self, targets: Collection[int]) -> None:
@@ -94,7 +97,7 @@ class Verification:
 
     def poll(self) -> Evidence | None:
         """Return the evidence once the verification is over, and None before that."""
-        now_ns, report = self._nodes.backend.now_ns(), self._report()
+        report = self._report()
         if report.stage == "done":
             return self._finish(PASSED, report)
         down = self._in_service(up=False)
@@ -102,11 +105,13 @@ class Verification:
             self._send(self._order.nodes)
             return None
         if report.stage != self._stage:
-            self._stage, self._stage_began_ns = report.stage, now_ns
-        if now_ns < self._stage_began_ns + self._limit_ns:
+            self._stage, self._deadline = report.stage, Deadline(self._nodes.backend, self._limit_ns)
+        if self._deadline.left_ns() > 0:
             return None
         if report.digests.get("stable") or (report.missing and not down):
             self.failed = True
+            if starvation := self._deadline.starvation():
+                return self.cancel("the machine was overloaded") | starvation
             return self._finish(FAILED, report)
         why = f"{', '.join(self._nodes.names(down))} stayed down" if down else "the load sent too few operations"
         return self._finish(SKIPPED, report) | {"why": "the state digests kept changing" if report.digests else why}

@@ -234,21 +234,20 @@ class BlackBoxProcedure:
             late = self._system.final_reads_once or backend.now_ns() >= quiet_ends_ns
             run.note("last_questions", run.names, {})
             backend.send_to_clients(command)
-            answered = self._until_all_answered()
+            answered, starvation = self._until_all_answered()
             if late or backend.clients.nothing_is_missing():
-                return {"read_back": answered, "last_reads": backend.clients.final_reads()}
+                return {"read_back": answered, "last_reads": backend.clients.final_reads()} | starvation
             run.until(lambda: False, min(pause_ns, max(0, quiet_ends_ns - backend.now_ns())))
             pause_ns += pause_ns // 2
 
-    def _until_all_answered(self) -> bool:
+    def _until_all_answered(self) -> tuple[bool, Evidence]:
         """Wait for the final reads while answers keep coming. Draining a long queue, say, can outlast the recovery time."""
         for _ in range(LONGEST_READ_BACK):
             before = self._succeeded()
-            if self._run.until(self._all_answered, self._run.plan.settle_ns):
-                return True
-            if self._succeeded() <= before:
+            answered, starvation = self._run.until_recovered(self._all_answered, self._run.plan.settle_ns)
+            if answered or self._succeeded() <= before:
                 break
-        return False
+        return answered, starvation
 
     def _all_answered(self) -> bool:
         states = set(self._backend.clients.final_reads().values())

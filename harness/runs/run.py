@@ -33,6 +33,7 @@ from harness.record.store import environment, link_latest, new_run_directory, wr
 from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.scheduling import must_be_possible, scheduler_for
 from harness.runs.watchdog import Aborted, Watchdog
+from nemesis.deadline import Deadline
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
 from nemesis.port import Evidence
@@ -377,9 +378,9 @@ class Run:
             works = self._procedure.verify()
             self.backend.send_to_clients("mark")
             bound_ns = self.plan.settle_ns if works else 2 * self.plan.timing.operation_timeout_ns
-            progressed = self.until(self._all_clients_progressed, bound_ns)
+            progressed, starvation = self.until_recovered(self._all_clients_progressed, bound_ns)
             if works:
-                self.note("settled", (), {"every_client_progressed": progressed})
+                self.note("settled", (), {"every_client_progressed": progressed} | starvation)
             self._procedure.under_load()
         self.backend.send_to_clients("stop")
         self.until(self.nothing_in_flight, self.plan.timing.operation_timeout_ns + SECOND)
@@ -411,6 +412,15 @@ class Run:
                 return False
             self._step(left_ns)
         return True
+
+    def until_recovered(self, done: Callable[[], bool], limit_ns: int) -> tuple[bool, Evidence]:
+        """Like ``until``, but wait longer while the nodes are starved. Also returns ``Deadline.starvation`` at a timeout."""
+        deadline = Deadline(self.backend, limit_ns)
+        while not done():
+            if (left_ns := deadline.left_ns()) <= 0:
+                return False, deadline.starvation()
+            self._step(left_ns)
+        return True, {}
 
     def _step(self, longest_ns: int) -> None:
         self.backend.step(max(0, longest_ns))

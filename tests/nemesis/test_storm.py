@@ -42,6 +42,9 @@ class Model:
         self.actions: dict[str, str] = {}
         self.members = set(range(nodes))
 
+    def starved_ns(self) -> int:
+        return 0
+
     def __getattr__(self, name: str) -> Callable[..., dict[str, Any]]:
         """Every other fault is accepted and changes nothing."""
         return lambda *arguments, **options: {}

@@ -35,6 +35,7 @@ from harness.backends.boxes.members import BoxedNode, NamedProcess
 from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
 from harness.backends.boxes.network import NODES_MAX, node_address
 from harness.backends.boxes.node import write_files
+from harness.backends.boxes.starvation import StarvationMeter, ThreadTimes, thread_times
 from harness.backends.client_processes import ClientProcesses, Helper, pending_reports
 from harness.backends.contract import BackendError, BlackBoxBackend, CannotRun, Note, WatchedEvent
 from harness.backends.exits import EXIT_OUTPUT_LINES
@@ -93,6 +94,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
         self.disks = Disks()
         self._host: BoxHost | None = None
+        self.starved_ns = StarvationMeter(self._thread_times).total_ns
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
@@ -472,6 +474,11 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def last_lines(self, name: str, count: int = EXIT_OUTPUT_LINES, process: str = "") -> list[str]:
         return self._named(name).last_lines(count, process)
+
+    def _thread_times(self) -> list[ThreadTimes]:
+        """A disk server counts as a part of its node, which waits for it in every file operation."""
+        servers = self._host.disk_pids if self._host else {}
+        return [thread_times([*self.processes(one.name), *servers.get(one.id, ())]) for one in self._members]
 
     def written_to_image(self, name: str) -> list[str]:
         return written_to_image(self._root_pid(), self._folders.scratch / name)

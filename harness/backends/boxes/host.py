@@ -31,6 +31,7 @@ class BoxHost:
         """Whether the network and the disks have been set up."""
         self.sightings: list[Sighting] | None = None
         """The answer to the last ``ListSites``."""
+        self.disk_pids: dict[int, list[int]] = {}
         self._helpers: list[Helper] = []
 
     def start_helper(self, function: Callable[..., object], arguments: tuple[object, ...]) -> Helper:
@@ -54,6 +55,8 @@ class BoxHost:
             match notice:
                 case messages.Started(role="helper"):
                     self._helpers[notice.number].pid = pid
+                case messages.Started(role="disk"):
+                    self.disk_pids[notice.number] = [pid]
                 case messages.Exited(role="helper"):
                     self._helpers[notice.number].exit_code = notice.code
                 case messages.Exited(role="switch" | "disk"):

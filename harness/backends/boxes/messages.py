@@ -139,7 +139,7 @@ class Ready(msgspec.Struct, frozen=True, tag=True):
 
 
 class Started(msgspec.Struct, frozen=True, tag=True):
-    """Sent by the process itself: a helper, a node's init, or the parent of one of its named programs."""
+    """Sent by the process itself: a helper, a disk server, a node's init, or the parent of one of its named programs."""
 
     role: Role
     number: int

@@ -192,11 +192,13 @@ class _Server:
         device = mount_disk(Path(node_setup.folder))
 
         def run() -> int:
+            self._notify(Started("disk", number, 1))
+            self.control.close()
             serve(device, Path(node_setup.backing), socket.socket(fileno=os.dup(control)))
             return 0
 
         try:
-            self._fork("disk", number, 1, {device, control}, run)
+            self._fork("disk", number, 1, {device, control, self.control.fileno()}, run)
         finally:
             os.close(device)
 

@@ -7,6 +7,8 @@ Rules
   `recovery_s` after the faults are healed and in each `verify` step.
 * recovery/node-ended: no node exits after the faults are healed, and none ever exits after printing the system's `bug_line`.
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
+
+A timeout while other programs starved the nodes of the processor is no violation, and makes the check inconclusive.
 """
 
 import re
@@ -28,6 +30,7 @@ from harness.checkers.recording import listed, seconds
 from harness.record.availability import kind_of
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import FaultEvent
+from nemesis.deadline import STARVED
 from nemesis.verification import FAILED
 
 NAME = "recovery"
@@ -55,6 +58,13 @@ def check(case: Case) -> CheckResult:
     stats["verifications"] = dict(Counter(row.evidence["outcome"] for row in verified))
     stuck = [one for row in verified if row.evidence["outcome"] == FAILED for one in _stuck(case, row)]
     violations = [*_exits(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
+    if not violations and (starved := [row.evidence[STARVED] for row in case.faults if STARVED in row.evidence]):
+        text = (
+            f"the machine is overloaded: the system had not recovered after {seconds(starved[0]['waited_ns'])}, but its nodes "
+            f"spent {seconds(starved[0]['starved_ns'])} of that waiting for a processor; repeat the run with less load, or "
+            "use `torture simulate`"
+        )
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     summary = f"every client was served and every node was back within {bound_s:g} s"
     final = [row.evidence for row in verified if row.fault < 0]
     if skipped := [evidence["why"] for evidence in final if "why" in evidence]:
@@ -124,14 +134,14 @@ def _may_refuse(case: Case) -> set[str]:
 
 def _no_progress(case: Case, bound_s: float) -> Iterable[Violation]:
     for row in notes(case, "settled"):
-        if row.evidence.get("every_client_progressed") is False:
+        if row.evidence.get("every_client_progressed") is False and STARVED not in row.evidence:
             text = f"some clients had not been served {bound_s:g} s after the last fault ended"
             yield Violation("recovery/no-progress", text, row.time_ns)
 
 
 def _lost_nodes(case: Case, bound_s: float) -> Iterable[Violation]:
     reads = last_reads(case)
-    if reads.get("read_back") is not False:
+    if reads.get("read_back") is not False or STARVED in reads:
         return
     excused = _may_refuse(case)
     after = "the final power loss" if final_fault(case) else "the end of the load"

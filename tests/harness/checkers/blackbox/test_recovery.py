@@ -10,6 +10,7 @@ from harness.checkers.blackbox import recovery
 from harness.checkers.case import Call
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
+from nemesis.deadline import STARVED
 
 
 @pytest.mark.parametrize(
@@ -38,7 +39,33 @@ def test_node_exit_during_faults_is_tolerated_unless_the_node_logged_a_bug_messa
     assert verdict_of([FaultEvent(time_ns, "note", -1, "exit", ("n1",), evidence)]) is verdict
 
 
+STARVATION = {STARVED: {"waited_ns": 80 * 10**9, "starved_ns": 75 * 10**9}}
+TIMEOUTS = {
+    "last_reads": {"read_back": False, "last_reads": {"n1": "answered", "n2": "asked"}},
+    "settled": {"every_client_progressed": False},
+}
+
+
+@pytest.mark.parametrize("kind", TIMEOUTS)
+def test_timeout_fails_unless_the_nodes_were_starved(kind: str) -> None:
+    assert verdict_of([FaultEvent(1000, "note", -1, kind, (), TIMEOUTS[kind])]) is Verdict.FAIL
+    result = check([FaultEvent(1000, "note", -1, kind, (), TIMEOUTS[kind] | STARVATION)])
+    assert result.verdict is Verdict.INCONCLUSIVE
+    assert "overloaded" in result.summary
+
+
+def test_starved_verification_is_inconclusive_but_excuses_nothing_else() -> None:
+    starved = FaultEvent(1000, "note", -1, "verify", (), {"outcome": "skipped", "why": "overloaded"} | STARVATION)
+    assert verdict_of([starved]) is Verdict.INCONCLUSIVE
+    assert verdict_of([starved, FaultEvent(950, "note", -1, "exit", ("n1",), {})]) is Verdict.FAIL
+    assert verdict_of([starved, FaultEvent(1500, "note", -1, "last_reads", (), TIMEOUTS["last_reads"])]) is Verdict.FAIL
+
+
 def verdict_of(faults: list[FaultEvent]) -> Verdict:
+    return check(faults).verdict
+
+
+def check(faults: list[FaultEvent]):
     call = Call(0, 1, 0, "read", "r", None, 10, 10, "ok", 20)
     case: Any = SimpleNamespace(
         calls=[call],
@@ -49,4 +76,4 @@ def verdict_of(faults: list[FaultEvent]) -> Verdict:
         plan=SimpleNamespace(settle_ns=20_000_000_000),
         roster=SimpleNamespace(names=["n1", "n2"]),
     )
-    return recovery.check(case).verdict
+    return recovery.check(case)

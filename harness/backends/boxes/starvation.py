@@ -1,0 +1,51 @@
+"""Measures how long other programs on this machine keep the nodes off the processor, from the kernel's ``schedstat`` files."""
+
+import os
+import time
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+SAMPLE_NS = 500_000_000
+ThreadTimes = Mapping[str, tuple[int, int]]
+"""Thread id -> its total nanoseconds on a processor, and runnable but waiting for one."""
+
+
+class StarvationMeter:
+    def __init__(self, sample: Callable[[], list[ThreadTimes]]) -> None:
+        """``sample`` returns the threads of each node."""
+        self._sample, self._sampled_ns, self._total_ns = sample, 0, 0
+        self._before: ThreadTimes = {}
+
+    def total_ns(self) -> int:
+        """The starved time so far. Only the difference between two calls has a meaning."""
+        now_ns = time.monotonic_ns()
+        if (elapsed_ns := now_ns - self._sampled_ns) >= SAMPLE_NS:
+            nodes = self._sample()
+            self._total_ns += starved_ns(self._before, nodes, elapsed_ns, len(os.sched_getaffinity(0)))
+            self._before, self._sampled_ns = {thread: times for node in nodes for thread, times in node.items()}, now_ns
+        return self._total_ns
+
+
+def starved_ns(before: ThreadTimes, nodes: list[ThreadTimes], elapsed_ns: int, processors: int) -> int:
+    """Return how long the most delayed node waited for a processor between two samples. The share of the processors that the
+    nodes used themselves is deducted, so that a system which spins is not excused by its own load."""
+    ran_ns, waited_ns = 0, [0] * len(nodes)
+    for index, node in enumerate(nodes):
+        for thread, (ran, waited) in node.items():
+            ran_before, waited_before = before.get(thread, (0, 0))
+            ran_ns += ran - ran_before
+            waited_ns[index] += waited - waited_before
+    return max(0, int(min(max(waited_ns), elapsed_ns) * (1 - ran_ns / (processors * elapsed_ns))))
+
+
+def thread_times(pids: Iterable[int]) -> ThreadTimes:
+    """Read the threads of these processes. The result is empty if the kernel keeps no scheduler statistics."""
+    times = {}
+    for pid in pids:
+        with suppress(OSError):  # the process has exited
+            for thread in Path(f"/proc/{pid}/task").iterdir():
+                with suppress(OSError):
+                    ran, waited, _ = (thread / "schedstat").read_text().split()
+                    times[thread.name] = (int(ran), int(waited))
+    return times
