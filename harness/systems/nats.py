@@ -30,23 +30,27 @@ class Nats(System):
     start_timeout_s = 60.0
     log_events: ClassVar[dict[str, str]] = {"elected": r"JetStream cluster new .*leader"}
     actions = ("large_writes", "step_down")
+    settings: ClassVar[dict[str, tuple[str, ...]]] = {"sync": ("usual", "always"), "reads": ("leader", "confirmed")}
+    """``sync=always`` syncs each write, instead of every two minutes. A deposed leader answers reads for some seconds, so
+    ``reads=confirmed`` follows each read with a write that fails unless the value is the newest (since NATS 2.11)."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         return ["nats-server", "--config", str(node.folder / "nats.conf")]
 
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:
         routes = ", ".join(f'"nats://{one.address}:{PEERS}"' for one in cluster.nodes)
+        sync = ", sync_interval: always" if self.setting("sync") == "always" else ""
         config = [
             f'server_name: "{node.name}"',
             f'listen: "{node.address}:{CLIENTS}"',
-            f'jetstream {{ store_dir: "{node.folder / "data"}" }}',
+            f'jetstream {{ store_dir: "{node.folder / "data"}"{sync} }}',
         ]
         if len(cluster.nodes) > 1:
             config.append(f'cluster {{ name: "c", listen: "{node.address}:{PEERS}", routes: [ {routes} ] }}')
         return {"nats.conf": "\n".join(config) + "\n"}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
-        return Client(node.address, len(cluster.nodes))
+        return Client(node.address, len(cluster.nodes), confirm_reads=self.setting("reads") == "confirmed")
 
     def large_writes(self, node: Node, cluster: Cluster) -> None:
         """Write enough that each server starts new log files, takes a snapshot of the stream and compacts its Raft log."""
@@ -61,7 +65,8 @@ class Nats(System):
 
 
 class Client:
-    def __init__(self, address: str, replicas: int) -> None:
+    def __init__(self, address: str, replicas: int, *, confirm_reads: bool = False) -> None:
+        self._confirm_reads = confirm_reads
         self._socket = socket.create_connection((address, CLIENTS), timeout=5)
         self._file = self._socket.makefile("rb")
         self._inbox = f"answers.{secrets.token_hex(8)}"
@@ -82,16 +87,22 @@ class Client:
 
     def read(self, key: str) -> str | None:
         found = self._request(f"$JS.API.STREAM.MSG.GET.{STREAM}", {"last_by_subj": f"{STREAM}.{key}"})
+        if self._confirm_reads:
+            expected = "Nats-Expected-Last-Subject-Sequence"
+            sequence = found["message"]["seq"] if found else 0
+            headers = f"NATS/1.0\r\n{expected}: {sequence}\r\n{expected}-Subject: {STREAM}.{key}\r\n\r\n"
+            self._request(f"{STREAM}.confirmation", "", headers)
         if found is None:
             return None
         value: str = json.loads(base64.b64decode(found["message"]["data"]))
         return value
 
-    def _request(self, subject: str, payload: Any) -> Any:
+    def _request(self, subject: str, payload: Any, headers: str = "") -> Any:
         """Return JetStream's answer, or None if there is no such message."""
         self._requests += 1
         inbox, body = f"{self._inbox}.{self._requests}", json.dumps(payload)
-        self._send(f"PUB {subject} {inbox} {len(body)}", body)
+        verb, sizes = ("HPUB", f"{len(headers)} {len(headers + body)}") if headers else ("PUB", len(body))
+        self._send(f"{verb} {subject} {inbox} {sizes}", headers + body)
         answer = json.loads(self._answer(inbox))
         error = answer.get("error")
         if error and error.get("err_code") != NOT_FOUND:
