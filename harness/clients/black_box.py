@@ -76,6 +76,8 @@ class Surge:
     """The share of reads."""
     due_ns: int
     """The due time of the latest operation that one of the surge's clients has claimed."""
+    reads_first: bool
+    """Whether to start with an immediate read, because the surge's trigger, such as an election, may open a short window."""
     clients: int = 0
     idle: int = 0
 
@@ -208,7 +210,9 @@ class BlackBoxClients:
         position = next((position for position, one in enumerate(self.nodes) if one.number == node), node)
         self._surges.setdefault(key, 0)
         if self.workload.stateless_clients:
-            self._surging[key, position] = surge = Surge(key, position, clients, rate, reads, time.monotonic_ns())
+            self._surging[key, position] = surge = Surge(
+                key, position, clients, rate, reads, time.monotonic_ns(), reads > 0
+            )
             self._add_surge_client(surge)
 
     def end_surge(self, key: str) -> None:
@@ -315,7 +319,8 @@ class BlackBoxClients:
             return self.workload.probe(node)
         if (surge := client.surge) is not None:
             self._surges[surge.key] += 1
-            if surge.reads and self._draw() < surge.reads and (probe := self.workload.probe(node)) is not None:
+            reads, surge.reads_first = surge.reads_first or self._draw() < surge.reads, False
+            if reads and (probe := self.workload.probe(node)) is not None:
                 return probe
         request = self.workload.next(client.index)
         if client.role == "surge":
@@ -357,7 +362,8 @@ class BlackBoxClients:
         with self.lock:
             surge.idle += client.has_waited
             client.has_waited, now_ns = True, time.monotonic_ns()
-            surge.due_ns = due_ns = max(surge.due_ns, now_ns) - int(math.log(1 - draw()) / surge.rate * 1e9)
+            pause_ns = 0 if surge.reads_first and surge.clients == 1 else -int(math.log(1 - draw()) / surge.rate * 1e9)
+            surge.due_ns = due_ns = max(surge.due_ns, now_ns) + pause_ns
         time.sleep((due_ns - now_ns) / 1e9)
         with self.lock:
             surge.idle -= 1

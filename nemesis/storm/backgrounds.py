@@ -64,7 +64,7 @@ def cut_links(episode: Episode) -> None:
 
 def slow_links(episode: Episode) -> None:
     """Delay all messages slightly, which widens the windows between the steps of a protocol."""
-    hop_ns = min(episode.beats(0.02, 0.2), 100 * MILLISECOND)
+    hop_ns = min(episode.beats(0.02, 0.15), 60 * MILLISECOND)
     episode.add("delay", "all", UNTIL_CLOSED, at_ns=-3 * hop_ns, params={"delay_ns": hop_ns, "way": "in"})
 
 
@@ -106,6 +106,19 @@ def busy_clients(episode: Episode) -> None:
     episode.surge("all", episode.beats(0.3, 0.6), at_ns=episode.open_ns - episode.beat_ns // 10, params=load)
 
 
+def operator_at_work(episode: Episode) -> None:
+    """Run an operator action as the stimulus takes effect, as the strike ends, or as a new leader takes over."""
+    moments = {"stimulus": 1.0, "strike": float(bool(episode.strike))}
+    moments["election"] = float(episode.subject == LEADER and episode.fails_over)
+    name = episode.choose_action(f"action during {episode.stimulus}")
+    moment = episode.choose(f"moment of {name} during {episode.stimulus}", moments)
+    when: dict[str, Any] = {"at_ns": episode.open_ns + episode.instant()}
+    if moment != "stimulus":
+        when = {"on": STRUCK if moment == "strike" else episode.election(), "after_ns": episode.downtime() // 4}
+    affected = episode.minority[0] if episode.lagging else episode.subject
+    episode.act(name, affected if episode.chance(0.5) else None, **when)
+
+
 class Background(msgspec.Struct, frozen=True):
     write: Callable[[Episode], None]
     weight: float
@@ -126,9 +139,10 @@ BACKGROUNDS = {
 }
 """These backgrounds can cause elections or errors by themselves, so an episode gets one, and only rarely a second."""
 CONDITIONS = {
-    "slow links": Background(slow_links, 0.2, ("delay",)),
+    "slow links": Background(slow_links, 0.25, ("delay",)),
     "slow disks": Background(slow_disks, 0.2, ("slow_sync",), nodes=1),
     "wrong clock": Background(wrong_clock, 0.35, ("clock_jump",), nodes=1),
     "busy clients": Background(busy_clients, 0.08, ("surge",), nodes=1),
+    "operator at work": Background(operator_at_work, 0.25, ("action",), nodes=1),
 }
 """Mild backgrounds that rarely disrupt an episode, so each is added independently. Its weight is its share of the episodes."""

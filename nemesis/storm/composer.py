@@ -12,7 +12,7 @@ from nemesis.storm.episode import BACKGROUND, CRASHES, FOLLOW_UP, STIMULUS, STRI
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
 from nemesis.storm.memory import LINES_KNOWN, PLAYED, QUIET, STEADY, SURGE
 from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STIMULI, Stimulus
-from nemesis.storm.strikes import STALL, STALL_AND_CRASH, class_of, stall_at_lines, strike
+from nemesis.storm.strikes import STALL, STALL_AND_CRASH, class_of, interrupt, stall_at_lines, strike, telltale_sites
 
 ENUMERATING = 0.3
 """The maximum share of episodes that cut the power right after a file operation that has not been tested yet."""
@@ -22,8 +22,11 @@ USUAL_COST = 100
 """The assumed cost of an episode before any is measured, in client operations."""
 NEVER_STRUCK = 4.0
 """Weight multiplier for a fault kind that the campaign has not used as a strike yet."""
-UNDOING_NOTHING = 0.1
-"""Weight multiplier for an undo action when there is nothing to undo."""
+UNDISTURBED = 0.6
+"""The share of forced actions, such as an undo, that run without any fault."""
+INTERRUPTED = 0.33
+"""The share of operator actions that are interrupted as soon as they begin."""
+INTERRUPTIONS = {"partition": 6.0, "power": 1.0, "kill": 0.5, "pause": 0.5}
 SECOND_BACKGROUND = 0.15
 WITH_LINES = 5.0
 """Weight multiplier for stalls if the program's source lines are known."""
@@ -31,17 +34,25 @@ WITH_LINES = 5.0
 
 def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     """Fill in the episode's faults, and return the name of its follow-up. ``action`` forces the stimulus: (action, node)."""
+    if action and episode.chance(UNDISTURBED):
+        episode.label = episode.stimulus = episode.context = f"{ACTION} {action[0]}"
+        episode.subject, episode.patience_ns = action[1], 0
+        episode.act(*action)
+        return NOTHING
     at_lines = not action and _crashes_at_lines(episode)
     name = episode.stimulus = f"{ACTION} {action[0]}" if action else STEADY if at_lines else _choose_stimulus(episode)
     stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.6)
     surveyed = name in episode.knowledge.known.observed
     alone = stimulus.alone if surveyed else 0.6
-    if episode.enumerating or at_lines:
+    interrupts = name.startswith(ACTION) and not episode.enumerating and _interrupts(episode)
+    if interrupts:
+        episode.strike = episode.choose(f"interruption of {name}", _interruptions(episode))
+    elif episode.enumerating or at_lines:
         episode.strike = STALL if at_lines else "power"
     elif episode.choose(f"strike in {name}", {"no": alone, "yes": 1 - alone}) == "yes":
         episode.strike = _choose_strike(episode)
     follow_up = RESTART if at_lines else _choose_follow_up(episode)
-    backgrounds = _choose_backgrounds(episode, stimulus, follow_up) if surveyed or episode.strike else []
+    backgrounds = _choose_backgrounds(episode, stimulus, follow_up, interrupts) if surveyed or episode.strike else []
     episode.lagging = LAGGING in backgrounds
     episode.context = " with ".join([name, *[one for one in backgrounds if one != CALM][:1]])
     if name.startswith(ACTION):
@@ -54,7 +65,9 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     for background in backgrounds:
         (BACKGROUNDS | CONDITIONS)[background].write(episode)
     episode.part = STRIKE
-    if episode.strike and not (episode.strike == STALL and stall_at_lines(episode, follow_up == RESTART)):
+    if interrupts:
+        interrupt(episode, brief=follow_up != NOTHING)
+    elif episode.strike and not (episode.strike == STALL and stall_at_lines(episode, follow_up == RESTART)):
         strike(episode, brief=follow_up != NOTHING)
     episode.part = FOLLOW_UP
     if write := FOLLOW_UPS[follow_up].write:
@@ -79,8 +92,7 @@ def _choose_stimulus(episode: Episode) -> str:
     weights = {name: one.weight for name, one in STIMULI.items() if _possible(episode, one.needs, one.nodes)}
     if LONG_OUTAGE in weights:  # a long outage matters most if shorter ones never caused a failover
         weights[LONG_OUTAGE] *= 0 if not episode.offer.failover_ns else 1 if episode.knowledge.failover_ns else 10
-    actions = episode.offer.actions if episode.has(ACTION) else ()
-    shares = {name: UNDOING_NOTHING if name in episode.offer.undoes else 1.0 for name in actions}
+    shares = episode.action_shares()
     weights |= {f"{ACTION} {name}": ACTIONS_WEIGHT * share / sum(shares.values()) for name, share in shares.items()}
     if QUIET in weights and SURGE not in weights:  # without surges, writes accumulate only by waiting
         weights[QUIET] *= 6
@@ -115,6 +127,16 @@ def _crashes_at_lines(episode: Episode) -> bool:
     return untried > 0 and episode.chance(AT_LINES * untried / len(lines))
 
 
+def _interruptions(episode: Episode) -> dict[str, float]:
+    return {kind: weight for kind, weight in INTERRUPTIONS.items() if episode.has(kind)}
+
+
+def _interrupts(episode: Episode) -> bool:
+    if not (_interruptions(episode) and episode.followers and telltale_sites(episode)):
+        return False
+    return episode.choose(f"interrupt {episode.stimulus}", {"yes": INTERRUPTED, "no": 1 - INTERRUPTED}) == "yes"
+
+
 def _choose_strike(episode: Episode) -> str:
     weights = {
         kind: weight * (1.0 if episode.knowledge.count(f"strike: {kind}") else NEVER_STRUCK)
@@ -132,14 +154,16 @@ def _choose_follow_up(episode: Episode) -> str:
         return NOTHING
     strike_class = class_of(episode.strike)
     weights = {
-        name: one.weights.get(strike_class, 0.0)
+        name: one.weights.get(strike_class, 0.0) * (one.enumerating if episode.enumerating else 1.0)
         for name, one in FOLLOW_UPS.items()
         if _possible(episode, one.needs, one.nodes)
     }
-    return episode.choose(f"follow-up of {strike_class} in {episode.stimulus}", weights)
+    return episode.choose(
+        f"follow-up of {strike_class} in {episode.stimulus}{', enumerating' * episode.enumerating}", weights
+    )
 
 
-def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) -> list[str]:
+def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str, interrupts: bool) -> list[str]:
     weights = {
         name: one.weight
         for name, one in BACKGROUNDS.items()
@@ -148,12 +172,12 @@ def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str) ->
     if episode.stimulus == ELECTION:
         weights.pop(ISOLATED, None)
     elif episode.stimulus.startswith(ACTION):  # actions break most when their requests or replies are lost
-        factors = {ISOLATED: 4.0, DEAF: 7.0, LAGGING: 1.0 if episode.strike else 2.5}
+        factors = {ISOLATED: 3.0, DEAF: 3.0, LAGGING: 1.0 if episode.strike else 2.5}
         weights = {name: weight * factors.get(name, 1.0) for name, weight in weights.items()}
-    if episode.enumerating:  # other backgrounds could keep the node from reaching the file site
+    if episode.enumerating or interrupts:  # other backgrounds could keep the node from reaching the site
         weights = {name: weight for name, weight in weights.items() if name in (CALM, LAGGING)}
     if LAGGING in weights:
-        weights[LAGGING] *= FOLLOW_UPS[follow_up].lagging
+        weights[LAGGING] *= 0.3 if interrupts else FOLLOW_UPS[follow_up].lagging
     weights[CALM] *= 4 if stimulus.takes_minority or episode.strike == STALL else 1 if episode.strike else 0.4
     chosen = [episode.choose(f"background of {episode.stimulus} with {follow_up}", weights)]
     rest = {name: weight for name, weight in weights.items() if not BACKGROUNDS[name].takes_minority}

@@ -14,6 +14,7 @@ from nemesis.plan import MILLISECOND, SECOND
 from nemesis.storm.memory import Knowledge
 from nemesis.storm.parameters import log_uniform, parameters
 from nemesis.triggers import FAILOVER, FAULT, SAID, SERVED
+from nemesis.verification import REMOVES_NODE
 
 T = TypeVar("T")
 BACKGROUND, STIMULUS, STRIKE, FOLLOW_UP, LOAD = "background", "stimulus", "strike", "follow-up", "load"
@@ -53,12 +54,24 @@ class Offer(msgspec.Struct, frozen=True):
     """Action -> the action that it undoes."""
     processors: int = 1
 
+    def removals(self) -> list[str]:
+        """The actions that take a node out of the cluster and can be undone."""
+        return [name for name in self.undoes.values() if REMOVES_NODE.search(name)]
+
 
 class Episode:
     """Collects the faults of one episode. Times count from the start of the stimulus, so a background has negative ones."""
 
-    def __init__(self, offer: Offer, kinds: Mapping[str, float], nodes: int, knowledge: Knowledge, draw: Draw) -> None:
-        """``kinds``: the fault kinds enabled in this run, with their weights."""
+    def __init__(
+        self,
+        offer: Offer,
+        kinds: Mapping[str, float],
+        nodes: int,
+        removed: Sequence[str],
+        knowledge: Knowledge,
+        draw: Draw,
+    ) -> None:
+        """``kinds``: the enabled fault kinds, with their weights. ``removed``: the aliases of nodes that left the cluster."""
         self.offer = offer
         self.kinds = kinds
         self.knowledge = knowledge
@@ -68,7 +81,9 @@ class Episode:
         self.beat_ns = int(math.sqrt(self.unit_ns * SHORTEST_UNIT_NS))
         """The unit of waits that need not outlast a timeout. It grows only as the root of ``unit_ns``, as waiting is costly."""
         self.fails_over = offer.names_leader and knowledge.failover_ns is not None
-        self.followers = follower_aliases(nodes)
+        everyone = follower_aliases(nodes)
+        self.followers = [one for one in everyone if one not in removed] or everyone
+        self.removed = [one for one in everyone if one not in self.followers]
         self.nodes = [LEADER, *self.followers]
         spare = max(1, len(self.followers) // 2)
         self.minority, self.witnesses = self.followers[-spare:], self.followers[:-spare]
@@ -190,7 +205,25 @@ class Episode:
         kind = kind or self.kind(*OUTAGES)
         if shape is None:
             shape = {"shape": "one_way", "direction": "mute"} if self.chance(0.15) else {"shape": "isolate"}
+        if kind == "partition" and target.startswith("@"):
+            target = group([target, *self.former_members()])
         self.add(kind, target, length_ns, params=shape if kind == "partition" else None, **when)
+
+    def former_members(self) -> list[str]:
+        """The removed nodes to put on the minority side of a partition, where a node may wrongly count their votes."""
+        return self.removed if self.removed and self.chance(0.8) else []
+
+    def act(self, name: str, target: str | None = None, **when: Any) -> None:
+        """Run an operator action, by default on a random node."""
+        target = target or self.pick([*self.nodes, *self.removed])
+        self.add("action", target, self.beats(0.6, 1.2), params={"name": name}, **when)
+
+    def choose_action(self, decision: str) -> str:
+        return self.choose(decision, self.action_shares())
+
+    def action_shares(self) -> dict[str, float]:
+        """The relative frequency of each action. An undo is rare, because the scheduler forces one where it is needed."""
+        return {name: 0.1 if name in self.offer.undoes else 1.0 for name in self.offer.actions if self.has("action")}
 
     def replace(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
         """Make the leader unavailable until another node has led for ``linger_ns``."""

@@ -71,14 +71,18 @@ class FollowUp(msgspec.Struct, frozen=True):
     nodes: int = 1
     lagging: float = 1.0
     """Factor on the weight of the background ``lagging minority``."""
+    enumerating: float = 0.25
+    """Factor on the weight if the strike tests a new file site. That may be the only test, so it must expose lost data."""
 
 
 FOLLOW_UPS = {
     NOTHING: FollowUp(None, {CRASH: 2.0, OUTAGE: 3.0, ERROR: 1.0, STALL: 2.0, DISTURBANCE: 3.0}),
     RESTART: FollowUp(restart_it, {OUTAGE: 0.5, ERROR: 4.0, STALL: 5.0, DISTURBANCE: 1.0}, CRASHES),
-    RELY: FollowUp(rely_on_it, {CRASH: 4.0, OUTAGE: 0.5, ERROR: 1.5, STALL: 0.2, DISTURBANCE: 0.5}, OUTAGES, 3, 30.0),
+    RELY: FollowUp(
+        rely_on_it, {CRASH: 4.0, OUTAGE: 0.5, ERROR: 1.5, STALL: 0.2, DISTURBANCE: 0.5}, OUTAGES, 3, 30.0, 1.0
+    ),
     ABANDON: FollowUp(go_on_without_it, {CRASH: 2.0, OUTAGE: 4.0, STALL: 0.5, DISTURBANCE: 2.0}, OUTAGES, 2, 10.0),
     AGAIN: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.3, ERROR: 0.7}, CRASHES),
-    RELY_LATER: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.7, ERROR: 1.0, DISTURBANCE: 0.5}, CRASHES, 3),
+    RELY_LATER: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.7, ERROR: 1.0, DISTURBANCE: 0.5}, CRASHES, 3, enumerating=0.7),
 }
 """``AGAIN`` and ``RELY_LATER`` need to know which node was struck, so the scheduler adds their faults during the episode."""

@@ -16,10 +16,9 @@ from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
 from nemesis.chained_scheduler import GRID_NS, REPORT_DELAY_NS
-from nemesis.draws import choice, sample, stream
+from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
 from nemesis.faults import Fault
-from nemesis.faults.clients import DONE
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import Evidence, FaultHost
@@ -30,6 +29,7 @@ from nemesis.storm.composer import compose, single
 from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRIKE, Episode, Offer
 from nemesis.storm.live_plan import SOON_NS, LivePlan
 from nemesis.storm.memory import LEADING, PLAYED, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
+from nemesis.storm.operator_actions import Operator
 from nemesis.storm.stimuli import ACTION, CHURN, ELECTION
 from nemesis.storm.strikes import aftermath
 from nemesis.storm.survey import Survey
@@ -65,7 +65,7 @@ RESTART_COST = 40
 """The cost of simulating one node restart, in client operations."""
 EXTRA_EPISODES = 8
 TRIES = 3
-"""Attempts to make a requested kind take effect, or to undo an action."""
+"""Attempts to make a requested kind take effect."""
 MEASURED, MEASUREMENTS = "failover measured", 2
 """A campaign measures the failover time in this many runs."""
 
@@ -110,15 +110,12 @@ class StormScheduler(LivePlan):
         self._requested = [kind for kind in self._storm.kinds if kind in offer.kinds and kind != "upgrade"]
         rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
         self._to_upgrade = list(self._names) if rolling else []
-        self._to_undo: dict[tuple[str, str], int] = {}
-        """(action, node) that would undo an earlier action -> attempts so far."""
-        self._undo_haste = choice(stream(f"{plan.seed}/storm/undo"), (0.8, 0.6, 0.15))
-        """The chance that the next episode undoes an earlier action. It is low in some runs, so that changes accumulate."""
         self._kinds = {
             kind: WEIGHTS.get(kind, OTHER_WEIGHT) for kind in (self._requested if self._storm.kinds else usual)
         }
         if self._storm.kinds:  # the user asked for each of these kinds, so none may be rare
             self._kinds = {kind: max(1.0, weight) for kind, weight in self._kinds.items()}
+        self._operator = Operator(offer, self._names, stream(f"{plan.seed}/storm/operator"))
         self._took_effect: set[str] = set()
         self._running: _Running | None = None
         self._verified = True
@@ -179,12 +176,8 @@ class StormScheduler(LivePlan):
             return
         if took_effect(active.fault.kind, active.names, active.evidence):
             self._took_effect.add(active.fault.kind)
-        for node, outcome in active.evidence.get("outcomes", {}).items() if active.fault.kind == ACTION else ():
-            name = str(active.params["name"])
-            if outcome == DONE:
-                self._to_undo.pop((name, node), None)
-            tried = 0 if outcome == DONE else TRIES - 1  # a failed action may still have taken effect, so undo it once
-            self._to_undo |= {(undo, node): tried for undo, done in self._offer.undoes.items() if done == name}
+        if active.fault.kind == ACTION:
+            self._operator.note(str(active.params["name"]), active.evidence.get("outcomes", {}))
 
     def _end_verification(self, evidence: Evidence) -> None:
         """Stop extending the run after two verifications in a row did not pass, as happens when a node keeps exiting."""
@@ -217,7 +210,7 @@ class StormScheduler(LivePlan):
             episode = self._episode()
             if not self._extending and self._now_ns + 2 * episode.unit_ns > self._planned_ns:
                 return
-            yield from self._play(episode, compose(episode, self._undoing(episode)))
+            yield from self._play(episode, compose(episode, self._forced_action()))
         self._extending = False
 
     def _least_episodes(self) -> int:
@@ -225,15 +218,9 @@ class StormScheduler(LivePlan):
         conclusive = self._served() if len(self._names) > 1 else bool(self._took_effect)
         return self._storm.scenarios + (0 if conclusive else EXTRA_EPISODES)
 
-    def _undoing(self, episode: Episode) -> tuple[str, str] | None:
-        """The undo action and node to use as the next stimulus, or None. The undo is sometimes postponed by a few episodes."""
-        if not self._to_undo or not episode.chance(self._undo_haste):
-            return None
-        name, node = key = next(iter(self._to_undo))
-        self._to_undo[key] += 1
-        if self._to_undo[key] >= TRIES:
-            del self._to_undo[key]
-        return name, _alias(self.names_at(self._next_start_ns()), node)
+    def _forced_action(self) -> tuple[str, str] | None:
+        action = self._operator.next_action() if ACTION in self._kinds else None
+        return action and (action[0], _alias(self.names_at(self._next_start_ns()), action[1]))
 
     def _upgrade(self, node: str) -> Steps:
         """One step of a rolling upgrade, often with another fault during it."""
@@ -283,7 +270,8 @@ class StormScheduler(LivePlan):
 
     def _episode(self) -> Episode:
         draw = stream(f"{self.plan.seed}/storm/episode/{self._now_ns}/{len(self.plan.faults)}")
-        return Episode(self._offer, self._kinds, len(self._names), self._knowledge, draw)
+        removed = [_alias(self.names_at(self._next_start_ns()), node) for node in self._operator.removed]
+        return Episode(self._offer, self._kinds, len(self._names), removed, self._knowledge, draw)
 
     def _next_start_ns(self) -> int:
         return (self.backend.now_ns() // MILLISECOND + 2) * MILLISECOND

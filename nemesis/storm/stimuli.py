@@ -13,7 +13,7 @@ from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, UN
 from nemesis.storm.memory import QUIET, STEADY, SURGE
 from nemesis.storm.parameters import Parameters, log_uniform
 from nemesis.storm.strikes import STALL
-from nemesis.triggers import ordinal
+from nemesis.triggers import FAILOVER, ordinal
 
 ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "long outage"
 
@@ -51,6 +51,10 @@ def election(episode: Episode) -> None:
     episode.replace(LEADER, linger_ns, kind)
     if episode.chance(0.3):
         episode.pile_up(LEADER, early=kind != "partition" or episode.chance(0.4))
+    elif episode.chance(
+        0.7
+    ):  # the followers have the last acknowledged writes, but do not know that they are committed
+        episode.trickle(LEADER, episode.beat_ns // 4, at_ns=-episode.beat_ns // 4)
     if episode.chance(0.7) and (event := episode.election()):
         episode.burst(linger_ns + episode.beat_ns // 4, on=event)
 
@@ -72,17 +76,22 @@ def leader_churn(episode: Episode) -> None:
     episode.take_away(LEADER, 3 * unit_ns, kind, until=event)
     if episode.chance(0.8):
         episode.pile_up(LEADER, early=episode.chance(0.3))
-    at_once, voters_restart, operator_acts = episode.chance(0.85), episode.chance(0.3), episode.chance(0.25)
-    if operator_acts:
-        episode.add("action", episode.pick(episode.nodes), episode.beat_ns)
+    at_once, voters_restart = episode.chance(0.85), episode.chance(0.3)
+    repeated = episode.choose_action("action at each leader") if episode.has(ACTION) and episode.chance(0.3) else ""
+    if repeated:
+        episode.act(repeated)
     for number in range(1, between(episode.draw, 3, 5)):
         after_ns = 0 if at_once else int(hop_ns * (1 + 6 * episode.draw())) or episode.instant()
         when: dict[str, Any] = {"on": f"{ordinal(number)} {event}", "after_ns": after_ns}
-        episode.take_away("it", 3 * unit_ns, kind, until=event, **when)
+        allies = sample(episode.draw, episode.nodes, (len(episode.nodes) - 2) // 2) if episode.chance(0.5) else []
+        if (side := allies + episode.former_members()) and kind and event != FAILOVER:
+            episode.take_away(f"others:{group(side)}", 3 * unit_ns, kind, {"shape": "isolate"}, until=event, **when)
+        else:
+            episode.take_away("it", 3 * unit_ns, kind, until=event, **when)
         if voters_restart:
             episode.crash("others", episode.beats(0.005, 0.1), **when)
-        if operator_acts:
-            episode.add("action", episode.pick(episode.nodes), episode.beat_ns, on=when["on"])
+        if repeated:
+            episode.act(repeated, on=when["on"])
         at_once = episode.chance(0.1 if at_once else 0.6)
 
 
@@ -106,6 +115,7 @@ def congestion(episode: Episode) -> None:
 def split(episode: Episode) -> None:
     """The network has a partition of any shape, for long enough that each side may choose a leader."""
     length_ns, side = episode.span(1.2, 2), sample(episode.draw, episode.nodes, len(episode.minority))
+    side += episode.former_members()
     episode.add(
         "partition", group(side), length_ns, params={"shape": "isolate"} if episode.chance(0.5) and side[1:] else None
     )
@@ -157,13 +167,11 @@ def late_delivery(episode: Episode) -> None:
 
 
 def action(episode: Episode, name: str) -> None:
-    """Run an operator action on ``episode.subject``. Sometimes a second action overlaps it, on a random node."""
-    episode.add("action", episode.subject, episode.beats(0.6, 1.2), params={"name": name})
+    """Run an operator action on ``episode.subject``. A burst of requests shows whether it breaks consistency."""
+    episode.act(name, episode.subject)
     episode.window_ns = episode.patience_ns = episode.beat_ns // 8
     lead_ns = episode.beats(0.1, 0.25) if episode.chance(0.7) else 0  # usually the action starts under load
     episode.burst(lead_ns + episode.beats(0.4, 0.8), at_ns=-lead_ns)
-    if episode.chance(0.25):
-        episode.add("action", episode.pick(episode.nodes), episode.beats(0.6, 1.2), at_ns=episode.beats(0.003, 0.5))
 
 
 def long_outage(episode: Episode) -> None:

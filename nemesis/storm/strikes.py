@@ -32,6 +32,7 @@ LANDMARKS = 0.4
 LATEST_OCCURRENCE = 30
 ALTERNATIVES = 5
 """A strike at a site that is rarely reached may wait for this many sites at once."""
+TELLTALE_SITES = 10
 LINES_SAMPLED = 12
 LINES_BEFORE_CRASH, LINES_ALONE = 4, 12
 """Stalls per episode: per node if a crash follows, otherwise in total. Most lines are harmless, and a stall costs little."""
@@ -87,13 +88,24 @@ def _trigger(episode: Episode, site: str, roles: Roles, node: str) -> str:
     return " ".join([*([ordinal(nth)] if nth > 1 else []), *(["agent", node] if node else []), site])
 
 
+def _usual_sites(episode: Episode) -> set[str]:
+    return {site for context in WITHOUT_FAULTS for site in episode.knowledge.known.sites.get(context, ())}
+
+
+def telltale_sites(episode: Episode) -> list[str]:
+    """The log sites that the stimulus reaches most reliably, and that are never reached without faults or actions."""
+    knowledge, usual = episode.knowledge, _usual_sites(episode)
+    sites = [
+        site for site in knowledge.known.sites.get(episode.stimulus, ()) if site.startswith(LOG) and site not in usual
+    ]
+    return sorted(sites, key=lambda site: -knowledge.reach(episode.stimulus, site))[:TELLTALE_SITES]
+
+
 def _weights(episode: Episode, kind: str, context: str, sites: Mapping[str, Roles]) -> dict[str, float]:
     knowledge, memory = episode.knowledge, episode.knowledge.known
     if episode.enumerating and context == episode.stimulus and kind == "power":
         return knowledge.crash_points(context)
-    usual = (
-        set() if context in WITHOUT_FAULTS else {site for one in WITHOUT_FAULTS for site in memory.sites.get(one, ())}
-    )
+    usual = set() if context in WITHOUT_FAULTS else _usual_sites(episode)
     reach = {site: knowledge.reach(context, site) if site in memory.sites[context] else 1.0 for site in sites}
     named = {*episode.election_events(), *(site for site in sites if site.startswith(SAID))} - usual
     if (landmarks := [site for site in sites if site in named and reach[site] > 0.5]) and episode.chance(LANDMARKS):
@@ -214,6 +226,14 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
         episode.add(kind, target, length_ns, **when | {"on": one, "params": params})
     if class_of(kind) in (ERROR, STALL, DISTURBANCE) and at_site and episode.chance(0.8):
         episode.burst(episode.beats(0.4, 0.8), on=STRUCK)
+
+
+def interrupt(episode: Episode, *, brief: bool) -> None:
+    """Add a strike at the first sign of the stimulus in any node's log, so that it has begun but cannot finish."""
+    kind, target = episode.strike, episode.choose(f"interrupted in {episode.stimulus}", {LEADER: 3.0, "it": 1.0})
+    length_ns = _length(episode, kind, brief)
+    for site in telltale_sites(episode):
+        episode.take_away(target, length_ns, kind, {"shape": "isolate"}, on=site, at_ns=episode.open_ns)
 
 
 _TARGETS = {

@@ -265,6 +265,61 @@ def test_an_action_is_undone_on_the_same_node(campaign):
     assert undone > removals * 0.6 > 3  # a run may end first
 
 
+def test_some_runs_of_five_nodes_keep_two_removed_and_cut_them_off_with_the_leader():
+    memory, together = Memory(), 0
+    for seed in range(8):
+        model, removed = Model(5), set()
+        plan = storm(model, seed, seconds=20, known=memory)
+        for _, edge, index, kind, nodes, _ in model.rows:
+            name = plan.faults[index].params.get("name") if kind == "action" else None
+            if edge == "end" and name in ("remove", "add"):
+                removed = removed | set(nodes) if name == "remove" else removed - set(nodes)
+            elif edge == "begin" and kind == "partition" and plan.faults[index].target.startswith("agent:@leader"):
+                together += len(removed) == 2 and removed < set(nodes)
+    assert together > 2
+
+
+def test_actions_also_start_during_other_stimuli(campaign):
+    scenarios = {
+        plan.faults[row[2]].scenario
+        for model, plan in zip(*campaign[1:], strict=True)
+        for row in model.rows
+        if row[1] == "begin" and row[3] == "action" and plan.faults[row[2]].name == "background"
+    }
+    assert len({part for one in scenarios for part in one.split(" + ")} & set(STIMULI)) > 4
+
+
+def test_action_is_interrupted_once_at_the_first_line_that_it_logs():
+    class Logging(Model):
+        pending = ()
+
+        def send_to_clients(self, word):
+            super().send_to_clients(word)
+            if word.startswith("act"):
+                self.pending = [b"compaction begins\n", b"compaction ends\n"]
+
+        def _tick(self, scheduler):
+            super()._tick(scheduler)
+            if self.pending:
+                self._reach(scheduler, 1, self.sites.log_lines(1, self.pending.pop(0)))
+
+    model, memory = Logging(), Memory()
+    plan = storm(model, 1, seconds=200, known=memory)
+    strikes = defaultdict(list)
+    for index, fault in enumerate(plan.faults):
+        if fault.name == "strike" and "action compact" in fault.scenario:
+            strikes[fault.from_ns].append(index)
+    begun = {row[2] for row in model.rows if row[1] == "begin"}
+    both = {"log:compaction begins", "log:compaction ends"}
+    fired = [
+        [plan.faults[index].trigger for index in indexes if index in begun]
+        for indexes in strikes.values()
+        if both <= {plan.faults[index].trigger for index in indexes}
+    ]
+    assert fired and all(len(triggers) == 1 for triggers in fired)
+    assert ["log:compaction begins"] in fired
+
+
 def test_follow_up_fault_spares_the_triggering_node_and_the_lagging_minority(campaign):
     checked = 0
     for model, plan in zip(*campaign[1:], strict=True):

@@ -1,0 +1,60 @@
+"""Tracks which operator actions remain to be undone, and which nodes they have removed from the cluster."""
+
+from collections.abc import Mapping, Sequence
+
+from nemesis.draws import Draw, choice
+from nemesis.faults.clients import DONE
+from nemesis.storm.episode import Offer
+
+TRIES = 3
+"""Attempts to remove a node, or to undo an action."""
+SMALLEST_CLUSTER = 3
+"""A run that starts by removing nodes leaves this many, so that the rest can still tolerate a failure."""
+RARELY = 0.08
+
+
+class Operator:
+    """Decides when an episode must run a particular action.
+
+    Some runs remove nodes at their start and leave them out for most of the run. A node that remembers the wrong membership
+    does harm only in later elections and partitions, which a prompt undo would never reach.
+    """
+
+    def __init__(self, offer: Offer, nodes: Sequence[str], draw: Draw) -> None:
+        self.removed: list[str] = []
+        """The nodes that an action is known to have removed."""
+        self._offer, self._nodes, self._draw = offer, nodes, draw
+        self._to_undo: dict[tuple[str, str], int] = {}
+        """(action, node) that would undo an earlier action -> attempts so far."""
+        self._undo_chance = choice(draw, (0.8, 0.8, 0.25))
+        """The chance that the next episode undoes an earlier action. It is low in some runs, so that changes accumulate."""
+        self._vacancies = choice(draw, range(max(0, len(nodes) - SMALLEST_CLUSTER) + 1)) if offer.removals() else 0
+        self._removal_tries = TRIES * self._vacancies
+
+    def next_action(self) -> tuple[str, str] | None:
+        """The action and the node for the next episode, or None if the search may choose freely."""
+        if len(self.removed) < self._vacancies and self._removal_tries:
+            self._removal_tries -= 1
+            members = [node for node in self._nodes if node not in self.removed]
+            return choice(self._draw, self._offer.removals()), choice(self._draw, members)
+        kept = self.removed[: self._vacancies]
+        key = min(self._to_undo, key=lambda one: one[1] in kept, default=None)
+        if key is None or self._draw() >= (RARELY if key[1] in kept else self._undo_chance):
+            return None
+        self._to_undo[key] += 1
+        if self._to_undo[key] >= TRIES:
+            del self._to_undo[key]
+        return key
+
+    def note(self, action: str, outcomes: Mapping[str, str]) -> None:
+        """Record the outcome of an action on each of its nodes."""
+        removals = self._offer.removals()
+        for node, outcome in outcomes.items():
+            if outcome == DONE:
+                self._to_undo.pop((action, node), None)
+                if action in removals and node not in self.removed:
+                    self.removed.append(node)
+                elif self._offer.undoes.get(action) in removals and node in self.removed:
+                    self.removed.remove(node)
+            tried = 0 if outcome == DONE else TRIES - 1  # a failed action may still have taken effect, so undo it once
+            self._to_undo |= {(undo, node): tried for undo, done in self._offer.undoes.items() if done == action}
