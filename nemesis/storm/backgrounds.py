@@ -116,6 +116,7 @@ def operator_at_work(episode: Episode) -> None:
     if moment != "stimulus":
         when = {"on": STRUCK if moment == "strike" else episode.election(), "after_ns": episode.downtime() // 4}
     affected = episode.minority[0] if episode.lagging else episode.subject
+    episode.context += f" with {name}"  # the action's sites must not be attributed to the stimulus
     episode.act(name, affected if episode.chance(0.5) else None, **when)
 
 

@@ -89,11 +89,13 @@ def _trigger(episode: Episode, site: str, roles: Roles, node: str) -> str:
 
 
 def _usual_sites(episode: Episode) -> set[str]:
-    return {site for context in WITHOUT_FAULTS for site in episode.knowledge.known.sites.get(context, ())}
+    """The sites that are reached without faults, and not merely once by accident."""
+    reach, sites = episode.knowledge.reach, episode.knowledge.known.sites
+    return {site for context in WITHOUT_FAULTS for site in sites.get(context, ()) if reach(context, site) > 0.05}
 
 
 def telltale_sites(episode: Episode) -> list[str]:
-    """The log sites that the stimulus reaches most reliably, and that are never reached without faults or actions."""
+    """The log sites that the stimulus reaches most reliably, and that are not reached without faults or actions."""
     knowledge, usual = episode.knowledge, _usual_sites(episode)
     sites = [
         site for site in knowledge.known.sites.get(episode.stimulus, ()) if site.startswith(LOG) and site not in usual
