@@ -65,6 +65,8 @@ class Simulation:
         self._logs: dict[tuple[Machine, str], tuple[OutputLog, dict[int, int], int]] = {}
         """For each running program: its log, the tracer's ends of its output streams (by inode number), and its first pid."""
         self._closed_logs: list[OutputLog] = []
+        self._survived: set[tuple[Machine, str, str]] = set()
+        """Node, program and a refused call that an earlier start of it outlived. It explains no later exit."""
         self._started_ns: int | None = None
         self._undo: dict[int, list[faults.Undo]] = {}
         self._paused: set[Machine] = set()
@@ -189,7 +191,9 @@ class Simulation:
         others = self._processes(machine, name)
         left, in_background = len(others), process.parent is None and all(one.pid != first for one in others)
         if process.pid == first or not left or (in_background and code in CRASHES):
-            refused = [call for call, count in machine.refused.items() if machine.quiet_calls - count < RECENT_CALLS]
+            recent = [call for call, count in machine.refused.items() if machine.quiet_calls - count < RECENT_CALLS]
+            self._survived |= {(machine, name, call) for call in machine.refused if call not in recent}
+            refused = [call for call in recent if (machine, name, call) not in self._survived]
             self.ended.append(Ended(machine.number, name, code, process.pid == first, left, refused))
             self.scheduler.events.append((machine.number, ""))
         if not left:

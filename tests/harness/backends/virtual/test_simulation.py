@@ -196,6 +196,15 @@ def test_unsupported_syscall_fails_and_is_recorded(cluster):
     assert cluster.refused == ["io_uring_setup"]
 
 
+def test_refused_call_that_a_program_has_survived_does_not_explain_its_exit_after_a_restart(cluster):
+    probe, needed = (f"libc.syscall({x86_64.NUMBERS[call]}, 0, 0)" for call in ("perf_event_open", "io_uring_setup"))
+    cluster.run(0, "execute", probe, "for _ in range(400): time.sleep(0.001)")
+    cluster.run(0, "execute", probe, needed)
+    assert cluster.refused == ["io_uring_setup"]
+    cluster.run(1, "execute", probe)
+    assert cluster.refused == ["io_uring_setup", "perf_event_open"]
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("step", [0, 1], ids=["spins", "computes"])
 def test_endless_loop_without_syscalls_ends_the_run_and_names_the_node(cluster, step):
