@@ -147,10 +147,10 @@ class LocalRoles:
         """The outcome of a command that was executed already, if it is known here."""
         return None
 
-    def behind(self, source: int, floor: int) -> None:
+    def on_peer_compacted(self, source: int, floor: int) -> None:
         """Node ``source`` has compacted its log up to slot ``floor``, which is above what is known here."""
 
-    def backs_another(self) -> bool:
+    def promised_other_node(self) -> bool:
         """Whether the acceptor of this process has promised another node's ballot within the last election timeout."""
         return False
 

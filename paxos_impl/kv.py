@@ -26,7 +26,7 @@ from paxos_impl.messages import Command
 from paxos_impl.multi_op import MultiOps, problem_with_multi
 
 MAX_LIST = 1000
-LONGEST_TEXT_BYTES = 65_536
+MAX_TEXT_BYTES = 65_536
 """The limit for a key, a value or an expected value, in UTF-8."""
 FUNCTIONS = ("read", "write", "cas", "delete", "append", "multi")
 
@@ -60,11 +60,11 @@ def is_readable(value: Any) -> bool:
 def problem_with_length(command: Command) -> str | None:
     """Why the command is too long, or None."""
     for name, text in (("key", command.key), ("value", command.value), ("expected value", command.expected)):
-        if text is None or (type(text) is str and len(text) <= LONGEST_TEXT_BYTES // 4):
+        if text is None or (type(text) is str and len(text) <= MAX_TEXT_BYTES // 4):
             continue
         length = length_of(text)
-        if length > LONGEST_TEXT_BYTES:
-            return f"the {name} of this {command.f} has {length} bytes; at most {LONGEST_TEXT_BYTES}"
+        if length > MAX_TEXT_BYTES:
+            return f"the {name} of this {command.f} has {length} bytes; at most {MAX_TEXT_BYTES}"
     return None
 
 

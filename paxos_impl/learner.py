@@ -166,7 +166,7 @@ class Learner(Agent):
         has_decree = self.config.checksum_every and checksums.note_decree(slot)
         self.schedule.take_snapshot_if_due(slot)
         if has_decree:
-            checksums.obey_decree(slot)
+            checksums.on_decree(slot)
         if checksums.damaged:
             checksums.note_repair()
 

@@ -24,6 +24,7 @@ Source: Paxos Made Live, section 5.1 (disk corruption) and 5.5 (snapshots); The 
 from __future__ import annotations
 
 import functools
+import re
 import struct
 import zlib
 from collections.abc import Callable, Iterator
@@ -35,6 +36,7 @@ from paxos_impl.files import Files
 from paxos_impl.messages import NO_BALLOT, Ballot, Value, wire_bytes
 
 MAGIC = b"PxL\x01"
+_MAGIC_PATTERN = re.compile(re.escape(MAGIC))
 _HEAD = struct.Struct("<4sIIQQ")
 _START, _BODY = struct.Struct("<4sII"), struct.Struct("<QQ")
 """The two parts of a record's head. The checksum covers the second part and the content."""
@@ -239,6 +241,10 @@ class Log:
         """No checkpoint may begin now: one is being written, or records wait until a truncation is synced."""
         return bool(self.checkpoint_steps) or not self.cut_is_durable()
 
+    @property
+    def _temporary(self) -> str:
+        return checkpoint_name(self._segment) + ".tmp"
+
     def checkpoint_order(self) -> list[str]:
         """Sync the content, then the name, then remove the old files."""
         return ["sync_content", "rename", "sync_name", "cut"]
@@ -252,7 +258,6 @@ class Log:
         assert not self.checkpointing
         self.flush()
         name = segment_name(self._segment + 1)
-        scratch = checkpoint_name(self._segment + 1) + ".tmp"
         try:
             self.files.create(name)
         except OSError as error:
@@ -263,12 +268,12 @@ class Log:
         self._directory_unsynced = True
         self._next_checkpoint = msgspec.structs.replace(checkpoint, offset=self.end)
         try:
-            self.files.create(scratch)
+            self.files.create(self._temporary)
             if is_large(checkpoint):
                 self._pieces = frame_in_pieces(self._next_checkpoint)
                 self.checkpoint_steps = ["sync_pieces"]
             else:
-                self.files.append(scratch, self.frame(self._next_checkpoint, 0, 0))
+                self.files.append(self._temporary, self.frame(self._next_checkpoint, 0, 0))
         except OSError as error:
             self._give_up_checkpoint(error)
             return
@@ -276,23 +281,21 @@ class Log:
         self._run_checkpoint_steps()
 
     def _give_up_checkpoint(self, error: OSError) -> None:
-        scratch = checkpoint_name(self._segment) + ".tmp"
         self.checkpoint_steps, self._pieces = [], None
-        if scratch in self.files.names():
-            self.files.remove(scratch)
+        if self._temporary in self.files.names():
+            self.files.remove(self._temporary)
         self.on_failed_checkpoint(self._next_checkpoint.slot, str(error))
 
     def _write_piece(self) -> bool:
         """Write one more piece of a large checkpoint and begin to sync it; returns whether there was one."""
         assert self._pieces is not None
-        scratch = checkpoint_name(self._segment) + ".tmp"
         piece = next(self._pieces, None)
         if piece is None:
             self._pieces = None
             return False
         if piece:
-            self.files.append(scratch, piece)
-            self.files.sync(scratch)
+            self.files.append(self._temporary, piece)
+            self.files.sync(self._temporary)
         return True
 
     def _begin_checkpoint_step(self) -> None:
@@ -307,7 +310,7 @@ class Log:
             del self.checkpoint_steps[0]
         self._started_step = self.checkpoint_steps[0] if self.checkpoint_steps else None
         if self._started_step == "sync_content":
-            self.files.sync(checkpoint_name(self._segment) + ".tmp")
+            self.files.sync(self._temporary)
         elif self._started_step == "sync_name":
             self.files.sync_directory()
 
@@ -321,7 +324,7 @@ class Log:
         while self.checkpoint_steps and not self.checkpoint_steps[0].startswith("sync"):
             step = self.checkpoint_steps.pop(0)
             if step == "rename":
-                self.files.rename(checkpoint_name(self._segment) + ".tmp", checkpoint_name(self._segment))
+                self.files.rename(self._temporary, checkpoint_name(self._segment))
                 self.checkpoint = self._next_checkpoint
             else:
                 self.remove_before(self._segment)
@@ -445,7 +448,8 @@ class Log:
         known = 0
         for name in names:
             data = self.files.read(name)
-            for record_start in _occurrences(data, position):
+            for match in _MAGIC_PATTERN.finditer(data, position):
+                record_start = match.start()
                 if record_start + HEAD_BYTES <= len(data):
                     written = _HEAD.unpack_from(data, record_start)[3]
                     found = self.read_record(data, record_start, written)
@@ -516,10 +520,3 @@ def segment_name(number: int) -> str:
 
 def checkpoint_name(number: int) -> str:
     return f"checkpoint-{number:08d}"
-
-
-def _occurrences(data: bytes, position: int) -> Iterator[int]:
-    at = data.find(MAGIC, position)
-    while at >= 0:
-        yield at
-        at = data.find(MAGIC, at + 1)

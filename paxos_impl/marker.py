@@ -73,14 +73,14 @@ class Marker:
 
     def compare(self, end: int) -> None:
         """Check the marker against a log that ends at ``end``."""
-        if self.lacks(end):
+        if self.is_log_truncated(end):
             self.record_data_loss(f"its log ends at byte {end}, though {self.durable} bytes were durable")
 
     def is_lost(self, names: list[str]) -> bool:
         """There is no marker. With a log the disk comes from an earlier release; without one it was lost."""
         return not any(name.startswith(("log-", "checkpoint-")) for name in names)
 
-    def lacks(self, end: int) -> bool:
+    def is_log_truncated(self, end: int) -> bool:
         """The log ends before an offset that was once durable."""
         return end < self.durable
 

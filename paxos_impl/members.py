@@ -82,17 +82,14 @@ class Members:
         """The first slot in which a decree chosen in ``slot`` is in force (Paxos Made Simple, section 3: alpha slots later)."""
         return slot + self.window
 
-    def obey(self, slot: int, decree: Command) -> bool:
+    def apply_decree(self, slot: int, decree: Command) -> bool:
         """Apply the decree in ``slot``. Returns whether it changed anything."""
         if decree.f == MEMBER:
             return self.admit(slot, int(decree.key), int(decree.value))
         change = Change.read(decree)
         members = self.after(change)
-        if (
-            not (self.is_current(change) and self.is_settled(slot))
-            or members.keys() == self.latest.keys()
-            or not members
-        ):
+        is_a_change = members and members.keys() != self.latest.keys()
+        if not (self.is_current(change) and self.is_settled(slot) and is_a_change):
             return False
         self._begin(slot, members)
         return True

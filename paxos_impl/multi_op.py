@@ -29,7 +29,7 @@ TESTS = ("is", "not", "at-least", "epoch")
 OPERATIONS = ("read", "write", "delete", "append", "add")
 MAX_PARTS = 64
 """The limit for tests and operations in one command."""
-LARGEST_NUMBER = 1 << 31
+MAX_OPERAND = 1 << 31
 """The largest operand of ``add``, so that sums always fit into a snapshot."""
 MAX_READ_CHARACTERS = 1 << 24
 """The most characters that one command may read from lists. Every replica encodes each result, and 64 full lists are 4 GB."""
@@ -107,5 +107,5 @@ def _fits(f: str, _: str, value: Any) -> bool:
     if f == "epoch":
         return type(value) is int and value >= 0
     if f in ("add", "at-least"):
-        return type(value) is int and abs(value) <= LARGEST_NUMBER
+        return type(value) is int and abs(value) <= MAX_OPERAND
     return value is None or type(value) is str or (f in ("is", "not") and type(value) is int)

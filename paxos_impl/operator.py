@@ -95,11 +95,7 @@ class Operator:
     def _ask(self, now_ns: int) -> None:
         change = self.pending[0]
         change.asked += 1
-        self.outbox.append(
-            (
-                self.servers[self._server],
-                ChangeMembers(self.client, self.seq, change.add, change.remove, self._members_since),
-            )
-        )
+        message = ChangeMembers(self.client, self.seq, change.add, change.remove, self._members_since)
+        self.outbox.append((self.servers[self._server], message))
         self._answered = False
         self.deadline_ns = now_ns + self.retry_ns

@@ -10,6 +10,7 @@ Rules (Paxos Made Simple, section 2.2)
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import dataclass, field
 
 import msgspec
 
@@ -68,30 +69,26 @@ class PromiseBook:
         return slot
 
 
+@dataclass(eq=False)
 class ReceivedPages:
     """One acceptor's pages for the current ballot."""
 
-    __slots__ = ("asked", "count", "last_ns", "pages")
-
-    def __init__(self) -> None:
-        self.pages: list[Promise] = []
-        self.count = 0
-        """The number of pages received at this ballot. Any other entries of ``pages`` are from earlier ballots."""
-        self.last_ns = 0
-        self.asked: Counter[int] = Counter()
-        """Slot -> how often the candidate has requested the pages from that slot on, not counting retransmissions."""
+    pages: list[Promise] = field(default_factory=list)
+    count: int = 0
+    """The number of pages received at this ballot. Any other entries of ``pages`` are from earlier ballots."""
+    last_ns: int = 0
+    asked: Counter[int] = field(default_factory=Counter)
+    """Slot -> how often the candidate has requested the pages from that slot on, not counting retransmissions."""
 
 
+@dataclass(eq=False)
 class EarlierPages:
     """An acceptor's pages from a ballot that failed."""
 
-    __slots__ = ("ballot", "pages", "told")
-
-    def __init__(self, ballot: Ballot, pages: list[Promise], told: int) -> None:
-        self.ballot = ballot
-        self.pages = pages
-        self.told = told
-        """The pages cover the slots from the first requested one up to, but excluding, this one."""
+    ballot: Ballot
+    pages: list[Promise]
+    told: int
+    """The pages cover the slots from the first requested one up to, but excluding, this one."""
 
     def at(self, ballot: Ballot) -> list[Promise]:
         """These pages, relabelled for ``ballot``, up to the first gap. The acceptor does not vouch for later ones."""

@@ -273,9 +273,8 @@ class Proposer(Agent):
         learned = self.local.learned()
         if learned is None or learned >= self.slots.commit:
             return False
-        return (
-            self.context.now_ns - self.local.last_progress_ns() >= PATIENCE_TIMEOUTS * self.config.election_timeout_ns
-        )
+        waited_ns = self.context.now_ns - self.local.last_progress_ns()
+        return waited_ns >= PATIENCE_TIMEOUTS * self.config.election_timeout_ns
 
     def on_truncated(self, source: int, message: Truncated) -> None:
         """An acceptor has compacted slots in which this leader proposed. So they were chosen, perhaps with another value in
@@ -305,10 +304,8 @@ class Proposer(Agent):
 
     def count_stable_of_reachable(self) -> None:
         stable = self.learners.stable_slot_of_reachable()
-        if (
-            stable > self.learners.stable or self.learners.stable > self.slots.commit
-        ):  # else skip the scan of all values
-            self.count_stable(stable)
+        if stable > self.learners.stable or self.learners.stable > self.slots.commit:
+            self.count_stable(stable)  # only if needed, because it scans all values
 
     def on_catch_up(self, source: int, message: CatchUp) -> None:
         """Serve a lagging learner, or repeat phase 1 if it needs a slot that only the acceptors have."""

@@ -261,10 +261,10 @@ class Replica(Agent, LocalRoles):
     def incarnation_of(self, node: int) -> int:
         return self.incarnations.get(node, 0)
 
-    def behind(self, source: int, floor: int) -> None:
+    def on_peer_compacted(self, source: int, floor: int) -> None:
         self.learner.catch_up.ask_first(source, floor)
 
-    def backs_another(self) -> bool:
+    def promised_other_node(self) -> bool:
         recent = self.context.now_ns - self.acceptor.promised_ns < self.config.election_timeout_ns
         return recent and self.acceptor.promised[1] != self.node
 

@@ -23,7 +23,7 @@ import msgspec
 
 from paxos_impl.decrees import CHECKSUM, DECREES, EPOCH
 from paxos_impl.epochs import Epochs, epoch_of
-from paxos_impl.kv import LONGEST_TEXT_BYTES, KeyValueStore, length_of
+from paxos_impl.kv import MAX_TEXT_BYTES, KeyValueStore, length_of
 from paxos_impl.members import Members
 from paxos_impl.messages import EXPIRED, NEW_EPOCH, OK, Command
 from paxos_impl.multi_op import READ_TOO_MUCH, reads_too_much
@@ -86,7 +86,7 @@ class StateMachine(Epochs):
         if command.f == "open":
             return self.open(slot, place, command)
         if command.f in DECREES:
-            return Outcome(APPLIED if self.obey(slot, command) else DUPLICATE, OK, None)
+            return Outcome(APPLIED if self.apply_decree(slot, command) else DUPLICATE, OK, None)
         session = self.session_of(command)
         if session is None:
             return self.without_session(command)
@@ -103,11 +103,11 @@ class StateMachine(Epochs):
         self.remember(session, command, result)
         return Outcome(APPLIED, OK, result)
 
-    def obey(self, slot: int, decree: Command) -> bool:
+    def apply_decree(self, slot: int, decree: Command) -> bool:
         """Apply a decree. Returns False if it had no effect."""
         if decree.f == EPOCH:
             self.begin_epoch(slot)
-        return decree.f in (EPOCH, CHECKSUM) or self.members.obey(slot, decree)
+        return decree.f in (EPOCH, CHECKSUM) or self.members.apply_decree(slot, decree)
 
     def entries(self) -> MutableMapping[str, Any]:
         return self.store.data
@@ -160,7 +160,7 @@ class StateMachine(Epochs):
         """
         if command.f == "read":
             return None
-        if command.f == "cas" and isinstance(result[1], list) and length_of(result[1]) > LONGEST_TEXT_BYTES:
+        if command.f == "cas" and isinstance(result[1], list) and length_of(result[1]) > MAX_TEXT_BYTES:
             return FORGOTTEN
         return result
 

@@ -3,7 +3,7 @@
 ``table.py`` lists the old names, and an import hook applies it:
 
 * An old module name refers to the current module itself, not a copy, so patching either affects both. ``python -m`` works too.
-* An old name in a module is imported on first use.
+* An old name in a module is imported on first use. Patching an old constant patches the current one.
 * An old class member forwards to the new one, and a subclass that overrides the old method overrides the new one. This
   includes members that have moved into a component of the object, as in ``Proposer`` and ``Learner``.
 
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from typing import Any
 
 _packages: dict[str, ModuleType] = {}
+_patched: dict[tuple[ModuleType, str], list[tuple[ModuleType, str, object]]] = {}
+"""(module, old constant) -> (current module, current name, previous value) for each assignment."""
 
 
 def install(package: str) -> None:
@@ -117,6 +119,32 @@ def _add_old_names(module: ModuleType) -> None:
         raise AttributeError(f"module {here!r} has no attribute {name!r}")
 
     vars(module).update(__getattr__=find, __dir__=lambda: sorted({*vars(module), *names}))
+    if any(name.isupper() for name in names):
+        module.__class__ = _ModuleWithOldConstants
+
+
+class _ModuleWithOldConstants(ModuleType):
+    """Assigning to an old constant sets the current one. Deleting it, as patching tools do at the end, undoes that."""
+
+    def __setattr__(self, name: str, value: object) -> None:
+        module: ModuleType = self
+        new = name
+        while new.isupper() and (target := NAMES.get(module.__name__, {}).get(new)):
+            path, _, new = target.rpartition(":")
+            module = import_module(path or module.__name__)
+        if (module, new) != (self, name):
+            _patched.setdefault((self, name), []).append((module, new, getattr(module, new)))
+        ModuleType.__setattr__(module, new, value)
+
+    def __delattr__(self, name: str) -> None:
+        if patches := _patched.get((self, name)):
+            setattr(*patches.pop())
+        else:
+            super().__delattr__(name)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle by name, as cloudpickle does for a plain module."""
+        return import_module, (self.__name__,)
 
 
 def add_old_member(owner: type[Any], old: str, new: str) -> None:

@@ -38,8 +38,20 @@ READ_INDEX = "reads by read index"
 MEMBERS = "members that are added and removed by decree"
 AT_ONCE = "members that count before their decree is chosen"
 Waiting = namedtuple("Waiting", "id about source waits_for")
-WAITING: tuple[Waiting, ...] = ()
-"""Planted bugs that need a feature which the built-in Paxos lacks. Empty, because no more features are planned."""
+WAITING = (
+    Waiting("A14", "promise and vote in two files, crash in between", "etcd PR 13967", "a second state file"),
+    Waiting("L06", "recovery replays the log over live state", "etcd PR 13967", "a store that keeps its state on disk"),
+    Waiting("E12", "step-down timer coarser than the lease", "sofa-jraft PR 34", f"a planted version: {LEASES} exist"),
+    Waiting("C08", "a restarted client uses its number again", "own", "faults that restart client processes"),
+    Waiting("S01", "torn tail taken as a record", "etcd #14098, #5230", "records without a length"),
+    Waiting("S12", "state file overwritten in place", "ROCm/spur PR 635", "a state file"),
+    Waiting("M03", "several members swapped at once", "own", "a decree that swaps several members"),
+    Waiting("M05", "members changed before the leader's first commit", "raft-dev 2015; baidu/braft #182", AT_ONCE),
+    Waiting("M08", "weights changed at learners only", "an earlier Paxos", "weighted quorums"),
+    Waiting("T02", "a killed process keeps a shared queue's lock", "measured", "a shared queue"),
+    Waiting("T05", "unbounded buffer to a dead peer", "own", "buffers for each peer inside the agent"),
+)
+"""Known bugs that cannot be planted, because they need a feature which the built-in Paxos lacks."""
 T = TypeVar("T")
 MOST_SHAPES = 8
 NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")

@@ -84,6 +84,7 @@ nemesis.strategies -> nemesis.strategies: boundaries=crash_at_each_write calm=no
 paxos_impl -> harness._compat: applier=paxos_roles changes=paxos_roles checksums=paxos_roles election=paxos_roles
     learner_watch=paxos_roles own_decrees=paxos_roles quorums=paxos_roles reads=paxos_roles requests=paxos_roles
     snapshot_transfer=paxos_roles snapshots=paxos_roles
+paxos_impl -> harness.devtools.documents: rules=protocol
 paxos_impl.mutants -> harness._compat: rules=paxos_roles
 paxos_impl.mutants -> paxos_impl.mutants: waiting=pairs
 reports -> harness.devtools.kill_matrix: kill_matrix=page
@@ -101,10 +102,9 @@ harness._compat.paxos_roles:
     from paxos_impl.learning.applier: FORGET_EVERY
     from paxos_impl.learning.checksums: SLOTS_KEPT TIMES_SLOWER
     from paxos_impl.learning.fetcher: FETCH_TRIES PAGES_ON_THE_WAY=PAGES_IN_FLIGHT
-    from paxos_impl.learning.scans: PIECES_PAUSE_NS
     from paxos_impl.learning.schedule: LONGEST_LOG_BYTES
     from paxos_impl.learning.server: READING_NS_PER_BYTE SILENT_TIMEOUTS
-    from paxos_impl.learning.snapshots: LARGE_BYTES
+    from paxos_impl.learning.snapshots: LARGE_BYTES PIECES_PAUSE_NS
 harness._compat.pytest_plugin from harness.pytest_fixture: QUIET=PASSES_TO_FORGET SENTENCES=VERDICT_PREFIXES
     FAULTS_SHOWN Torture failure
 harness._compat.shrink_by_trying:
@@ -269,13 +269,15 @@ harness.paxos.backends.real.messages: Order=Request decode_order=decode_request
     from harness.backends.link_proxy: SWITCHBOARD_ADDRESS
 harness.paxos.backends.real.power from harness.backends.boxes.disk.unsynced: GARBAGE_BYTES_MAX SECTOR_BYTES
 harness.paxos.backends.real.switchboard from harness.backends.link_proxy: Line=ProxyConnection ANSWER_S
+harness.paxos.backends.rot: look=report_if_damaged is_there=is_still_damaged
 harness.paxos.backends.simulated.cluster from harness.paxos.backends.simulated.observer: NETWORK Recording UNRECORDED
 harness.paxos.backends.simulated.faults:
     from harness._compat.simulator: FaultyCluster
     from harness.paxos.backends.simulated.cluster: RESTART_NS
 harness.paxos.backends.simulated.seen_messages: Found=OnViolation Heard=OnReceive Hearsay=SeenMessages Said=OnSend
 harness.paxos.backends.simulated.simulation from harness._compat.simulator: SimulatedWorld
-harness.paxos.backends.simulated.trial_restarts: Rehearsals=TrialRestarts
+harness.paxos.backends.simulated.trial_restarts: Rehearsals=TrialRestarts BEHIND=TRIALS_AFTER_EVENT
+    ALL_UP_TO=ALWAYS_TRIED_SYNCS
 harness.paxos.checkers.durability from harness.paxos.checkers.positions: position_after
 harness.paxos.checkers.end_of_run: judge=check_end_of_run
 harness.paxos.checkers.memory_damage: CURED=REPAIRS RottenTimes=DamagePeriods
@@ -373,10 +375,11 @@ nemesis.triggers: FORESEEN=SIMULATOR_ONLY SEEN_FROM_OUTSIDE=BLACK_BOX_EVENTS
 paxos_impl.agent: Household=LocalRoles
 paxos_impl.epochs: ASKS_EPOCH=EPOCH_QUERY_SEQ is_open=needs_epoch
 paxos_impl.image: MOST_KEYS=MAX_KEYS
+paxos_impl.kv: LONGEST_TEXT_BYTES=MAX_TEXT_BYTES
 paxos_impl.learner from harness._compat.paxos_roles: FETCH_TRIES PAGES_ON_THE_WAY
 paxos_impl.leases from harness._compat.paxos_roles: Leases
 paxos_impl.marker: MOST_LINES=MAX_LINES
-paxos_impl.multi_op: MOST_PARTS=MAX_PARTS MOST_READ=MAX_READ_CHARACTERS
+paxos_impl.multi_op: MOST_PARTS=MAX_PARTS MOST_READ=MAX_READ_CHARACTERS LARGEST_NUMBER=MAX_OPERAND
 paxos_impl.mutants.acceptor: VoteToldAtPromise=ReportsPromiseAsVoteBallot PromiseTellsTheLastEight=ReportsLastEightVotes
     VouchesForOneMore=LogsCommitTooHigh CutsAllVotes=CompactsAllVotes OldAnswerAlwaysHolds=ConfirmsStalePages
     PromiseWithoutFloor=PromiseHidesCompaction
@@ -438,11 +441,11 @@ paxos_impl.mutants.transport: TakesNewForStale=DropsNewIncarnation
     planted bugs: SharesTheBatch=T03
 paxos_impl.node from harness._compat.retired: T
 paxos_impl.operator: Wish=ChangeRequest
-paxos_impl.process.host: say=print_to_log
+paxos_impl.process.host: say=print_to_log LONGEST_HOLD_S=MAX_HOLD_S
     from harness.ipc.children: die_with_parent
 paxos_impl.process.mailbox: is_order=is_control
-    from harness.ipc.frames: HEAD decode_control targets_of
-    from harness.ipc.seq_queue: KERNEL_BYTES MAX_FRAME_BYTES MAX_PACKET_BYTES PIECE SOCKET_BUFFER_BYTES
+    from harness.ipc.frames: HEAD MAX_FRAME_BYTES decode_control targets_of
+    from harness.ipc.seq_queue: KERNEL_BYTES MAX_PACKET_BYTES PIECE SOCKET_BUFFER_BYTES
 paxos_impl.promises: Answers=ReceivedPages BEHIND_ALL=AFTER_ALL_SLOTS ToldBefore=EarlierPages
     told_up_to=first_unreported
 paxos_impl.proposer:
@@ -486,6 +489,7 @@ harness.histories.order.OrderTracker: lines_hold=line_order_wins told_for_lines=
 harness.histories.pairing.Block: lined=numbered_events
 harness.paxos.backends.lockstep.simulation.LockstepSimulation from harness._compat.simulator: __getattr__=in_parts
 harness.paxos.backends.lockstep.simulation.RemoteNode: live_through=apply_effects
+harness.paxos.backends.simulated.disk.SimulatedDisk: found=initialise
 harness.paxos.backends.simulated.simulation.Simulation from harness._compat.simulator: __getattr__=in_parts
 harness.paxos.hypothesis_machine.ClusterMachine: world=simulation
 harness.paxos.oracles.ballots.Ballots: show=mark_seen
@@ -502,7 +506,8 @@ nemesis.triggers.Triggers: begin_life=on_restart
 paxos_impl.acceptor.Acceptor: tell_recovered=trace_recovered
 paxos_impl.agent.Agent in context: household=local
 paxos_impl.agent.Context from harness._compat.retired: next_deadline_ns
-paxos_impl.agent.LocalRoles: ask_for_news=ask_for_missing_values news_ns=last_progress_ns
+paxos_impl.agent.LocalRoles: ask_for_news=ask_for_missing_values news_ns=last_progress_ns behind=on_peer_compacted
+    backs_another=promised_other_node
 paxos_impl.client.ClientSession: must_turn_away=must_try_next_server _is_open=_needs_epoch _pointed=_redirected
 paxos_impl.image.ImageInPieces: go_on=step
 paxos_impl.learner.Learner: tell_position=report_position
@@ -526,7 +531,8 @@ paxos_impl.learner.Learner: tell_position=report_position
     in catch_up: ask_for_values ask_next_peer asked catch_up_peer commit_source go_on_asking=request_more_values
         hear_commit=ask_first known_commit learned_when_asked news_ns=progress_ns on_catch_up_due
         pages_came=pages_received
-paxos_impl.marker.Marker: begin_anew=record_data_loss
+paxos_impl.marker.Marker: begin_anew=record_data_loss lacks=is_log_truncated
+paxos_impl.members.Members: obey=apply_decree
 paxos_impl.operator.Operator: wishes=pending
     from harness._compat.retired: want
 paxos_impl.promises.PromiseBook: told=first_uncovered whole=completed
@@ -563,6 +569,7 @@ paxos_impl.proposer.Proposer: count_without_the_gone=count_stable_of_reachable f
         note_position on_change_members on_join problem_with_change proposed unanswered why_not=reason_to_wait
         would_serve=has_live_quorum would_undo
 paxos_impl.replica.Replica: noted=pending_commits told_members=traced_members
+paxos_impl.sessions.StateMachine: obey=apply_decree
 paxos_impl.state_sum.StateSum: go_on=step
 """
 

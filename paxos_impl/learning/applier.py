@@ -48,10 +48,8 @@ class Applier(Component):
         """A client is answered only when its command is chosen and applied."""
         if (outcome.status == EXPIRED and outcome.how == DUPLICATE) or command.f in DECREES:
             return
-        self.send(
-            client_address(command.client),
-            Reply(command.client, command.seq, outcome.status, outcome.result, self.node),
-        )
+        reply = Reply(command.client, command.seq, outcome.status, outcome.result, self.node)
+        self.send(client_address(command.client), reply)
 
     def state_digest(self) -> int | None:
         return zlib.crc32(b"%d" % self.outcomes, self.machine.digest())

@@ -89,7 +89,7 @@ class Checksums(Component):
             self.decree_slot = slot
         return has_decree
 
-    def obey_decree(self, slot: int) -> None:
+    def on_decree(self, slot: int) -> None:
         """Decrees are skipped during recovery, and while the last checksum of a large state is still being computed."""
         if (self.scans.summing is None or self.is_needed_for(slot)) and not self.chosen.recovering:
             self.begin_checksum()

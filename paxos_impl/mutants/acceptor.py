@@ -15,19 +15,13 @@ from paxos_impl.mutants.registry import mutant
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PMS, 2.2", oracle="vote", breaks="A")
 harmless = partial(bug, breaks="", oracle="")
-durable_vote_bug = partial(bug, rule="a vote is durable before it is sent", paper="PTP, 2.3", breaks="AD")
+durable_vote_bug = partial(bug, rule="a sent vote is durable", paper="PTP, 2.3", breaks="AD")
 promise_report_bug = partial(bug, rule="a promise reports every vote", paper="PMS, 2.2, phase 1b")
 chosen_report_bug = partial(bug, rule="a promise reports chosen values too", paper="PMS, 3", deployments="collapsed")
 checkpoint_bug = partial(bug, rule="a checkpoint contains all durable state", paper="PML, 5.5")
 
 
-@bug(
-    "A01",
-    rule="a promise is durable before it is sent",
-    paper="PTP, 2.3",
-    source="Synod B3; an earlier Paxos",
-    oracle="promise",
-)
+@bug("A01", rule="a sent promise is durable", paper="PTP, 2.3", source="Synod B3; an earlier Paxos", oracle="promise")
 class PromiseNotLogged(Acceptor):
     """A promise is not written to the log."""
 
@@ -92,13 +86,7 @@ class PromiseResetsVotes(Acceptor):
         self.votes.clear()
 
 
-@bug(
-    "L11",
-    rule="only a higher ballot replaces a vote",
-    paper="PTP, 2.3",
-    breaks="DA",
-    source="PySyncObj (reproduced); Raft 5.3",
-)
+@bug("L11", rule="an Accept changes one slot", paper="PTP, 2.3", breaks="DA", source="PySyncObj (reproduced); Raft 5.3")
 class LateAcceptTruncates(Acceptor):
     """A late duplicate of an Accept deletes the votes after its slot."""
 
@@ -274,13 +262,7 @@ class AcknowledgesWhatItRefuses(Acceptor):
             self.send(source, Accepted(message.ballot, message.slot))
 
 
-@bug(
-    "A37",
-    rule="the log holds all values up to its commit index",
-    paper="PML, 5.5",
-    oracle="decision",
-    deployments="collapsed",
-)
+@bug("A37", rule="every committed value is in the log", paper="PML, 5.5", oracle="decision", deployments="collapsed")
 class LogsCommitTooHigh(Acceptor):
     """The logged commit index is one too high."""
 

@@ -15,8 +15,9 @@ from paxos_impl.proposing.leadership import Leadership
 from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.sessions import StateMachine
 
-# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 SEEN = "simulated, lockstep with damaged memory"
+
+# Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 6.2", oracle="checksum", seen_in=SEEN, breaks="R")
 false_alarm_bug = partial(bug, breaks="P", seen_in="simulated, lockstep")
 

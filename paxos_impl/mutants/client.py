@@ -114,7 +114,7 @@ class AnswersFromTheSession(StateMachine):
         return None if session is None or not session.seq else Outcome("duplicate", "ok", session.result)
 
 
-@bug("C25", rule="the least recently used session is evicted", breaks="P", oracle="liveness")
+@bug("C25", rule="sessions are evicted in LRU order", breaks="P", oracle="liveness")
 class EvictsTheNewest(StateMachine):
     """The most recently used session is evicted."""
 

@@ -11,8 +11,10 @@ from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.sessions import APPLIED, OUTDATED, Outcome, StateMachine
 
+SEEN = "simulated, lockstep with bound operations"
+
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
-bug = partial(mutant, paper="PML, 5.3", oracle="epoch", seen_in="simulated, lockstep with bound operations", breaks="L")
+bug = partial(mutant, paper="PML, 5.3", oracle="epoch", seen_in=SEEN, breaks="L")
 
 
 @bug("B01", rule="the epoch changes with each new leader")

@@ -79,13 +79,7 @@ class NeverFetchesSkippedSlots(LearnerWatch):
         return False
 
 
-@bug(
-    "D08",
-    rule="only the least recently used session is evicted",
-    paper="Ongaro's thesis, 6.3",
-    breaks="X",
-    oracle="sessions",
-)
+@bug("D08", rule="sessions are evicted in LRU order", paper="Ongaro's thesis, 6.3", breaks="X", oracle="sessions")
 class ForgetsTheSessionToo(StateMachine):
     """A session is dropped together with its long result."""
 

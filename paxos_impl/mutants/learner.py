@@ -108,7 +108,7 @@ class LateLearnTruncates(Learner):
         super().on_learn(source, message)
 
 
-@recovery_bug("L20", rule="the log holds all values up to its commit index", breaks="AD")
+@recovery_bug("L20", rule="every committed value is in the log", breaks="AD")
 class ChosenValueNotLogged(ChosenValues):
     """A chosen value that differs from the node's vote is not logged."""
 
@@ -137,7 +137,7 @@ class RecoveryTreatsVotesAsChosen(ChosenValues):
 
 @bug(
     "L23",
-    rule="the log holds all values up to its commit index",
+    rule="every committed value is in the log",
     paper="PML, 5.5",
     breaks="DA",
     oracle="decision, liveness",
@@ -228,7 +228,7 @@ class ReadsWithoutBarrier(Replica):
         return super().outcome_of(command)
 
 
-@stale_read_bug("C10", rule="a command is answered only when it is chosen", source="scylladb #6299; CASSANDRA-12126")
+@stale_read_bug("C10", rule="only chosen commands are answered", source="scylladb #6299; CASSANDRA-12126")
 class FailedCasTakesNoSlot(Replica):
     """A compare-and-set that would fail on the local state is answered without going through the log."""
 

@@ -21,13 +21,7 @@ bug = partial(mutant, oracle="members", seen_in="runs where members change", dep
 quorum_bug = partial(bug, rule="only the slot's members count for a quorum", paper="PTP, 3.3.6", breaks="A")
 
 
-@bug(
-    "M30",
-    rule="a quorum is a majority of the slot's members",
-    paper="PTP, 3.3.6",
-    breaks="A",
-    oracle="members, decision",
-)
+@bug("M30", rule="the quorum size follows the membership", paper="PTP, 3.3.6", breaks="A", oracle="members, decision")
 class KeepsFoundingQuorumSize(Quorums):
     """The quorum size stays that of the initial membership."""
 
@@ -35,13 +29,7 @@ class KeepsFoundingQuorumSize(Quorums):
         return self.config.quorum
 
 
-@bug(
-    "M31",
-    rule="a leader proposes only while it is a member",
-    paper="Ongaro's thesis, 4.2.2",
-    breaks="A",
-    source="hashicorp/raft #81",
-)
+@bug("M31", rule="only a member proposes", paper="Ongaro's thesis, 4.2.2", breaks="A", source="hashicorp/raft #81")
 class RemovedLeaderProposes(Quorums):
     """A removed leader keeps proposing in slots of which it is not a member."""
 
@@ -162,9 +150,7 @@ class CountsVotesByLatestMembers(Quorums):
         return super().counts_vote(source, slot, proposal)
 
 
-@bug(
-    "M43", rule="only a member of an open slot campaigns", paper="Ongaro's thesis, 4.2.3", source="canonical/raft #137"
-)
+@bug("M43", rule="only a member campaigns", paper="Ongaro's thesis, 4.2.3", source="canonical/raft #137")
 class RemovedNodeCampaigns(Quorums):
     """A removed node keeps campaigning."""
 
@@ -172,12 +158,7 @@ class RemovedNodeCampaigns(Quorums):
         return True
 
 
-@bug(
-    "M44",
-    rule="a removed node does not disrupt the cluster",
-    paper="Ongaro's thesis, 4.2.3",
-    source="logcabin/logcabin #56",
-)
+@bug("M44", rule="a removed node gets no pre-votes", paper="Ongaro's thesis, 4.2.3", source="logcabin/logcabin #56")
 class GrantsPreVoteToRemovedNode(Replica):
     """A node that is unaware of its removal is granted pre-votes."""
 

@@ -29,7 +29,7 @@ class LostDiskIsNew(Marker):
 class MarkerNotCompared(Marker):
     """The log is not compared with the marker, so a damaged last record looks like a torn one."""
 
-    def lacks(self, end: int) -> bool:
+    def is_log_truncated(self, end: int) -> bool:
         return False
 
 
@@ -46,7 +46,7 @@ class MarkerNeverUpdated(Marker):
 class CompleteLogSeemsTruncated(Marker):
     """A complete log is mistaken for a truncated one."""
 
-    def lacks(self, end: int) -> bool:
+    def is_log_truncated(self, end: int) -> bool:
         return 0 < end <= self.durable
 
 

@@ -235,12 +235,7 @@ class RefusesProposed(Proposer):
         super().on_stepped_down()
 
 
-@compaction_bug(
-    "P33",
-    rule="compaction needs durable snapshots at a majority of the learners",
-    breaks="DP",
-    oracle="durability, liveness",
-)
+@compaction_bug("P33", rule="compaction waits for a majority of learners", breaks="DP", oracle="durability, liveness")
 class StableAfterOneSnapshot(LearnerWatch):
     """Values are compacted as soon as one learner has a durable snapshot of them."""
 
@@ -343,13 +338,7 @@ class DropsCommandAfterBatch(OwnDecrees):
         return batch
 
 
-@bug(
-    "P44",
-    rule="a command is answered only when it is chosen",
-    paper="Ongaro's thesis, 6.3",
-    breaks="DL",
-    oracle="durability",
-)
+@bug("P44", rule="only chosen commands are answered", paper="Ongaro's thesis, 6.3", breaks="DL", oracle="durability")
 class AcknowledgesOnReceipt(Proposer):
     """A write is acknowledged when it is received, not when it is chosen."""
 
@@ -468,14 +457,7 @@ class SkipsOneSlot(Phases):
         return super().top_slot(reported) + 1
 
 
-@bug(
-    "P60",
-    rule="proposals stay within the window",
-    paper="PMS, 3",
-    breaks="P",
-    oracle="proposal",
-    deployments="collapsed",
-)
+@bug("P60", rule="proposals stay in the window", paper="PMS, 3", breaks="P", oracle="proposal", deployments="collapsed")
 class WindowCountsSlotsInFlight(Phases):
     """The window counts the slots in flight, not how far the newest is ahead of the first."""
 

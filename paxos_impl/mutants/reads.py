@@ -44,11 +44,7 @@ class CountsEarlierHeartbeat(Reads):
         return super().has_led_since(msgspec.structs.replace(read, beat=read.beat - 1))
 
 
-@by_index(
-    "R03",
-    rule="the read index covers all inherited slots",
-    source="etcd #7331; tikv #9239; redisraft #22",
-)
+@by_index("R03", rule="the read index covers all inherited slots", source="etcd #7331; tikv #9239; redisraft #22")
 class ReadsAtOwnCommitIndex(Reads):
     """A new leader reads at its own commit index, although earlier leaders may have acknowledged more."""
 
@@ -153,11 +149,7 @@ class LeaseNeverExpires(Leases):
         return bool(self.leased_from_ns)
 
 
-@by_lease(
-    "R15",
-    rule="a lease also blocks Prepares",
-    source="raft #108 of HashiCorp; jraft #25",
-)
+@by_lease("R15", rule="a lease also blocks Prepares", source="hashicorp/raft #108; jraft #25")
 class LeaseBlocksOnlyPreVotes(Acceptor):
     """A lease blocks pre-votes, but not Prepares."""
 

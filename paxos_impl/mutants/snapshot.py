@@ -127,13 +127,7 @@ class MixesPagesOfTwoSnapshots(SnapshotFetcher):
         return self.pages_of != (-1, 0)  # any transfer is in progress
 
 
-@bug(
-    "N09",
-    rule="compaction waits for a durable snapshot",
-    breaks="D",
-    oracle="decision, liveness",
-    deployments="collapsed",
-)
+@bug("N09", rule="only durable snapshots count", breaks="D", oracle="decision, liveness", deployments="collapsed")
 class CompactsBeforeDurable(Snapshots):
     """Values are compacted as soon as a snapshot is taken, before it is durable."""
 

@@ -164,13 +164,7 @@ class RecordsForgetDurable(Log):
         return super().frame(record, offset, 0)
 
 
-@bug(
-    "S28",
-    rule="the log is read to its end",
-    paper="PML, 5.5",
-    oracle="vote, promise",
-    seen_in="simulated, lockstep, free",
-)
+@bug("S28", rule="every record is read", paper="PML, 5.5", oracle="vote, promise", seen_in="simulated, lockstep, free")
 class DropsTheLastRecord(Log):
     """Recovery drops the last record."""
 
@@ -231,9 +225,7 @@ class OwnMessagesAtOnce(Gate):
             super().send(target, message)
 
 
-@bug(
-    "S41", rule="only a finished sync counts", paper="PTP, 2.3", oracle="decision, vote", seen_in="runs that see syncs"
-)
+@bug("S41", rule="only finished syncs count", paper="PTP, 2.3", oracle="decision, vote", seen_in="runs that see syncs")
 class StartedSyncCountsAsDone(Gate):
     """A sync that has begun counts as done."""
 

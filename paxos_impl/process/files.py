@@ -128,11 +128,8 @@ class RealFiles:
         for name in self.names():
             self._open_file(name)
 
-    def _path(self, name: str) -> Path:
-        return self.directory / name
-
     def _open_file(self, name: str, flags: int = 0) -> None:
-        fd = os.open(self._path(name), os.O_WRONLY | os.O_CLOEXEC | flags, 0o644)
+        fd = os.open(self.directory / name, os.O_WRONLY | os.O_CLOEXEC | flags, 0o644)
         status = os.fstat(fd)
         self._open[name] = fd
         self._sizes[name] = status.st_size
@@ -144,10 +141,11 @@ class RealFiles:
         return sorted(path.name for path in self.directory.iterdir() if not path.name.startswith("."))
 
     def read(self, name: str) -> bytes:
-        return self._path(name).read_bytes()[: self._sizes.get(name)]
+        return (self.directory / name).read_bytes()[: self._sizes.get(name)]
 
     def create(self, name: str) -> None:
-        self._check_space()
+        if self.panel.words[Word.DISK_FULL]:
+            self._refuse()
         self._change("create", name, in_the_way=name)
         if name in self._open:
             self._forget(name)
@@ -160,12 +158,8 @@ class RealFiles:
             self._write(name, data[: len(data) // 2])
             self._refuse()
         end = self._write(name, data)
-        if (
-            end > PADDING_BYTES
-            and end >= self._padded_to
-            and len(data) < SHORT_APPEND_BYTES
-            and name.startswith("log-")
-        ):
+        needs_padding = end > PADDING_BYTES and end >= self._padded_to
+        if needs_padding and len(data) < SHORT_APPEND_BYTES and name.startswith("log-"):
             self._pad(name)
         if self.on_append is not None and not is_marker(name):
             self.on_append()
@@ -181,7 +175,7 @@ class RealFiles:
 
     def rename(self, old: str, new: str) -> None:
         self._change("rename", old, new, in_the_way=new)
-        self._path(old).rename(self._path(new))
+        (self.directory / old).rename(self.directory / new)
         if new in self._open:
             self._forget(new)
         for table in (self._open, self._sizes, self._inodes):
@@ -277,17 +271,13 @@ class RealFiles:
         if not aside:
             return
         if what == "rename":
-            (self.limbo / aside).hardlink_to(self._path(in_the_way))
+            (self.limbo / aside).hardlink_to(self.directory / in_the_way)
         else:
-            self._path(in_the_way).rename(self.limbo / aside)
+            (self.directory / in_the_way).rename(self.limbo / aside)
 
     def _forget(self, name: str) -> None:
         os.close(self._open.pop(name))
         del self._sizes[name], self._inodes[name]
-
-    def _check_space(self) -> None:
-        if self.panel.words[Word.DISK_FULL]:
-            self._refuse()
 
     def _refuse(self) -> NoReturn:
         """Raise ENOSPC, even if the supervisor has ended the fault since the panel was read."""

@@ -46,7 +46,7 @@ from paxos_impl.process.panel import WATCH_BITS, Panel, Word
 from paxos_impl.replica import Replica
 
 FRAMES_AT_ONCE = 512
-LONGEST_HOLD_S = 5.0
+MAX_HOLD_S = 5.0
 """The supervisor can hold an agent at chosen events, like breakpoints. If never released, it continues after this time."""
 
 EXIT_STOPPED = 0
@@ -62,7 +62,7 @@ EXIT_MEANINGS = {
     EXIT_RECORD: "could not write its record; free space where the runs are stored",
 }
 
-_SENT_KINDS: dict[type, str] = {
+SENT_KINDS: dict[type, str] = {
     Prepare: "sent_prepare",
     Promise: "sent_promise",
     Accept: "sent_accept",
@@ -77,7 +77,7 @@ _LOG_LINES = {
     "state_trusted": "the state matches the other replicas again, up to slot {slot}",
 }
 """Events that are also printed to the process's log."""
-_SENT_BITS = sum(WATCH_BITS[kind] for kind in _SENT_KINDS.values())
+_SENT_BITS = sum(WATCH_BITS[kind] for kind in SENT_KINDS.values())
 
 
 class Recorder(Protocol):
@@ -215,7 +215,7 @@ class Host:
         if watched:
             sent = 0
             for place, (_, message) in enumerate(outbox):
-                kind = _SENT_KINDS.get(type(message))
+                kind = SENT_KINDS.get(type(message))
                 if kind is not None and WATCH_BITS[kind] & watched:
                     self.mailbox.send_all(outbox[sent:place])
                     sent = place
@@ -265,7 +265,7 @@ class Host:
         words[Word.REPORTS] = number = words[Word.REPORTS] + 1
         self._flush_record()
         self.mailbox.report("event", kind, slot, number)
-        until = time.monotonic() + LONGEST_HOLD_S
+        until = time.monotonic() + MAX_HOLD_S
         while words[Word.GO] < number and words[Word.WATCHED] & bit and time.monotonic() < until:
             time.sleep(0.0002)
 
@@ -281,10 +281,7 @@ class Host:
 
     def _give_up(self, code: int, error: Exception) -> int:
         name = type(error).__name__
-        if code == EXIT_CRASHED:
-            print_to_log(traceback.format_exc())
-        else:
-            print_to_log(f"{name}: {error}")
+        print_to_log(traceback.format_exc() if code == EXIT_CRASHED else f"{name}: {error}")
         try:
             self.recorder.trace(time.monotonic_ns(), "stopped", None, 0, None, {"type": name, "error": str(error)})
             self.recorder.flush()

@@ -148,7 +148,7 @@ class Election(Component):
     def has_pre_votes(self) -> bool:
         """A quorum would promise. With leases, this node must also not have just promised another candidate's ballot."""
         return self.quorums.could_elect(self.pre_votes) and not (
-            self.config.reads == BY_LEASE and self.local.backs_another()
+            self.config.reads == BY_LEASE and self.local.promised_other_node()
         )
 
     def win(self) -> None:

@@ -83,8 +83,7 @@ class LearnerWatch(Component):
 
     def note_stable(self, stable: int) -> None:
         """Adopt the stable slot that another leader has counted."""
-        if stable > self.stable:
-            self.stable = stable
+        self.stable = max(self.stable, stable)
 
     def raise_stable(self, stable: int) -> None:
         """Durable snapshots cover the slots up to ``stable``, so their values are no longer kept."""
@@ -95,7 +94,7 @@ class LearnerWatch(Component):
         """Node ``source`` has compacted its log above what is known here. With separate roles, that slot is stable."""
         if not self.config.collapsed:
             self.stable = max(self.stable, floor)
-        self.local.behind(source, floor)
+        self.local.on_peer_compacted(source, floor)
 
     # -- applied slots ------------------------------------------------------------------------------------------------
 

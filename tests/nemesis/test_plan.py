@@ -26,7 +26,7 @@ from nemesis.plan import (
     scaled,
     validate,
 )
-from paxos_impl.kv import LONGEST_TEXT_BYTES
+from paxos_impl.kv import MAX_TEXT_BYTES
 
 MS = MILLISECOND
 
@@ -219,10 +219,10 @@ def test_times_are_formatted_in_a_suitable_unit() -> None:
 
 
 def test_plan_accepts_the_largest_value_size_of_the_store() -> None:
-    longest = msgspec.structs.replace(Plan(), workload=Workload(value_bytes=LONGEST_TEXT_BYTES))
+    longest = msgspec.structs.replace(Plan(), workload=Workload(value_bytes=MAX_TEXT_BYTES))
     validate(longest)
     with pytest.raises(PlanError, match=r"workload\.value_bytes: must be at most 65536"):
-        validate(msgspec.structs.replace(longest, workload=Workload(value_bytes=LONGEST_TEXT_BYTES + 1)))
+        validate(msgspec.structs.replace(longest, workload=Workload(value_bytes=MAX_TEXT_BYTES + 1)))
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-32"])

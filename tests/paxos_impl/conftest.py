@@ -46,7 +46,7 @@ class HandCluster:
         self.disks = [SimulatedDisk() for _ in range(count)]
         if self.configs[0].founded:
             for disk in self.disks:
-                disk.found()
+                disk.initialise()
         self.nodes: list[Node | None] = [None] * count
         self.incarnations = [0] * count
         self.wire: list[Packet] = []

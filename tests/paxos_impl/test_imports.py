@@ -18,7 +18,7 @@ FORBIDDEN = {
     "threading", "time", "uuid", "psutil",
 }  # fmt: skip
 OUTSIDERS = {"harness", "nemesis", "reports"}
-TOOLING = {"mutants/registry.py": {"pathlib"}, "rules.py": set()}
+TOOLING = {"mutants/registry.py": {"pathlib"}}
 """Modules no agent imports, and what they may use to find and load files."""
 
 MODULES = sorted(path for path in PACKAGE.rglob("*.py") if HOSTED not in path.parents)
@@ -64,5 +64,5 @@ def test_import_check_detects_a_clock() -> None:
 def test_no_agent_imports_the_tooling(tool: str) -> None:
     stem = tool.removesuffix(".py")
     for path in MODULES:
-        if path.parent == PACKAGE and path.name != "rules.py":
+        if path.parent == PACKAGE:
             assert f"mutants.{stem}" not in path.read_text(), path

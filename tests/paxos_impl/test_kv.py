@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from paxos_impl.kv import LONGEST_TEXT_BYTES, MAX_LIST, KeyValueStore, problem_with
+from paxos_impl.kv import MAX_LIST, MAX_TEXT_BYTES, KeyValueStore, problem_with
 from paxos_impl.messages import Command
 
 
@@ -79,8 +79,8 @@ def test_error_names_an_unknown_function() -> None:
         ("append", ["a"], "the value of a append is a string, not ['a']"),
         ("read", None, None),
         ("append", "a", None),
-        ("write", "a" * LONGEST_TEXT_BYTES, None),
-        ("write", "é" * LONGEST_TEXT_BYTES, "the value of this write has 131072 bytes; at most 65536"),
+        ("write", "a" * MAX_TEXT_BYTES, None),
+        ("write", "é" * MAX_TEXT_BYTES, "the value of this write has 131072 bytes; at most 65536"),
     ],
 )
 def test_invalid_command_is_detected_before_execution(f: str, value: Any, problem: str | None) -> None:

@@ -22,7 +22,7 @@ def opened(disk: SimulatedDisk, incarnation: int, end: int = 0) -> Marker:
 
 def test_new_disk_is_not_mistaken_for_a_lost_one() -> None:
     disk = SimulatedDisk()
-    disk.found()
+    disk.initialise()
     assert opened(disk, 1).forgot == ""
 
 
@@ -43,7 +43,7 @@ def test_the_log_of_an_earlier_release_gets_a_marker() -> None:
 @pytest.mark.parametrize(("end", "forgot"), [(299, True), (300, False), (301, False)])
 def test_log_shorter_than_the_marker_counts_as_data_loss(end: int, forgot: bool) -> None:
     disk = SimulatedDisk()
-    disk.found()
+    disk.initialise()
     marker = opened(disk, 1)
     for durable in (100, 300):
         marker.note(durable)
@@ -53,7 +53,7 @@ def test_log_shorter_than_the_marker_counts_as_data_loss(end: int, forgot: bool)
 @pytest.mark.parametrize("tail", [b"400 40", b"400 4000\n", b"\x00" * 20, b"\n\n", b"\xff\xfe 1"])
 def test_damaged_marker_line_is_ignored(tail: bytes) -> None:
     disk = SimulatedDisk()
-    disk.found()
+    disk.initialise()
     opened(disk, 1).note(300)
     disk.append(FIRST_MARKER, tail)
     assert opened(disk, 2, 300).durable == 300
@@ -61,7 +61,7 @@ def test_damaged_marker_line_is_ignored(tail: bytes) -> None:
 
 def test_marker_file_size_is_bounded() -> None:
     disk = SimulatedDisk()
-    disk.found()
+    disk.initialise()
     marker = opened(disk, 1)
     for durable in range(1, 10_000):
         marker.note(durable)
@@ -71,7 +71,7 @@ def test_marker_file_size_is_bounded() -> None:
 
 def test_failed_marker_write_on_a_full_disk_does_not_break_later_writes() -> None:
     disk = SimulatedDisk()
-    disk.found()
+    disk.initialise()
     marker = opened(disk, 1)
     marker.note(300)
     disk.full = True

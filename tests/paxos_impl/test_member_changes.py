@@ -21,17 +21,17 @@ def test_member_replacement_takes_effect_one_window_of_slots_later() -> None:
     members = Members((0, 1, 2), window=4)
     decree = Change(add=3, since=0, remove=2, of=0).decree(client=7, seq=1)
     assert (decree.key, Change.read(decree)) == ("+3 -2", Change(3, 0, 2, 0))
-    assert members.obey(10, decree)
+    assert members.apply_decree(10, decree)
     assert (set(members.at(13)), set(members.at(14))) == ({0, 1, 2}, {0, 1, 3})
-    assert not members.obey(20, decree), "a second copy names members that are over"
+    assert not members.apply_decree(20, decree), "a second copy names members that are over"
     early = Change(add=4, since=0, remove=-1, of=14).decree(7, 2)
-    assert not members.obey(13, early), "the last change is not in force"
-    assert members.obey(14, early)
+    assert not members.apply_decree(13, early), "the last change is not in force"
+    assert members.apply_decree(14, early)
 
 
 def test_last_member_cannot_be_removed() -> None:
     members = Members((0,), window=1)
-    assert not members.obey(1, Change(-1, 0, 0, 0).decree(7, 1))
+    assert not members.apply_decree(1, Change(-1, 0, 0, 0).decree(7, 1))
 
 
 NODES = st.integers(-1, 5)
@@ -52,7 +52,7 @@ def test_agents_and_oracles_derive_the_same_members(window: int, decrees: list[t
             decree = Change(node, since, remove, members.last_change - (not current)).decree(7, number)
         else:
             decree = Command(0, number, 0, "member", str(node), str(number))
-        changed = members.obey(slot, decree)
+        changed = members.apply_decree(slot, decree)
         assert changed == electorate.apply_decree(slot, decree)
         assert members.last_change == electorate.last_change
         assert dict(members.latest) == electorate.since

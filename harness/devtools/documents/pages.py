@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.devtools.documents import api, plan_format, plan_schema, planted_bugs, rules
+from harness.devtools.documents import api, plan_format, plan_schema, planted_bugs, protocol, rules
 from harness.devtools.documents.commands import reference
 from harness.devtools.documents.tables import fill
 from harness.devtools.kill_matrix.document import document as kill_matrix
@@ -11,7 +11,6 @@ from harness.devtools.kill_matrix.record import read_recorded
 from harness.devtools.known_bugs.page import document as real_bugs
 from harness.devtools.known_bugs.rows import read_rows
 from harness.devtools.known_bugs.state import State, read_lines
-from paxos_impl.rules import page as protocol
 
 _CHECKOUT = Path(__file__).parents[3]
 DOCS = (_CHECKOUT if (_CHECKOUT / "pyproject.toml").is_file() else Path.cwd()) / "docs"
@@ -21,7 +20,7 @@ PAGES: dict[str, Callable[[str], str]] = {
     "reference/commands.md": lambda _: reference(),
     "reference/api.md": lambda _: api.document(),
     "reference/rules.md": lambda _: rules.document(),
-    "reference/protocol.md": lambda _: protocol(),
+    "reference/protocol.md": lambda _: protocol.page(),
     "reference/mutants.md": lambda _: planted_bugs.document(),
     "reference/kill-matrix.md": lambda _: kill_matrix(read_recorded(DOCS / "kill-matrix.json")),
     "reference/real-bugs.md": lambda _: real_bugs(

@@ -67,12 +67,12 @@ def changed(value: Any) -> Any:
     return value ^ HIGH_BIT if isinstance(value, int) else "!"
 
 
-def look(node: Node, found: Evidence, trace: Trace) -> None:
-    if is_there(node, found):
+def report_if_damaged(node: Node, found: Evidence, trace: Trace) -> None:
+    if is_still_damaged(node, found):
         trace("state_rotten", None, node.agent.applied_slot(), None, None)
 
 
-def is_there(node: Node, found: Evidence) -> bool:
+def is_still_damaged(node: Node, found: Evidence) -> bool:
     """Whether the entry is still as ``damage`` left it."""
     learner = learner_of(node.agent)
     if learner is None:

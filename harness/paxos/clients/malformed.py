@@ -5,18 +5,18 @@ from typing import Any
 from harness.record.rows import CLIENT_SERIAL_BITS, MALFORMED_SERIAL
 from nemesis.draws import Draw, choice
 from paxos_impl.decrees import DECREES
-from paxos_impl.kv import LONGEST_TEXT_BYTES, MAX_LIST
+from paxos_impl.kv import MAX_LIST, MAX_TEXT_BYTES
 from paxos_impl.messages import Command, Request
-from paxos_impl.multi_op import LARGEST_NUMBER, MAX_PARTS
+from paxos_impl.multi_op import MAX_OPERAND, MAX_PARTS
 
-_TOO_LONG = "x" * (LONGEST_TEXT_BYTES + 1)
+_TOO_LONG = "x" * (MAX_TEXT_BYTES + 1)
 _BAD_OPERATIONS: tuple[Any, ...] = (
     ["write", "k"],
     ["cas", "k", "v"],
     ["write", 1, "v"],
     ["append", "k", ["v"]],
     ["add", "k", "1"],
-    ["add", "k", LARGEST_NUMBER + 1],
+    ["add", "k", MAX_OPERAND + 1],
     ["write", "k", _TOO_LONG],
 )
 _BAD_TESTS: tuple[Any, ...] = (["is", "k"], ["like", "k", "v"], ["at-least", "k", "1"], ["epoch", "", -1])
@@ -25,7 +25,7 @@ REQUESTS: tuple[tuple[str, str, Any, Any], ...] = (
     ("read", _TOO_LONG, None, None),
     ("write", "k", ["v"], None),
     ("write", "k", _TOO_LONG, None),
-    ("write", "k", "€" * (LONGEST_TEXT_BYTES // 3 + 1), None),
+    ("write", "k", "€" * (MAX_TEXT_BYTES // 3 + 1), None),
     ("append", "k", 1, None),
     *(("cas", "k", "v", expected) for expected in (_TOO_LONG, [["v"]], {"k": "v"}, [""] * (MAX_LIST + 1))),
     ("multi", "", [[]], []),

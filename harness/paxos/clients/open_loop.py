@@ -13,6 +13,7 @@ Rules
 import heapq
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any
 
 from harness.paxos.clients.malformed import malformed_request
@@ -27,19 +28,16 @@ _ANSWERS = (Reply, LocalValue)
 Draw = Callable[[], float]
 
 
+@dataclass(slots=True, eq=False)
 class LogicalClient:
     """One logical client: its current session and its operation in flight."""
 
-    __slots__ = ("index", "intended_ns", "intent", "ok_count", "seq", "session")
-
-    def __init__(self, index: int, session: ClientSession) -> None:
-        self.index = index
-        self.session = session
-        self.intent: Intent | None = None
-        self.seq = 0
-        """The seq of the operation in flight, as recorded in the history."""
-        self.intended_ns = 0
-        self.ok_count = 0
+    index: int
+    session: ClientSession
+    intent: Intent | None = None
+    seq: int = 0
+    """The seq of the operation in flight, as recorded in the history."""
+    ok_count: int = 0
 
 
 class OpenLoop:
@@ -171,16 +169,12 @@ class OpenLoop:
     def _begin(self, client: LogicalClient, intended_ns: int, now_ns: int) -> None:
         intent = self._final_reads.popleft() if self._final_reads else self.intents.next()
         client.intent = intent
-        client.intended_ns = intended_ns
         session = client.session
         seq = client.seq = session.invoke(now_ns, intent.f, intent.key, intent.value, intent.expected)
         self.started += 1
         self.in_flight += 1
-        self.record(
-            Operation(
-                "invoke", now_ns, session.client, seq, intent.f, intent.key, _argument(intent), min(intended_ns, now_ns)
-            )
-        )
+        due_ns = min(intended_ns, now_ns)
+        self.record(Operation("invoke", now_ns, session.client, seq, intent.f, intent.key, _argument(intent), due_ns))
         if self.workload.malformed and self.draw() < self.workload.malformed:
             self.outbox.append((session.server, malformed_request(self.address, self.started, self.draw)))
         self._after(client, None, now_ns)

@@ -107,9 +107,7 @@ class ClientProcess:
             self.mailbox.report("progress", self.progress())
 
     def _step_operators(self, now_ns: int) -> None:
-        deadline_ns = self.operators.deadline_ns()
-        if deadline_ns is not None and deadline_ns <= now_ns:
-            self.operators.on_time(now_ns)
+        self.operators.on_time(now_ns)
         if self.operators.outbox:
             self.mailbox.send_all(self.operators.outbox)
             self.operators.outbox.clear()

@@ -135,7 +135,7 @@ class LockstepAgent:
             case "stop":
                 node.stop(request.now_ns)
             case "look":
-                rot.look(node, request.rot, self._traced)
+                rot.report_if_damaged(node, request.rot, self._traced)
             case "rot":
                 part, seed = request.rot
                 rot.damage(node, part, seed, self._traced)

@@ -61,8 +61,8 @@ class LockstepDisk(SimulatedDisk):
             case "sync_directory":
                 self.sync_directory()
 
-    def found(self) -> None:
-        super().found()
+    def initialise(self) -> None:
+        super().initialise()
         self.directory.mkdir(parents=True, exist_ok=True)
         self.write_through()
 

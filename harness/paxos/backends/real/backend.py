@@ -6,6 +6,7 @@
 * An agent that stopped by itself stays down until it is restarted, and its exit is noted in the run's record.
 """
 
+import math
 import mmap
 import os
 import queue
@@ -235,11 +236,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         reports = [self.progress.get(address, {}) for address in self.client_addresses]
         if any(report.get("order") != self._commands for report in reports):
             return None
-        totals: dict[str, int] = {}
-        for report in reports:
-            for name, count in report.items():
-                totals[name] = totals.get(name, 0) + count
-        return totals
+        return {name: sum(report[name] for report in reports) for name in reports[0]}
 
     # -- the agents' events and state ----------------------------------------------------------------------------------
 
@@ -419,9 +416,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def _set_clock(self, agent: int, jump_ns: int) -> Evidence:
         """Shift the clock, and set its rate to the product of the active drifts. An ended drift leaves its offset behind."""
-        rate = 1.0
-        for _, one in self._clocks[agent].values():
-            rate *= one
+        rate = math.prod((one for _, one in self._clocks[agent].values()), start=1.0)
         panel = self._panels[agent]
         panel.set_clock(jump_ns=jump_ns, rate=rate)
         return {"ahead_ms": round((panel.now_ns() - time.monotonic_ns()) / 1e6, 3), "rate": rate}

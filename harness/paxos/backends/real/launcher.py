@@ -1,5 +1,4 @@
-"""The launcher forks all other processes of the ``processes`` backend (see
-``harness/backends/launcher.py``).
+"""The launcher forks all other processes of the ``processes`` backend (see ``harness/backends/launcher.py``).
 
 If the harness dies, even by SIGKILL, the kernel kills the launcher and then all its children.
 """
@@ -52,13 +51,11 @@ class _Server:
                 if not data:
                     self._kill_all()
                     return
-                self._handle(messages.decode_request(data))
-
-    def _handle(self, request: Spawn) -> None:
-        try:
-            self._spawn(request)
-        except OSError as error:
-            self._notify(Failed(f"cannot start {request.role} {request.address}: {error}"))
+                request = messages.decode_request(data)
+                try:
+                    self._spawn(request)
+                except OSError as error:
+                    self._notify(Failed(f"cannot start {request.role} {request.address}: {error}"))
 
     def _notify(self, notice: Notice, fds: Sequence[int] = ()) -> None:
         send_notice(self.control, messages.encode(notice), fds)

@@ -105,12 +105,8 @@ class Switchboard:
 
     def _read(self, endpoint: Endpoint) -> None:
         """Read one frame, or a batch if the last poll also found data here. An empty read costs more than another poll."""
-        receive, unpack, by_link, endpoints = (
-            endpoint.queue.receive,
-            HEAD.unpack_from,
-            self.links.by_link,
-            self.endpoints,
-        )
+        receive, unpack = endpoint.queue.receive, HEAD.unpack_from
+        by_link, endpoints = self.links.by_link, self.endpoints
         frames = FRAMES_AT_ONCE if endpoint.read_in == self._round - 1 else 1
         endpoint.read_in = self._round
         forwarded = 0

@@ -45,7 +45,7 @@ class SimulatedLoad:
                 raise
             self.up = False
             self.clients.stop()
-            self._observer.found(
+            self._observer.report_violation(
                 f"crash/{type(error).__name__}", f"a client's session raised {type(error).__name__}: {error}", ()
             )
 

@@ -24,30 +24,15 @@ from nemesis.plan import Plan
 from paxos_impl.agent import Config, ProtocolViolation, Trace
 from paxos_impl.gate import Gate
 from paxos_impl.log import LogCorrupted, StorageFault
-from paxos_impl.messages import (
-    FIRST_CLIENT_ADDRESS,
-    NO_BALLOT,
-    Accept,
-    Accepted,
-    AnyMessage,
-    MembersReply,
-    Prepare,
-    Promise,
-)
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage, MembersReply
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
+from paxos_impl.process.host import SENT_KINDS
 
 RESTART_NS = 5_000_000
 """The delay from a restart request until the agent runs."""
 DIGEST_BLOCK = 64
 """The run's digest (a hash of all its events) is updated in batches of this many events."""
-SENT_KINDS: dict[type, str] = {
-    Prepare: "sent_prepare",
-    Promise: "sent_promise",
-    Accept: "sent_accept",
-    Accepted: "sent_accepted",
-}
-
 
 MakeProcess = Callable[[AgentSpec, Config, Parts], SimulatedProcess]
 Event = Callable[[Any, int], None]
@@ -103,7 +88,7 @@ class SimulatedCluster:
             self.processes,
             observer.handlers,
             observer.handler,
-            observer.found,
+            observer.report_violation,
             observer.oracles.wanted,
             judges=observer.checks and not observer.as_recorded,
             records=observer.recording is not None,
@@ -208,13 +193,13 @@ class SimulatedCluster:
 
     def _send(self, process: SimulatedProcess, gate: Gate) -> None:
         outbox, gate.outbox = gate.outbox, []
-        leaves = self.seen_messages.leaves
+        on_send = self.seen_messages.on_send
         for target, message in outbox:
             if self.watched:
                 kind = SENT_KINDS.get(type(message))
                 if kind is not None and kind in self.watched:
                     self.trigger(process, kind, getattr(message, "slot", 0))
-            report = leaves.get(type(message))
+            report = on_send.get(type(message))
             if report is not None:
                 report(process, target, message)
             self.network.send(process.sender, target, message)
@@ -401,18 +386,16 @@ class SimulatedCluster:
         """Handle an agent's exception: a disk failure, a safety violation or a bug. Harness errors are re-raised."""
         if isinstance(error, NOT_THE_TESTED_CODE):
             raise error
+        self.observer.record_end(process, error)
         if isinstance(error, StorageFault):
             self._stopped_by_disk(process, error)
-            return
-        self.observer.record_end(process, error)
-        if isinstance(error, ProtocolViolation):
+        elif isinstance(error, ProtocolViolation):
             self._crash(process, "crash/protocol-violation", str(error))
         else:
             self._crash(process, f"crash/{type(error).__name__}", f"{type(error).__name__}: {error}")
 
     def _stopped_by_disk(self, process: SimulatedProcess, fault: StorageFault) -> None:
         """An agent stops when its disk fails. That is a violation unless a fault caused the failure."""
-        self.observer.record_end(process, fault)
         if process.disk_faults or process.disk_was_damaged:
             process.die()
             process.crashed = f"disk: {fault}"
@@ -424,11 +407,11 @@ class SimulatedCluster:
         process.die()
         process.crashed = text
         sentence = f"{process.name} (incarnation {process.incarnation}) exited unexpectedly: {text}"
-        self.observer.found(rule, sentence, (process.name,))
+        self.observer.report_violation(rule, sentence, (process.name,))
 
     def _misaddressed(self, target: int, source: int, message: AnyMessage) -> None:
         sender = self.processes[source].name if source < FIRST_CLIENT_ADDRESS else "a client"
-        self.observer.found(
+        self.observer.report_violation(
             "crash/no-such-node", f"{sender} sent {type(message).__name__} to node {target}, which does not exist", ()
         )
 

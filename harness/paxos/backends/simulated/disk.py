@@ -48,6 +48,10 @@ class _File:
         return min(self.earlier[0], self.durable)
 
 
+_NameChange = tuple[str, str, _File]
+"""(old name, new name, file). The old name is empty for a new file, and the new name for a removed one."""
+
+
 class SimulatedDisk:
     """Implements ``paxos_impl.files.Files``."""
 
@@ -63,11 +67,11 @@ class SimulatedDisk:
         self.name_syncs = 0
         """The number of syncs that made a directory change durable, and so changed which files a power cut would leave."""
         self._durable_names: dict[str, _File] = {}
-        self._directory_changes: list[tuple[str, str, _File | None]] = []
+        self._directory_changes: list[_NameChange] = []
         self._syncing: list[tuple[_File, int]] = []
         self._syncing_changes = 0
 
-    def found(self) -> None:
+    def initialise(self) -> None:
         """Initialise the disk for a new cluster, with the first marker file."""
         self.files[FIRST_MARKER] = self._durable_names[FIRST_MARKER] = _File()
 
@@ -82,7 +86,7 @@ class SimulatedDisk:
     def create(self, name: str) -> None:
         self._check_space()
         self.files[name] = made = _File()
-        self._directory_changes.append(("put", name, made))
+        self._directory_changes.append(("", name, made))
 
     def append(self, name: str, data: bytes) -> None:
         file = self.files[name]
@@ -107,13 +111,11 @@ class SimulatedDisk:
         file.durable = min(file.durable, size)
 
     def rename(self, old: str, new: str) -> None:
-        file = self.files.pop(old)
-        self.files[new] = file
-        self._directory_changes.append(("move", f"{old}\0{new}", file))
+        self.files[new] = file = self.files.pop(old)
+        self._directory_changes.append((old, new, file))
 
     def remove(self, name: str) -> None:
-        del self.files[name]
-        self._directory_changes.append(("drop", name, None))
+        self._directory_changes.append((name, "", self.files.pop(name)))
 
     def sync(self, name: str) -> None:
         file = self.files[name]
@@ -142,24 +144,26 @@ class SimulatedDisk:
                 file.durable = durable
                 file.writes = [] if file.writes == [durable] else [end for end in file.writes if end > durable]
         if changes:
-            for change in self._directory_changes[:changes]:
-                _apply(self._durable_names, change)
-            del self._directory_changes[:changes]
+            self._persist_names(changes)
             self.name_syncs += 1
+
+    def _persist_names(self, count: int) -> None:
+        """Make the oldest ``count`` directory changes durable."""
+        for old, new, file in self._directory_changes[:count]:
+            self._durable_names.pop(old, None)
+            if new:
+                self._durable_names[new] = file
+        del self._directory_changes[:count]
 
     def after_power_cut(self) -> SimulatedDisk:
         """Return a copy of the disk without everything that is not synced."""
         left = SimulatedDisk()
-        copies: dict[int, _File] = {}
         for name, file in self._durable_names.items():
-            copy = copies.get(id(file))
-            if copy is None:
-                copy = copies[id(file)] = _File()
-                copy.data = file.data[: file.durable]
-                if file.cut is not None:
-                    copy.data += file.cut[len(copy.data) :]
-                copy.durable = len(copy.data)
-            left.files[name] = left._durable_names[name] = copy
+            left.files[name] = left._durable_names[name] = copy = _File()
+            copy.data = file.data[: file.durable]
+            if file.cut is not None:
+                copy.data += file.cut[len(copy.data) :]
+            copy.durable = len(copy.data)
         return left
 
     def power_cut(self, mode: str, draw: Callable[[], float]) -> dict[str, int]:
@@ -169,12 +173,10 @@ class SimulatedDisk:
             mode, int(draw() * (len(self._directory_changes) + 1))
         )
         lost_changes = len(self._directory_changes) - kept_changes
-        for change in self._directory_changes[:kept_changes]:
-            _apply(self._durable_names, change)
+        self._persist_names(kept_changes)
         lost = garbled = 0
-        names = {id(file): name for name, file in self._durable_names.items()}
         # Process the marker last, so that the random draws for log files stay the same.
-        for name in sorted(names.values(), key=is_marker):
+        for name in sorted(self._durable_names, key=is_marker):
             file = self._durable_names[name]
             tail = len(file.data) - file.durable
             if mode == "scattered":
@@ -192,8 +194,7 @@ class SimulatedDisk:
             lost += 0 if is_marker(name) else tail - kept
         self.files = dict(self._durable_names)
         self._directory_changes = []
-        self._syncing = []
-        self._syncing_changes = 0
+        self.process_died()
         return {
             "unsynced_bytes": unsynced, "lost_bytes": lost, "garbled_bytes": garbled, "lost_names": lost_changes,
         }  # fmt: skip
@@ -271,15 +272,3 @@ def _scatter(file: _File, draw: Callable[[], float]) -> int:
         start = end
     file.data[:] = disk
     return kept
-
-
-def _apply(names: dict[str, _File], change: tuple[str, str, _File | None]) -> None:
-    what, name, file = change
-    if what == "drop":
-        names.pop(name, None)
-        return
-    assert file is not None
-    if what == "move":
-        old, _, name = name.partition("\0")
-        names.pop(old, None)
-    names[name] = file

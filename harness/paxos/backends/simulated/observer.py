@@ -60,8 +60,8 @@ def _make_oracles(
         len(voters) // 2 + 1,
         names,
         ledger.first,
-        window=plan.limits.window if plan.cluster.deployment == "collapsed" else 0,
-        lag_slots=max(plan.limits.window, plan.limits.keep_slots) if plan.cluster.deployment == "collapsed" else 0,
+        window=plan.limits.window if collapsed else 0,
+        lag_slots=max(plan.limits.window, plan.limits.keep_slots) if collapsed else 0,
         learners=agents_playing(plan, "learner"),
         election_timeout_ns=plan.timing.election_timeout_ns,
         retransmit_ns=plan.timing.retransmit_ns,
@@ -139,7 +139,7 @@ class Observer:
 
         return observed
 
-    def found(self, rule: str, sentence: str, agents: tuple[str, ...]) -> None:
+    def report_violation(self, rule: str, sentence: str, agents: tuple[str, ...]) -> None:
         """Report a violation after which the tested code cannot continue."""
         self.crashes.append(Violation(rule, sentence, self._loop.now_ns, agents=agents))
         if self.stop_at_first:
@@ -148,7 +148,9 @@ class Observer:
     def _unsendable(self, message: object) -> Any:
         """Called when the digest meets a message that could not be sent over a network."""
         name = type(message).__name__
-        self.found("crash/unsendable", f"a node sent an object of type {name}, which cannot be serialised", ())
+        self.report_violation(
+            "crash/unsendable", f"a node sent an object of type {name}, which cannot be serialised", ()
+        )
         return name
 
     def flush_digest(self) -> None:

@@ -36,7 +36,7 @@ MakeTrace = Callable[["SimulatedProcess", int], Trace]
 class SimulatedProcess:
     """One agent over all its incarnations. Disk and clock persist; each restart creates a new node."""
 
-    # The slots are only for speed, as in ``paxos_impl.agent.Agent``.
+    # The slots are only for speed.
     __slots__ = (
         "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "commit_source", "commit_source_changes", "config",
         "corrupted", "crashed", "disk", "disk_draw", "disk_faults", "disk_was_damaged", "drifts", "free_ns", "heard_ns",
@@ -109,7 +109,7 @@ class SimulatedProcess:
         """Create a new node on the old disk. The caller starts it."""
         self.incarnation += 1
         if self.incarnation == 1:
-            self.disk.found()
+            self.disk.initialise()
         self.up = True
         self.crashed = ""
         self.paused = False
@@ -153,7 +153,7 @@ class SimulatedProcess:
 
     def report_rot(self, found: Evidence) -> None:
         assert self.node is not None
-        rot.look(self.node, found, self.node.context.trace)
+        rot.report_if_damaged(self.node, found, self.node.context.trace)
 
     def defer(self, event: Callable[[], None]) -> None:
         self.waiting.append(event)

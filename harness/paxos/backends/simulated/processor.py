@@ -9,18 +9,15 @@ Does not inject: the clients' work, or a core shared by agents.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import Costs
 from paxos_impl.agent import Trace
-from paxos_impl.learner import Learner
 from paxos_impl.marker import is_marker
-from paxos_impl.replica import Replica
+from paxos_impl.node import Node
+from paxos_impl.process.host import learner_of
 from paxos_impl.sessions import StateMachine
-
-if TYPE_CHECKING:
-    from paxos_impl.node import Node
 
 KB = 1000
 """Bytes per kilobyte, the unit of the plan's ``costs``."""
@@ -90,9 +87,8 @@ class Processor:
     def _begin(self, node: Node, now_ns: int) -> None:
         """Charge for reading the files at start-up."""
         self._node, self.free_ns, self.sync_waits = node, now_ns, False
-        agent = node.agent
-        learner = agent.learner if isinstance(agent, Replica) else agent
-        self._machine = learner.machine if isinstance(learner, Learner) else None
+        learner = learner_of(node.agent)
+        self._machine = None if learner is None else learner.machine
         self._coded_bytes = 0
         read = sum(len(file.data) for name, file in self.process.disk.files.items() if not is_marker(name))
         self._owed_ns = self.costs.log_ns_per_kb * read / KB

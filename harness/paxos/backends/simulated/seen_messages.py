@@ -66,7 +66,7 @@ OnViolation = Callable[[str, str, tuple[str, ...]], None]
 
 
 class SeenMessages:
-    """The messages of one run. ``leaves`` maps a message type to the function to call when an agent sends one."""
+    """The messages of one run. ``on_send`` maps a message type to the function to call when an agent sends one."""
 
     def __init__(
         self,
@@ -92,23 +92,23 @@ class SeenMessages:
         self._handlers = handlers
         self._checks = judges
         self._learners = frozenset(process.id for process in processes if process.spec.role == "learner")
-        self._found = found
+        self._report_violation = found
         self._wanted = wanted
         self._on_promise, self._on_vote = observed("told_promise"), observed("told_vote")
         self._on_snapshot = observed("told_snapshot")
         self._on_heard_vote: Handler = handlers.get("heard_vote", ignore)
         self._on_confirmation: Handler = handlers.get("told_confirmation", ignore)
-        self.leaves: dict[type, OnSend] = {}
-        self._arrives: dict[type, OnReceive] = {}
+        self.on_send: dict[type, OnSend] = {}
+        self._on_receive: dict[type, OnReceive] = {}
         if judges or records:
-            self.leaves |= {
+            self.on_send |= {
                 Promise: self._report_promise,
                 Accepted: self._report_vote,
                 Vote: self._report_vote if records else self._report_vote_once,
                 HeartbeatReply: self._report_snapshot,
             }
         if judges:
-            self.leaves |= {
+            self.on_send |= {
                 Heartbeat: self._report_heartbeat,
                 Prepare: self._report_prepare,
                 PreVote: self._report_pre_vote,
@@ -121,7 +121,7 @@ class SeenMessages:
                 FetchPage: self._report_fetch,
                 MembersReply: self._report_change,
             }
-            self._arrives |= {
+            self._on_receive |= {
                 Accept: self._on_received_leader,
                 Heartbeat: self._on_received_leader,
                 Learn: self._note_commit_source,
@@ -137,7 +137,7 @@ class SeenMessages:
                 StateChecksum: self._on_received_checksum,
             }
             if "heard_snapshot" in handlers:
-                self._arrives[HeartbeatReply] = self._on_received_snapshot
+                self._on_receive[HeartbeatReply] = self._on_received_snapshot
 
     def _report(
         self,
@@ -151,7 +151,7 @@ class SeenMessages:
         handler: Handler = self._handlers.get(kind, ignore)
         handler(process.id, process.incarnation, self.loop.now_ns, ballot, slot, value, extra)
 
-    def _is_fresh(self, process: SimulatedProcess) -> bool:
+    def _is_on_time(self, process: SimulatedProcess) -> bool:
         """Whether the agent's timing can be trusted: its clock runs at the true rate, and nothing has delayed it recently."""
         runs_true = process.clock_is_true or process.clock.rate == 1.0
         return runs_true and self.loop.now_ns > process.held_until_ns + self.recent_ns
@@ -160,7 +160,7 @@ class SeenMessages:
 
     def _report_promise(self, process: SimulatedProcess, target: int, message: Promise) -> None:
         if self._checks:
-            self._must_fit(process, target, message)
+            self._check_page_size(process, target, message)
             self._report("told_floor", process, message.ballot, message.floor)
         reported = [(vote.slot, vote.ballot, vote.chosen) for vote in message.votes]
         extra = [message.last, reported] if message.since == NO_BALLOT else [message.last, reported, message.since]
@@ -168,8 +168,7 @@ class SeenMessages:
         self._on_promise(process.id, process.incarnation, now_ns, message.ballot, message.start, None, extra)
 
     def _report_vote(self, process: SimulatedProcess, target: int, message: Accepted | Vote) -> None:
-        now_ns = self.loop.now_ns
-        self._on_vote(process.id, process.incarnation, now_ns, message.ballot, message.slot, None, None)
+        self._on_vote(process.id, process.incarnation, self.loop.now_ns, message.ballot, message.slot, None, None)
 
     def _report_vote_once(self, process: SimulatedProcess, target: int, message: Vote) -> None:
         """Report a vote only once, even if it is sent to several learners."""
@@ -187,29 +186,29 @@ class SeenMessages:
         if message is process.last_sent:
             return  # the same heartbeat, to another agent
         process.last_sent = message
-        senders = self._recent_senders(process) if self._is_fresh(process) else None
+        senders = self._recent_senders(process) if self._is_on_time(process) else None
         self._report("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, senders])
-        self._report_what_is_wanted()
+        self._report_accepts_if_wanted()
 
     def _recent_senders(self, process: SimulatedProcess) -> list[int]:
         since_ns = self.loop.now_ns - self.recent_ns
         return [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
 
-    def _report_what_is_wanted(self) -> None:
+    def _report_accepts_if_wanted(self) -> None:
         """Start reporting Accepts once a check needs them. They are the most frequent message, so they are off by default."""
         if "told_accept" in self._wanted:
-            self.leaves[Accept] = self._report_accept
+            self.on_send[Accept] = self._report_accept
 
     def _report_prepare(self, process: SimulatedProcess, target: int, message: Prepare) -> None:
         self._report("told_prepare", process, message.ballot, message.slot)
 
     def _report_pre_vote(self, process: SimulatedProcess, target: int, message: PreVote) -> None:
-        heard_ns = max(process.led_ns, process.held_until_ns) if self._is_fresh(process) else None
+        heard_ns = max(process.led_ns, process.held_until_ns) if self._is_on_time(process) else None
         self._report("told_pre_vote", process, message.ballot, extra=heard_ns)
 
     def _report_grant(self, process: SimulatedProcess, target: int, message: PreVoteReply) -> None:
         if message.granted:
-            led_by = process.led_by if self._is_fresh(process) else None
+            led_by = process.led_by if self._is_on_time(process) else None
             self._report("told_grant", process, message.ballot, extra=led_by)
 
     def _report_accept(self, process: SimulatedProcess, target: int, message: Accept) -> None:
@@ -221,15 +220,15 @@ class SeenMessages:
         self._report("told_catch_up", process, slot=message.slot, extra=(target, process.commit_source_changes))
 
     def _report_fetch(self, process: SimulatedProcess, target: int, message: FetchPage) -> None:
-        question = (target, message.page) if self._is_fresh(process) else None
+        question = (target, message.page) if self._is_on_time(process) else None
         self._report("told_fetch", process, slot=message.slot, extra=question)
 
     def _report_learn(self, process: SimulatedProcess, target: int, message: Learn) -> None:
-        self._must_fit(process, target, message)
+        self._check_page_size(process, target, message)
         self._report("told_learn", process, slot=message.slot)
 
     def _report_page(self, process: SimulatedProcess, target: int, message: SnapshotPage) -> None:
-        self._must_fit(process, target, message)
+        self._check_page_size(process, target, message)
         self._report("told_page", process, slot=message.slot, extra=target)
 
     def _report_answer(self, process: SimulatedProcess, target: int, message: Reply) -> None:
@@ -241,11 +240,11 @@ class SeenMessages:
     def _report_change(self, process: SimulatedProcess, target: int, message: MembersReply) -> None:
         self._report("told_change", process, value=message.status, extra=(message.client, message.seq))
 
-    def _must_fit(self, process: SimulatedProcess, target: int, message: PAGED) -> None:
+    def _check_page_size(self, process: SimulatedProcess, target: int, message: PAGED) -> None:
         bytes_over = excess(message, self.page_bytes)
         if bytes_over:
             what = f"a {type(message).__name__} that is {bytes_over} bytes longer than a page"
-            self._found("crash/page-too-long", f"{process.name} sent {what} may be", (process.name,))
+            self._report_violation("crash/page-too-long", f"{process.name} sent {what} may be", (process.name,))
 
     # -- messages that arrive ------------------------------------------------------------------------------------------
 
@@ -254,7 +253,7 @@ class SeenMessages:
         kind = type(message)
         if kind not in _UNPROMPTED:
             process.heard_ns[sender[0]] = self.loop.now_ns
-        report = self._arrives.get(kind)
+        report = self._on_receive.get(kind)
         if report is not None:
             report(process, sender, message)
 
@@ -294,9 +293,9 @@ class SeenMessages:
             self._report("heard_snapshot", process, slot=message.durable, extra=sender[0])
 
     def _on_received_promise(self, process: SimulatedProcess, sender: Sender, message: Promise) -> None:
-        behind = None if message.last or not message.votes else message.votes[-1].slot + 1
+        next_slot = None if message.last or not message.votes else message.votes[-1].slot + 1
         since = None if message.since == NO_BALLOT else message.since
-        self._report("heard_promise", process, message.ballot, message.start, since, (sender[0], behind))
+        self._report("heard_promise", process, message.ballot, message.start, since, (sender[0], next_slot))
 
     def _on_received_vote(self, process: SimulatedProcess, sender: Sender, message: Accepted | Vote) -> None:
         self._on_heard_vote(
@@ -305,7 +304,7 @@ class SeenMessages:
 
     def _on_received_catch_up(self, process: SimulatedProcess, sender: Sender, message: CatchUp) -> None:
         if self._is_current_incarnation(sender):
-            self._report("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._is_fresh(process)))
+            self._report("heard_catch_up", process, slot=message.slot, extra=(sender[0], self._is_on_time(process)))
 
     def _on_received_applied(self, process: SimulatedProcess, sender: Sender, message: Applied) -> None:
         self._report("heard_applied", process, slot=message.slot)
@@ -316,4 +315,4 @@ class SeenMessages:
     def _on_received_cut(self, process: SimulatedProcess, sender: Sender, message: Truncated) -> None:
         if self._is_current_incarnation(sender):
             self._report("heard_cut", process, message.ballot, message.floor)
-            self._report_what_is_wanted()
+            self._report_accepts_if_wanted()

@@ -204,25 +204,18 @@ class Simulation:
         """Liveness: after the heal learners reach the same slot, and clients are served."""
         if self._majority_is_lost():
             return
-        reached = self._applied()
+        reached, crashes = self._applied(), self.observer.crashes
         lost = [process.name for process in self.processes if not process.up and not process.crashed.startswith("disk")]
         if len(set(reached.values())) > 1:
             slowest = min(reached, key=lambda name: reached[name])
-            self.observer.crashes.append(
-                Violation(
-                    "liveness/not-converged",
-                    f"{self.plan.settle_ns / 1e9:g} s after all faults were healed, {slowest} had applied "
-                    f"only slot {reached[slowest]}; others had reached {max(reached.values())}",
-                    self.loop.now_ns,
-                    agents=tuple(reached),
-                )
+            sentence = (
+                f"{self.plan.settle_ns / 1e9:g} s after all faults were healed, {slowest} had applied "
+                f"only slot {reached[slowest]}; others had reached {max(reached.values())}"
             )
-        if lost and not self.observer.crashes:
-            self.observer.crashes.append(
-                Violation(
-                    "liveness/down", f"{', '.join(lost)} did not restart after the faults were healed", self.loop.now_ns
-                )
-            )
+            crashes.append(Violation("liveness/not-converged", sentence, self.loop.now_ns, agents=tuple(reached)))
+        if lost and not crashes:
+            sentence = f"{', '.join(lost)} did not restart after the faults were healed"
+            crashes.append(Violation("liveness/down", sentence, self.loop.now_ns))
 
     def _check_rejoined(self) -> None:
         """Liveness: long after the heal, agents that lost their disks are readmitted, unless the leader is still faulted."""
@@ -231,11 +224,9 @@ class Simulation:
             return
         for agent in sorted(self.observer.ledger.abstaining):
             process = self.processes[agent]
-            expected = (
-                process.config.by_decree and process.up and agent in self.observer.members[1] and agent not in broken
-            )
-            if expected and not self._majority_is_lost():
-                self.observer.found(
+            is_healthy_member = process.up and agent in self.observer.members[1] and agent not in broken
+            if process.config.by_decree and is_healthy_member and not self._majority_is_lost():
+                self.observer.report_violation(
                     "liveness/not-rejoined",
                     f"{process.name} lost its disk and was not readmitted after the faults were healed",
                     (process.name,),
@@ -243,20 +234,16 @@ class Simulation:
 
     def _check_memory(self) -> None:
         """Report any memory corruption that remains although all learners are up (``oracles/checksums.py``)."""
-        if (
-            self.observer.checks
-            and not self.nemesis.scheduler.broken()
-            and all(process.up for process in self.processes)
-        ):
+        is_healthy = not self.nemesis.scheduler.broken() and all(process.up for process in self.processes)
+        if self.observer.checks and is_healthy:
             for process in self.processes:
                 process.look_for_rot()
 
     def _majority_is_lost(self) -> bool:
         """Whether too many voters have lost their disks for a quorum, so no progress can be expected."""
         lost = [one for one in self.observer.ledger.abstaining if self.processes[one].disk_was_damaged]
-        known = max(
-            (slot for one, (_, slot) in self.observer.oracles.positions().items() if one not in lost), default=0
-        )
+        positions = self.observer.oracles.positions()
+        known = max((slot for one, (_, slot) in positions.items() if one not in lost), default=0)
         return bool(self.observer.oracles.electorate.left_without_quorum(known + 1, lost))
 
     def _check_end(self) -> None:

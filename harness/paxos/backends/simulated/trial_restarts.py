@@ -16,9 +16,9 @@ from harness.paxos.oracles.oracle import Handler
 from harness.paxos.oracles.recall import RECOVERY_KINDS, Recall, Step
 from paxos_impl.node import Node
 
-BEHIND = {"installed": 3, "restored": 1}
+TRIALS_AFTER_EVENT = {"installed": 3, "restored": 1}
 """For each event that can leave an agent's memory ahead of its files, how many of the next syncs get a trial restart."""
-ALL_UP_TO = 6
+ALWAYS_TRIED_SYNCS = 6
 """The first this many syncs that change the set of files always get a trial restart; later ones get one ever more rarely."""
 ONE_SYNC_IN = 64
 """Of the other syncs, one in this many is followed by a trial restart."""
@@ -38,7 +38,7 @@ class TrialRestarts:
         self._changes: dict[int, int] = {}
         self._syncs_to_try: dict[int, int] = {}
         """For each agent, how many of its next syncs will be followed by a trial restart."""
-        self.handlers: dict[str, Handler] = {kind: self._listener(syncs) for kind, syncs in BEHIND.items()}
+        self.handlers: dict[str, Handler] = {kind: self._listener(syncs) for kind, syncs in TRIALS_AFTER_EVENT.items()}
 
     def _listener(self, syncs: int) -> Handler:
         def on_step(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -56,7 +56,7 @@ class TrialRestarts:
             return True
         changed = self._changes.get(agent) != changes
         self._changes[agent] = changes
-        return self._draw() * (changes / ALL_UP_TO if changed else ONE_SYNC_IN) < 1.0
+        return self._draw() * (changes / ALWAYS_TRIED_SYNCS if changed else ONE_SYNC_IN) < 1.0
 
     def would_forget(self, process: SimulatedProcess, now_ns: int) -> bool:
         """Whether a power cut now would leave the agent unable to start, or lose state that it has reported to peers."""

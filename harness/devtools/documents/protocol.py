@@ -1,7 +1,4 @@
-"""A page about the protocol code: every method that a planted bug may override, its rule, and its location.
-
-``make docs`` writes it to docs/reference/protocol.md from the docstrings.
-"""
+"""Generates ``docs/reference/protocol.md`` from docstrings: each method of the Paxos that a planted bug may override."""
 
 from __future__ import annotations
 
@@ -11,6 +8,7 @@ import re
 import sys
 from types import FunctionType, ModuleType
 
+from harness.devtools.markdown import markdown_table
 from paxos_impl.agent import Agent, Component, LocalRoles
 from paxos_impl.mutants.registry import PAPERS
 from paxos_impl.parts import CORRECT
@@ -39,13 +37,8 @@ class Rule:
 
 def rule_classes() -> list[type]:
     """The classes of ``Parts`` and the bases they share, in the order of the parts, bases first."""
-    found: list[type] = []
-    for field in dataclasses.fields(CORRECT):
-        for class_ in reversed(getattr(CORRECT, field.name).__mro__):
-            is_built_in = class_.__module__.startswith("paxos_impl.")
-            if is_built_in and class_ not in (Component, LocalRoles) and class_ not in found:
-                found.append(class_)
-    return found
+    classes = dict.fromkeys(base for part in vars(CORRECT).values() for base in reversed(part.__mro__))
+    return [one for one in classes if one.__module__.startswith("paxos_impl.") and one not in (Component, LocalRoles)]
 
 
 def rules_of(class_: type) -> list[Rule]:
@@ -86,8 +79,8 @@ def page() -> str:
             seen.add(class_.__module__)
             title, _, body = (inspect.getdoc(sys.modules[class_.__module__]) or "").partition("\n")
             parts.append(f"## `{class_.__module__}`: {title}\n\n{_markdown(body.strip())}\n")
-        rows = "\n".join(f"| `{rule.name}` | {_cell(rule.text)} | {_cell(rule.source)} |" for rule in rules)
-        parts.append(f"| method | rule | source |\n|---|---|---|\n{rows}\n")
+        rows = [(f"`{rule.name}`", rule.text, rule.source) for rule in rules]
+        parts.append(markdown_table(("method", "rule", "source"), rows))
     return "\n".join(parts)
 
 
@@ -97,10 +90,6 @@ def _markdown(text: str) -> str:
     text = re.sub(r"^-{3,}\n", "", "\n\n".join(paragraphs), flags=re.MULTILINE)
     text = re.sub(r"^(Rules.*\n)(?=\* )", r"\1\n", text, flags=re.MULTILINE)
     return re.sub(r"``([^`]+)``", r"`\1`", text)
-
-
-def _cell(text: str) -> str:
-    return re.sub(r"``([^`]+)``", r"`\1`", text).replace("|", "\\|")
 
 
 if __name__ == "__main__":

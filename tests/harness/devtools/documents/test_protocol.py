@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from harness.devtools.documents.protocol import rule_classes, rules_of, source_of
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.rules import rule_classes, rules_of, source_of
 
 
 def test_rules_page_cites_paper_sections() -> None:
