@@ -320,6 +320,27 @@ def test_action_is_interrupted_once_at_the_first_line_that_it_logs():
     assert ["log:compaction begins"] in fired
 
 
+def test_stalls_at_source_lines_are_staggered_and_the_node_then_crashes():
+    class Compiled(Model):
+        def survey_code(self, skip):
+            pass
+
+        def code_hits(self):
+            return [(0, node, f"line:store.go:{line}") for node in range(self.nodes) for line in range(200)]
+
+    plan, model = plan_of(seconds=100, seed=1, storm=Storm()), Compiled()
+    offer = Offer(("stall", "kill", "surge"), names_leader=True, processors=2)
+    stored = model.run(StormScheduler(plan, model, model.record, offer))
+    episodes = defaultdict(list)
+    for fault in stored.faults:
+        if fault.scenario.endswith("steady load + stall + restart it") and "agent @follower1 " in (fault.trigger or ""):
+            episodes[fault.from_ns].append(fault)
+    assert episodes
+    for *stalls, crash in episodes.values():
+        assert len({stall.wait_ns for stall in stalls}) == len({stall.trigger for stall in stalls}) == len(stalls) > 1
+        assert (crash.kind, crash.trigger) == ("kill", "agent @follower1 fault:strike")
+
+
 def test_follow_up_fault_spares_the_triggering_node_and_the_lagging_minority(campaign):
     checked = 0
     for model, plan in zip(*campaign[1:], strict=True):

@@ -305,23 +305,15 @@ class Supervisor:
             if self._clock_of is None:
                 clock.floor_ns = words[NOW] + words[MONOTONIC_OFFSET]
             if stop:
-                thread.notification = None
-                before = (scheduler.now, self._clock_of)
-                if stop == TRAPPED:
-                    stop = yield from self.breakpoints.on_trap(thread, complete_deferred)
-                if stop in (0, spinning.HARMLESS_STOP):  # a breakpoint or a check for a spin must not change the run
-                    same_slice = before == (scheduler.now, self._clock_of)
-                    continue
-                logged += complete_deferred(thread)
-                yield from self._on_stop(thread, stop)
+                deferred, same_slice = yield from self._after_stop(thread, stop)
+                logged += deferred
                 if not thread.alive:
                     return
                 continue
 
             thread.notification, number, a, b, c, d, e, f = unpack(received)
-            if (
-                number == _MPROTECT
-            ):  # allocators call mprotect at moments that may differ in a replay, so it must not affect the schedule
+            # Allocators call mprotect at moments that may differ in a replay, so it must not affect the schedule.
+            if number == _MPROTECT:
                 process.handlers[number](thread, a, b, c)
                 result, same_slice = None, True
                 continue
@@ -357,6 +349,18 @@ class Supervisor:
             if events:
                 scheduler.suspended = thread
                 yield
+
+    def _after_stop(self, thread: Thread, stop: int) -> Waiting:
+        """Handle a ptrace stop. Returns the number of deferred calls completed, and whether the time slice continues."""
+        thread.notification = None
+        before = (self.scheduler.now, self._clock_of)
+        if stop == TRAPPED:
+            stop = yield from self.breakpoints.on_trap(thread, complete_deferred)
+        if stop in (0, spinning.HARMLESS_STOP):  # a breakpoint or a check for a spin must not change the run
+            return 0, before == (self.scheduler.now, self._clock_of)
+        deferred = complete_deferred(thread)
+        yield from self._on_stop(thread, stop)
+        return deferred, False
 
     @staticmethod
     def _error_result(thread: Thread, error: OSError) -> int:

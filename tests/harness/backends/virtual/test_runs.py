@@ -50,6 +50,40 @@ def torture(*words):
     return subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
 
 
+BYTEWISE_CLIENT = """
+import ctypes, mmap
+
+PAGE = mmap.mmap(-1, 4096)
+ADDRESS, MPROTECT = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(PAGE))), ctypes.CDLL(None).mprotect
+
+def connect(self, address):
+    self.socket = socket.create_connection((address, small_store.PORT), timeout=5)
+    self.lines = self.socket.makefile("r")
+
+def ask(self, *question):
+    for byte in (json.dumps(question) + "\\n").encode():
+        self.socket.sendall(bytes([byte]))
+        for _ in range({calls}):
+            MPROTECT(ADDRESS, 4096, 3)
+    return json.loads(self.lines.readline())
+
+Client.__init__, Client.ask = connect, ask
+"""
+
+
+@pytest.mark.slow
+def test_deferred_writes_of_a_client_arrive_in_order_and_do_not_depend_on_its_allocator(tmp_path):
+    file, digests = tmp_path / "store.py", set()
+    for calls in (0, 1):
+        file.write_text(
+            STORE.read_text() + BYTEWISE_CLIENT.format(calls=calls) + "#" * calls
+        )  # a new size defeats the bytecode cache
+        results = run(plan(file, nodes=1, kinds=()), tmp_path).results
+        assert results.verdict == "PASS" and results.counts["by_type"]["ok"] > 20, results.sentence
+        digests.add(results.environment["digest"])
+    assert len(digests) == 1
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("strategy", ["storm", "outside"])
 def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, tmp_path, monkeypatch):
