@@ -6,7 +6,6 @@ from typing import Any
 import msgspec
 
 from nemesis.aliases import LEADER
-from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND
 from nemesis.storm.episode import OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
 from nemesis.storm.memory import QUIET, STEADY
@@ -44,7 +43,7 @@ def deaf_leader(episode: Episode) -> None:
     """Messages to the leader are lost or late. Its own messages still arrive, so it may never be replaced."""
     length_ns, at_ns = episode.span(0.4, 1), -episode.instant() // 8
     if episode.kind("partition", "delay") == "delay":
-        late: Parameters = {"delay_ns": min(length_ns, LONGEST_NS), "way": "in"}
+        late: Parameters = {"delay_ns": length_ns, "way": "in"}
         episode.add("delay", LEADER, length_ns, at_ns=at_ns, params=late)
     else:
         episode.add("partition", LEADER, length_ns, at_ns=at_ns, params={"shape": "one_way", "direction": "deaf"})
@@ -73,7 +72,7 @@ def late_links(episode: Episode) -> None:
     node, lead_ns = episode.node(), episode.instant() if episode.chance(0.5) else episode.beats(0.1, 1)
     way = episode.pick(("in", "in", "out"))
     for peer in [one for one in episode.nodes if one != node] if episode.chance(0.5) else [""]:
-        late: Parameters = {"delay_ns": min(episode.span(0.15, 1.5), LONGEST_NS), "way": way, "peer": peer}
+        late: Parameters = {"delay_ns": episode.span(0.15, 1.5), "way": way, "peer": peer}
         episode.add("delay", node, UNTIL_CLOSED, at_ns=-lead_ns, params=late)
 
 

@@ -12,7 +12,7 @@ from nemesis.draws import Draw, choice, weighted
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.storm.memory import Knowledge
-from nemesis.storm.parameters import log_uniform, parameters
+from nemesis.storm.parameters import bounded, log_uniform, parameters
 from nemesis.triggers import FAILOVER, FAULT, SAID, SERVED
 from nemesis.verification import REMOVES_NODE
 
@@ -179,7 +179,7 @@ class Episode:
         if kind is None or kind not in self.kinds or not target:
             return
         fields |= {"at_ns": at_ns, "after_ns": 0} if on is None else {"trigger": on, "wait_ns": at_ns}
-        drawn = parameters(kind, self.draw, self.unit_ns, self.offer.actions) | dict(params or {})
+        drawn = bounded(kind, parameters(kind, self.draw, self.unit_ns, self.offer.actions) | dict(params or {}))
         if length_ns != UNTIL_CLOSED and (KINDS[kind].lasts or kind == "pause" or fields.get("until")):
             length_ns = max(length_ns, self.beat_ns // 20)
         target = f"agent:{target}" if target.startswith("@") else target

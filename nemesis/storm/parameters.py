@@ -52,12 +52,17 @@ _DRAWN: dict[str, Callable[[Draw, int], Parameters]] = {
 
 
 def parameters(kind: str, draw: Draw, unit_ns: int, actions: Sequence[str]) -> Parameters:
-    """Random parameters for a fault of this kind, within the kind's bounds. ``unit_ns`` is the failover time."""
+    """Random parameters for a fault of this kind. ``unit_ns`` is the failover time."""
     if kind == "action":
         return {"name": choice(draw, actions)}
-    drawn = _DRAWN[kind](draw, unit_ns) if kind in _DRAWN else {}
-    for name, value in drawn.items():
-        highest = KINDS[kind].params[name].highest
-        if isinstance(value, int) and highest is not None:
-            drawn[name] = min(value, int(highest))
-    return drawn
+    return _DRAWN[kind](draw, unit_ns) if kind in _DRAWN else {}
+
+
+def bounded(kind: str, params: Parameters) -> Parameters:
+    """Move each integer into the kind's bounds, which times that are scaled to a slow failover can exceed."""
+    found = dict(params)
+    for name, value in params.items():
+        spec = KINDS[kind].params[name]
+        if isinstance(value, int) and spec.lowest is not None and spec.highest is not None:
+            found[name] = max(int(spec.lowest), min(value, int(spec.highest)))
+    return found

@@ -196,6 +196,11 @@ def test_the_stored_plan_repeats_the_run(nodes: int, names_leader: bool) -> None
         assert second.rows == first.rows
 
 
+def test_plans_are_valid_for_a_system_with_a_slow_failover():
+    for seed in range(2):
+        validate(storm(Model(failover_ns=28 * SECOND), seed, ("partition", "clock_jump", "delay", "slow_sync")))
+
+
 def test_plans_that_use_knowledge_from_earlier_runs_replay_without_it(campaign):
     _, models, plans = campaign
     for model, plan in zip(models[-4:], plans[-4:], strict=True):
