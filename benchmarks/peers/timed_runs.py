@@ -13,7 +13,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.runs.execute import Execution, execute
-from harness.runs.system_plan import PlanOptions, base_plan
+from harness.runs.system_plan import Asked, base_plan  # type: ignore[attr-defined]  # the name that every release has
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan
 
@@ -43,7 +43,7 @@ class _Campaign:
 
 
 def serve(system: str, store: Path) -> None:
-    plan = base_plan(PlanOptions(system, rate=50.0))
+    plan = base_plan(Asked(system, rate=50.0))
     plan = replace(plan, duration_ns=10 * SECOND, faults=FAULTS, workload=replace(plan.workload, pinned=True))
     run = (
         _Campaign().run
