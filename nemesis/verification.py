@@ -13,11 +13,13 @@ import msgspec
 from nemesis.deadline import Deadline
 from nemesis.faults.clients import DONE, ClientHost
 from nemesis.faults.steps import Active, Nodes
+from nemesis.plan import SECOND
 from nemesis.port import Evidence
 
 PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
 REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
 """Matches actions that take a node out of service, so it need not serve clients. Actions with an undo action count too."""
+MAX_TCP_BACKOFF_NS = 120 * SECOND
 
 
 class Order(msgspec.Struct, frozen=True):
@@ -61,12 +63,18 @@ class Verification:
         self._stage = ""
         self._began_ns = self._limit_ns = 0
         self._deadline: Deadline
+        self._retransmitted_by_ns = 0
+        """TCP doubles its wait after each loss, so a connection can stay silent for as long again as its packets were lost."""
 
     def note_fault(self, active: Active) -> None:
         kind, name = active.fault.kind, str(active.params.get("name", ""))
         self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
         if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:
             self._first_fault_ns = active.begun_ns
+        if kind in ("partition", "drop"):
+            now_ns = self._nodes.backend.now_ns()
+            backoff_ns = min(now_ns - active.begun_ns, MAX_TCP_BACKOFF_NS)
+            self._retransmitted_by_ns = max(self._retransmitted_by_ns, now_ns + backoff_ns)
         for node, outcome in zip(active.targets, active.evidence.get("outcomes", {}).values(), strict=False):
             if outcome == DONE:
                 self._removed.discard((self.undoes.get(name, ""), node))
@@ -85,7 +93,8 @@ class Verification:
     def start(self, targets: Collection[int], limit_ns: int = 0) -> None:
         """Start a verification. ``limit_ns`` is the timeout for each stage: operations succeed, then state digests agree."""
         self._began_ns = self._nodes.backend.now_ns()
-        self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns
+        backoff_ns = max(0, self._retransmitted_by_ns - self._began_ns)
+        self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns + backoff_ns
         self.running, self._stage = True, "operations"
         self._deadline = Deadline(self._nodes.backend, self._limit_ns)
         self._send(targets)
