@@ -1,7 +1,9 @@
 """The agreement view: each node's value per slot (or per key matched in its log), where nodes differ, and who led when."""
 
-from collections.abc import Callable, Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 import numpy as np
 import numpy.typing as npt
@@ -143,17 +145,10 @@ def _grid(
         gaps = int((state == STATES.index("gap")).sum())
         state[np.intersect1d(bad_slots - first, mine)] = STATES.index("mismatch")
         learners.append((name, _cells(state, per_cell, first, noun, label), len(np.unique(mine)), gaps))
-    return Slots(
-        first=label(first),
-        last=label(last),
-        per_cell=per_cell,
-        learners=tuple(learners),
-        mismatches=tuple(
-            Mismatch(label(int(bad)), _values(table, int(bad), describe)) for bad in bad_slots[:MISMATCHES_AT_MOST]
-        ),
-        mismatch_total=len(bad_slots),
-        name=noun,
+    mismatches = (
+        Mismatch(label(bad), _values(table, bad, describe)) for bad in bad_slots[:MISMATCHES_AT_MOST].tolist()
     )
+    return Slots(label(first), label(last), per_cell, tuple(learners), tuple(mismatches), len(bad_slots), noun)
 
 
 def _cells(
@@ -165,7 +160,7 @@ def _cells(
     scale = (WIDTH - GUTTER) / len(worst)
     edges = np.concatenate(([0], np.flatnonzero(np.diff(worst)) + 1, [len(worst)]))
     found = []
-    for begin, end in zip(edges[:-1].tolist(), edges[1:].tolist(), strict=True):
+    for begin, end in pairwise(edges.tolist()):
         low, high = first + begin * per_cell, min(first + end * per_cell, first + len(state)) - 1
         what = STATES[int(worst[begin])]
         where = f"{noun} {label(low)}" + ("" if low == high else f" to {label(high)}")
@@ -174,74 +169,48 @@ def _cells(
 
 
 def _values(table: pd.DataFrame, slot: int, describe: Callable[[int], str]) -> tuple[tuple[str, str], ...]:
-    rows = table[table["slot"] == slot]
-    values = []
-    for value_id, group in rows.groupby("value_id", sort=False):
-        who = joined(list(dict.fromkeys(group["agent"].tolist())))
-        values.append((who, describe(int(str(value_id)))))
-    return tuple(values)
+    groups = table[table["slot"] == slot].groupby("value_id", sort=False)["agent"]
+    return tuple((joined(agents.unique().tolist()), describe(int(str(value_id)))) for value_id, agents in groups)
 
 
 def leaders(model: RunModel) -> Leaders:
     """Find the leaderships in the trace. Those that overlap on different agents are *duels*."""
-    open_now: dict[str, tuple[Ballot, int]] = {}
-    found: list[tuple[str, Ballot, int, int]] = []
-    for time, name, what, ballot in _leadership_edges(model):
-        if name in open_now:
-            held, begin = open_now.pop(name)
-            found.append((name, held, begin, time))
-        if what == "leader" and ballot is not None:
-            open_now[name] = (ballot, time)
-    found += [(name, held, begin, model.duration_ns) for name, (held, begin) in open_now.items()]
-    found.sort(key=lambda row: row[2])
+    terms = sorted(_terms(model), key=lambda term: term[2])
     duelling: set[int] = set()
     duels = 0
-    for index, (name, _, _, end) in enumerate(found):
-        for other in range(index + 1, len(found)):
-            if found[other][2] >= end:
-                break
-            if found[other][0] != name:
-                duels += 1
-                duelling |= {index, other}
+    for index, (name, _, _, end) in enumerate(terms):
+        overlapping = range(index + 1, bisect_left(terms, end, key=lambda term: term[2]))
+        rivals = [other for other in overlapping if terms[other][0] != name]
+        duels += len(rivals)
+        duelling.update([index, *rivals] if rivals else ())
     scale = (WIDTH - GUTTER) / model.duration_ns
+    leaderships = []
+    for index, (name, ballot, begin, end) in enumerate(terms[:LEADERSHIPS_AT_MOST]):
+        x, width = GUTTER + begin * scale, max(2.0, (end - begin) * scale)
+        leaderships.append(Leadership(name, ballot, begin, end, x, width, ballot_name(ballot), index in duelling))
     began = [item for item in model.protocol if item.event.kind == "prepare"]
-    active = {row[0] for row in found} | {item.agent for item in began}
-    return Leaders(
-        lanes=tuple(name for name in model.agents if name in active),
-        leaderships=tuple(
-            Leadership(
-                agent=name,
-                ballot=ballot,
-                begin_ns=begin,
-                end_ns=end,
-                x=GUTTER + begin * scale,
-                width=max(2.0, (end - begin) * scale),
-                label=ballot_name(ballot),
-                duel=index in duelling,
-            )
-            for index, (name, ballot, begin, end) in enumerate(found[:LEADERSHIPS_AT_MOST])
-        ),
-        total=len(found),
-        duels=duels,
-        attempts=tuple(
-            Attempt(item.agent, GUTTER + item.time_ns * scale, ballot_name(item.event.ballot), item.time_ns)
-            for item in began[:LEADERSHIPS_AT_MOST]
-        ),
-        attempts_total=len(began),
+    attempts = tuple(
+        Attempt(item.agent, GUTTER + item.time_ns * scale, ballot_name(item.event.ballot), item.time_ns)
+        for item in began[:LEADERSHIPS_AT_MOST]
     )
+    active = {term[0] for term in terms} | {item.agent for item in began}
+    lanes = tuple(name for name in model.agents if name in active)
+    return Leaders(lanes, tuple(leaderships), len(terms), duels, attempts, len(began))
 
 
-def _leadership_edges(model: RunModel) -> list[tuple[int, str, str, Ballot | None]]:
-    """(time, agent, what, ballot): everything that begins or ends a leadership, in the order of time."""
+def _terms(model: RunModel) -> Iterator[tuple[str, Ballot, int, int]]:
+    """(agent, ballot, begin, end) of each leadership."""
     edges = [
-        (item.time_ns, item.agent, item.event.kind, item.event.ballot)
+        (item.time_ns, item.agent, item.event.ballot if item.event.kind == "leader" else None)
         for item in model.protocol
         if item.event.kind in ("leader", "step_down", "started", "stopped")
     ]
-    edges += [
-        (begin_ns, name, fault.kind, None)
-        for fault, begin_ns, _ in model.fault_spans(0, model.duration_ns)
-        if takes_down(fault.kind)
-        for name in fault.targets
-    ]
-    return sorted(edges, key=lambda edge: edge[0])
+    for fault, begin_ns, _ in model.fault_spans(0, model.duration_ns):
+        edges += [(begin_ns, name, None) for name in fault.targets if takes_down(fault.kind)]
+    leading: dict[str, tuple[Ballot, int]] = {}
+    for time_ns, name, ballot in sorted(edges, key=lambda edge: edge[0]):
+        if name in leading:
+            yield name, *leading.pop(name), time_ns
+        if ballot is not None:
+            leading[name] = (ballot, time_ns)
+    yield from ((name, *term, model.duration_ns) for name, term in leading.items())

@@ -59,25 +59,22 @@ class Comparison:
 
 
 def compare_runs(model: RunModel, baseline: RunModel) -> Comparison:
-    return Comparison(baseline, _plan(model) == _plan(baseline), _figures(model, baseline), _chart(model, baseline))
-
-
-def _plan(model: RunModel) -> dict[str, object]:
-    return {name: value for name, value in model.plan.items() if name != "name"}
+    same_plan = model.plan | {"name": ""} == baseline.plan | {"name": ""}
+    return Comparison(baseline, same_plan, _figures(model, baseline), _chart(model, baseline))
 
 
 def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
     rows: list[tuple[str, Callable[[RunModel], float | None], Callable[[float | None], str]]] = [
-        ("operations", lambda run: len(run.operations), _count),
+        ("operations", lambda run: len(run.operations), count),
         ("succeeded", lambda run: len(run.succeeded) / len(run.operations) if len(run.operations) else None, share),
-        ("successes per second", lambda run: len(run.succeeded) * 1e9 / run.duration_ns, _count),
+        ("successes per second", lambda run: len(run.succeeded) * 1e9 / run.duration_ns, count),
         *[(f"latency {name}", lambda run, at=quantile: _quantile(run, at), _span) for quantile, name in QUANTILES[:3]],
         ("available windows", lambda run: run.availability.share, share),
         ("time in outages", lambda run: run.availability.outage_ns, _span),
-        ("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), _count),
+        ("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), count),
         ("recovery after a heal, median", lambda run: censored_quantile(run.recovery_times, 0.5), _span),
-        ("never recovered", lambda run: run.recovery_times.count(None), _count),
-        ("leaderships", lambda run: leaders(run).total, _count),
+        ("never recovered", lambda run: run.recovery_times.count(None), count),
+        ("leaderships", lambda run: leaders(run).total, count),
     ]
     found = []
     for name, measure, formatted in rows:
@@ -89,10 +86,6 @@ def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
 def _quantile(model: RunModel, at: float) -> float | None:
     latency = model.succeeded["latency_ns"].to_numpy(np.float64)
     return float(np.quantile(latency, at)) if len(latency) else None
-
-
-def _count(number: float | None) -> str:
-    return "—" if number is None else count(number)
 
 
 def _span(number: float | None) -> str:

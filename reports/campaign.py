@@ -83,6 +83,15 @@ class Strategy:
     """How many runs of this strategy it took to find the first failure."""
     rules: Counter[str] = field(default_factory=Counter)
 
+    def add(self, row: Row) -> None:
+        self.runs += 1
+        self.events += row.events
+        self.faults += row.faults
+        if row.rule:
+            self.failures += 1
+            self.rules[row.rule] += 1
+            self.first_failure = self.first_failure or self.runs
+
 
 @dataclass(frozen=True)
 class ClusterRow:
@@ -155,7 +164,7 @@ def strategies(directory: Path, warnings: list[str]) -> list[Strategy]:
                 except msgspec.MsgspecError:
                     damaged += 1
                     continue
-                _count(found.setdefault(row.strategy, Strategy(row.strategy)), row)
+                found.setdefault(row.strategy, Strategy(row.strategy)).add(row)
     except OSError as error:
         warnings.append(f"rows.jsonl cannot be read ({error.strerror}): the table of strategies is empty")
     if damaged:
@@ -163,25 +172,13 @@ def strategies(directory: Path, warnings: list[str]) -> list[Strategy]:
     return sorted(found.values(), key=lambda one: (-one.runs, one.name))
 
 
-def _count(one: Strategy, row: Row) -> None:
-    one.runs += 1
-    one.events += row.events
-    one.faults += row.faults
-    if row.rule:
-        one.failures += 1
-        one.rules[row.rule] += 1
-        if one.first_failure is None:
-            one.first_failure = one.runs
-
-
 def situations(campaign: Campaign) -> list[tuple[str, str, int]]:
     """(name, description, number of runs that reached it) of each coverage point, the rarest first."""
     about = campaign.coverage_points
     if not campaign.system and not about:  # earlier releases stored neither, and searched only the default system
         about = DEFAULT.coverage_points()
-    return [
-        (name, about.get(name, ""), runs) for name, runs in sorted(campaign.situations.items(), key=lambda one: one[1])
-    ]
+    rarest_first = sorted(campaign.situations.items(), key=lambda item: item[1])
+    return [(name, about.get(name, ""), runs) for name, runs in rarest_first]
 
 
 ROLES = ("leader", "follower", "node")

@@ -1,5 +1,6 @@
 """index.html: the runs and campaigns of a store with their verdicts, and a filter. It works offline."""
 
+from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -47,12 +48,10 @@ def write_index(store: Path) -> Path:
             f"{store} is not a directory of runs; pass the one that `torture run --store` wrote to"
         )
     found = entries(store)
-    kept = found[:RUNS_AT_MOST]
-    counts = [
-        (verdict, VERDICT_WORDS[verdict], sum(entry.verdict == verdict for entry in found))
-        for verdict in (*(str(verdict) for verdict in sorted(Verdict, key=RANK.__getitem__, reverse=True)), "NONE")
-    ]
-    context = {"store": store.name, "entries": kept, "total": len(found), "counts": [row for row in counts if row[2]]}
+    totals = Counter(entry.verdict for entry in found)
+    worst_first = [*map(str, sorted(Verdict, key=RANK.__getitem__, reverse=True)), "NONE"]
+    counts = [(verdict, VERDICT_WORDS[verdict], totals[verdict]) for verdict in worst_first if totals[verdict]]
+    context = {"store": store.name, "entries": found[:RUNS_AT_MOST], "total": len(found), "counts": counts}
     path = store / "index.html"
     write_page(path, render("index.html.j2", context, scripts=("report.js",)))
     return path
@@ -60,13 +59,10 @@ def write_index(store: Path) -> Path:
 
 def entries(store: Path) -> list[Entry]:
     """The runs of a store, newest first: directories two levels down; links such as ``latest`` are skipped."""
-    found: list[Entry] = []
-    for test in sorted(store.iterdir()):
-        if not test.is_dir() or test.is_symlink():
-            continue
-        runs = (run for run in test.iterdir() if run.is_dir() and not run.is_symlink())
-        found.extend(_entry(test.name, run) for run in runs)
-    return sorted(found, key=lambda entry: (entry.run, entry.test), reverse=True)
+    runs = (run for run in store.glob("*/*") if run.is_dir() and not run.is_symlink() and not run.parent.is_symlink())
+    return sorted(
+        (_entry(run.parent.name, run) for run in runs), key=lambda entry: (entry.run, entry.test), reverse=True
+    )
 
 
 def _entry(test: str, run: Path) -> Entry:

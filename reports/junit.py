@@ -7,6 +7,7 @@ A case is named after the test, its backend and the check, not after the seed: b
 failure is new. The seed is a property of the suite.
 """
 
+from collections import Counter
 from xml.etree import ElementTree as ET
 
 from harness.record.results import CheckResult, Verdict, Violation, worst
@@ -22,16 +23,13 @@ def junit_xml(model: RunModel) -> str:
     name = shown(model.name, 80) + (f".{results.world}" if results else "")
     seconds = f"{model.duration_ns / 1e9:.3f}"
     cases = [_case(check, name) for check in model.checks]
-    if not cases or (
-        results and results.verdict is not worst([check.verdict for check in results.checks if not check.not_tested])
-    ):
+    tested = [check.verdict for check in model.checks if not check.not_tested]
+    if not cases or model.verdict is not worst(tested):
         cases.append(_whole_run(model, name))
-    failures, errors, skipped = (
-        str(sum(case.find(tag) is not None for case in cases)) for tag in ("failure", "error", "skipped")
-    )
-    totals = {"tests": str(len(cases)), "failures": failures, "errors": errors}
+    tags = Counter(child.tag for case in cases for child in case)
+    totals = {"tests": str(len(cases)), "failures": str(tags["failure"]), "errors": str(tags["error"])}
     root = ET.Element("testsuites", totals, time=seconds)
-    suite = ET.SubElement(root, "testsuite", {"name": name, **totals}, skipped=skipped, time=seconds)
+    suite = ET.SubElement(root, "testsuite", {"name": name, **totals}, skipped=str(tags["skipped"]), time=seconds)
     properties = ET.SubElement(suite, "properties")
     if results:
         facts = {

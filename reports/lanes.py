@@ -96,8 +96,7 @@ def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
 def _rows(bars: list[Bar], room: int) -> list[list[Bar]]:
     rows: list[list[Bar]] = []
     for bar in bars:
-        free = next((row for row in rows if row[-1].end_ns <= bar.begin_ns), None)
-        if free is not None:
+        if free := next((row for row in rows if row[-1].end_ns <= bar.begin_ns), None):
             free.append(bar)
         elif len(rows) < room:
             rows.append([bar])

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from pathlib import Path
 
+from harness.files import write_atomically
 from harness.lines.coverage import Coverage, from_bits, read_coverage
 from harness.lines.table import Outline
-from reports.whole_files import write_whole
 
 LCOV = "coverage.lcov"
 _DEPENDENCY = re.compile(r"^.*/(pkg/mod|vendor|registry/src/[^/]+)/|@v[^/]+")
@@ -80,15 +80,14 @@ def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> P
             if index in reached and index not in without_faults:
                 part.fault_only.append((index, number))
     never_ran = (part for (function, _), part in functions.items() if function not in ran and part.size)
+    fault_only = (part for part in functions.values() if part.fault_only)
     return Program(
         total,
         "line" if outline.lines[0].number else "function",
         sorted(packages.values(), key=lambda one: -one.lines),
         sorted(files, key=lambda one: -one.lines),
         sorted(never_ran, key=lambda one: (-one.lines, -one.size)),
-        sorted(
-            (one for one in functions.values() if one.fault_only), key=lambda one: (-len(one.fault_only), -one.size)
-        ),
+        sorted(fault_only, key=lambda one: (-len(one.fault_only), -one.size)),
     )
 
 
@@ -118,7 +117,7 @@ def section(directory: Path) -> dict[str, object] | None:
         return None
     text = "" if coverage.partial else "".join(f"{line}\n" for line in lcov(coverage))
     if text:
-        write_whole(directory / LCOV, text)
+        write_atomically(directory / LCOV, text.encode())
     return {"programs": [] if coverage.partial else programs(coverage), "lcov": LCOV if text else ""}
 
 

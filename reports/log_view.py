@@ -97,7 +97,6 @@ def mentions(model: RunModel, violation: Violation) -> re.Pattern[str]:
     words: set[str] = set()
     for row in operation_rows(model, violation):
         value = model.operations["value"][row]
-        words |= {
-            one for one in (value[-2:] if isinstance(value, list | tuple) else [value]) if isinstance(one, str) and one
-        }
+        parts = value[-2:] if isinstance(value, list | tuple) else [value]
+        words |= {one for one in parts if isinstance(one, str) and one}
     return re.compile("|".join(rf"(?<![A-Za-z0-9]){re.escape(word)}(?![0-9])" for word in sorted(words)) or "(?!)")

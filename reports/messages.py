@@ -4,13 +4,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import msgspec
-
 from harness.checkers.case import Case
+from harness.files import write_atomically
 from harness.record.results import Results
 from harness.record.rows import RecordedRun
 from nemesis.plan import load_plan, members
-from reports.whole_files import write_whole
+from reports.page import asset, json_for_page
 from reports.wording import shown
 
 HERE = Path(__file__).parent
@@ -24,11 +23,9 @@ def write_messages_page(directory: Path, results: Results) -> Path:
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
     times_ns = [one.time_ns for check in results.checks for one in check.violations if one.time_ns]
     data = data_of(case, min(times_ns) // 1000 if times_ns else None)
-    text = msgspec.json.encode(data).decode().replace("</", "<\\/")
-    page = (HERE / "templates" / "messages.html").read_text()
-    css = (HERE / "assets" / "report.css").read_text()
+    page = (HERE / "templates" / "messages.html").read_text().replace("/*CSS*/", asset("report.css"), 1)
     path = directory / "messages.html"
-    write_whole(path, page.replace("/*CSS*/", css, 1).replace("/*DATA*/", text, 1))
+    write_atomically(path, page.replace("/*DATA*/", json_for_page(data), 1).encode())
     return path
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Literal, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 import numpy as np
@@ -27,6 +27,7 @@ from harness.systems.declared import NOTE, Declared
 from nemesis.evidence import took_effect
 from nemesis.faults import KINDS
 from reports.palette import DEVICE_COLOURS
+from reports.statistics import Floats, windowed_counts
 from reports.wording import joined, shown
 
 OUTCOMES = ("ok", "fail", "info")
@@ -146,22 +147,29 @@ class RunModel:
         )
         return sorted((one for one in spans if one[1] <= end_ns and one[2] >= begin_ns), key=lambda one: one[1])
 
+    @property
+    def window_ns(self) -> int:
+        """The width of the time windows that the plots and the page use."""
+        return window_width_ns(self.duration_ns)
+
+    def throughput(self, outcome: str) -> Floats:
+        """For each window, the operations per second that ended with this outcome."""
+        return windowed_counts(self.completions_ns(outcome), self.duration_ns, self.window_ns) / (self.window_ns / 1e9)
+
     @cached_property
     def availability_by_kind(self) -> dict[str, Availability]:
         """Availability of reads and of writes, keyed by ``reads`` and ``writes``."""
-        table = self.operations
-        columns = (table["intended_ns"], table["end_ns"], table["outcome"] == "ok", table["reads"])
-        rows = zip(*(column.tolist() for column in columns), strict=True)
-        return by_kind(rows, self.duration_ns, self.results.healed_ns if self.results else None)
+        return by_kind(self._attempts("reads"), self.duration_ns, self.results.healed_ns if self.results else None)
 
     @cached_property
     def availability(self) -> Availability:
-        """Availability in the time windows that the plots and the page use."""
-        table = self.operations
-        columns = (table["intended_ns"], table["end_ns"], table["outcome"] == "ok")
-        rows = zip(*(column.tolist() for column in columns), strict=True)
         healed_ns = self.results.healed_ns if self.results else None
-        return availability(rows, self.duration_ns, window_width_ns(self.duration_ns), until_ns=healed_ns)
+        return availability(self._attempts(), self.duration_ns, self.window_ns, until_ns=healed_ns)
+
+    def _attempts(self, *more: str) -> Iterable[Any]:
+        """(scheduled start, end, whether it succeeded) of each operation, followed by the columns ``more``."""
+        table = self.operations.assign(ok=self.operations["outcome"] == "ok")
+        return zip(*(table[name].tolist() for name in ("intended_ns", "end_ns", "ok", *more)), strict=True)
 
     @property
     def verdict(self) -> Verdict | None:
@@ -201,9 +209,15 @@ def load(directory: Path) -> RunModel:
         for row, agent, incarnation in sorted(events, key=lambda item: item[0].time_ns)
     )
     edges = [msgspec.structs.replace(row, time_ns=row.time_ns - started) for row in faults]
-    duration = _duration(results, history, edges, protocol, started)
+    times = [row.time_ns - started for row in (*history, *faults)] + [item.time_ns for item in protocol[-1:]]
+    duration = max(1_000_000, results.duration_ns if results else 0, *times)
     operations = _operations_table(history, started, duration, warnings)
     learned, values = _learned(protocol)
+    snapshots = sorted((item.agent, item.event.slot) for item in protocol if item.event.kind == "installed")
+    names = zip(operations["process"].tolist(), operations["seq"].tolist(), strict=True)
+    shrink = None
+    if (path := directory / SHRINK_FACTS).is_file():
+        shrink = _try(lambda: msgspec.json.decode(path.read_bytes(), type=ShrinkFacts), None, SHRINK_FACTS, warnings)
     return RunModel(
         directory=directory,
         results=results,
@@ -216,16 +230,13 @@ def load(directory: Path) -> RunModel:
         final_faults=_final_faults(edges, operations),
         learned=learned,
         values=values,
-        covered=_covered(protocol),
+        covered=dict(snapshots),
         protocol=protocol,
         agents=_agents(protocol, faults),
         warnings=tuple(warnings),
-        shrink=_try(lambda: _shrink(directory), None, SHRINK_FACTS, warnings),
+        shrink=shrink,
         fault_rows=tuple(faults),
-        commands={
-            (int(process), int(seq)): row
-            for row, (process, seq) in enumerate(zip(operations["process"], operations["seq"], strict=True))
-        },
+        commands={name: row for row, name in enumerate(names)},
     )
 
 
@@ -244,11 +255,6 @@ def _object(path: Path) -> dict[str, Any]:
     if not isinstance(found, dict):
         raise ValueError("it is not a JSON object")
     return found
-
-
-def _shrink(directory: Path) -> ShrinkFacts | None:
-    path = directory / SHRINK_FACTS
-    return msgspec.json.decode(path.read_bytes(), type=ShrinkFacts) if path.is_file() else None
 
 
 Row = TypeVar("Row", Operation, FaultEvent, AgentEvent)
@@ -270,9 +276,7 @@ def _file_rows(path: Path, row: type[Row], warnings: list[str]) -> list[Row]:
     return rows
 
 
-def _agent_events(
-    directory: Path, folder: Literal["decided", "trace"], warnings: list[str]
-) -> Iterable[tuple[AgentEvent, str, int]]:
+def _agent_events(directory: Path, folder: str, warnings: list[str]) -> Iterable[tuple[AgentEvent, str, int]]:
     for path in sorted((directory / folder).glob("*.rows")):
         agent, _, incarnation = path.stem.rpartition(".")
         if not agent or not incarnation.isdecimal():
@@ -290,31 +294,13 @@ def _first_time(history: list[Operation], faults: list[FaultEvent], events: list
     return min(times, default=0)
 
 
-def _duration(
-    results: Results | None,
-    history: list[Operation],
-    edges: list[FaultEvent],
-    protocol: tuple[ProtocolEvent, ...],
-    started: int,
-) -> int:
-    """The time of the last recorded event, or the duration in the results if that is longer; at least 1 ms."""
-    last = [row.time_ns - started for row in history] + [row.time_ns for row in edges]
-    last += [protocol[-1].time_ns] if protocol else []
-    return max(1_000_000, results.duration_ns if results else 0, *last) if last or results else 1_000_000
-
-
 def _operations_table(history: list[Operation], started: int, duration: int, warnings: list[str]) -> pd.DataFrame:
     begun: dict[tuple[int, int], Operation] = {}
     ended: dict[tuple[int, int], Operation] = {}
-    twice = orphans = 0
     for row in history:
-        side = begun if row.type == "invoke" else ended
-        twice += (row.process, row.seq) in side
-        side[row.process, row.seq] = row
-    for name, row in ended.items():
-        if name not in begun:
-            orphans += 1
-            begun[name] = row
+        (begun if row.type == "invoke" else ended)[row.process, row.seq] = row
+    twice, orphans = len(history) - len(begun) - len(ended), len(ended.keys() - begun.keys())
+    begun |= {name: row for name, row in ended.items() if name not in begun}
     if twice:
         warnings.append(f"history/: {twice:,} events repeat an operation's (process, seq); the last of each is shown")
     if orphans:
@@ -324,15 +310,14 @@ def _operations_table(history: list[Operation], started: int, duration: int, war
     invoke = np.array([row.time_ns for row in rows], dtype=np.int64) - started
     intended = np.array([row.intended_ns or row.time_ns for row in rows], dtype=np.int64) - started
     end = np.array([duration + started if row is None else row.time_ns for row in ends], dtype=np.int64) - started
+    values = [_shown_value(row.value, end) for row, end in zip(rows, ends, strict=True)]
     frame = pd.DataFrame(
         {
             "process": np.array([row.process for row in rows], dtype=np.int64),
             "seq": np.array([row.seq for row in rows], dtype=np.int64),
             "f": pd.Series([row.f for row in rows], dtype=object),
             "key": pd.Series([row.key for row in rows], dtype=object),
-            "value": pd.Series(
-                [_shown_value(row.value, end) for row, end in zip(rows, ends, strict=True)], dtype=object
-            ),
+            "value": pd.Series(values, dtype=object),
             "seen": pd.Series([None if row is None else row.seen for row in ends], dtype=object),
             "node": np.array([-1 if row is None else row.node for row in ends], dtype=np.int64),
             "error": pd.Series([None if row is None else row.error for row in ends], dtype=object),
@@ -376,22 +361,21 @@ def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tu
         end = ends[index].time_ns if index in ends else None
         evidence = joint_evidence(row for row in (begins.get(index), ends.get(index)) if row is not None)
         low, high = begin or 0, end if end is not None else np.iinfo(np.int64).max
-        found.append(
-            FaultResult(
-                index=index,
-                kind=edge.kind,
-                targets=edge.targets,
-                describe=f"{edge.kind} of {joined(edge.targets) or 'nobody'}",
-                begin_ns=begin,
-                end_ns=end,
-                evidence=evidence,
-                landed=begin is not None and took_effect(edge.kind, edge.targets, evidence),
-                operations_ok_inside=int(((done >= low) & (done <= high)).sum()),
-                operations_unknown_inside=int(((unknown >= low) & (unknown <= high)).sum()),
-                first_ok_after_begin_ns=_wait_until_next(done, begin),
-                first_ok_after_heal_ns=_wait_until_next(done, end),
-            )
+        result = FaultResult(
+            index=index,
+            kind=edge.kind,
+            targets=edge.targets,
+            describe=f"{edge.kind} of {joined(edge.targets) or 'nobody'}",
+            begin_ns=begin,
+            end_ns=end,
+            evidence=evidence,
+            landed=begin is not None and took_effect(edge.kind, edge.targets, evidence),
+            operations_ok_inside=int(((done >= low) & (done <= high)).sum()),
+            operations_unknown_inside=int(((unknown >= low) & (unknown <= high)).sum()),
+            first_ok_after_begin_ns=_wait_until_next(done, begin),
+            first_ok_after_heal_ns=_wait_until_next(done, end),
         )
+        found.append(result)
     return tuple(found)
 
 
@@ -406,23 +390,13 @@ def _learned(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[t
     encode = msgspec.msgpack.Encoder().encode
     rows = []
     for item in protocol:
-        if item.event.kind != "chosen" or item.event.value is None:
-            continue
-        key = encode(item.event.value)
-        value_id = ids.setdefault(key, len(ids))
-        if value_id == len(values):
-            values.append(item.event.value)
-        rows.append((item.time_ns, item.agent, item.incarnation, item.event.slot, value_id, item.event.ballot))
+        if item.event.kind == "chosen" and item.event.value is not None:
+            value_id = ids.setdefault(encode(item.event.value), len(ids))
+            if value_id == len(values):
+                values.append(item.event.value)
+            rows.append((item.time_ns, item.agent, item.incarnation, item.event.slot, value_id, item.event.ballot))
     columns = ["time_ns", "agent", "incarnation", "slot", "value_id", "ballot"]
     return pd.DataFrame(rows, columns=columns), tuple(values)
-
-
-def _covered(protocol: tuple[ProtocolEvent, ...]) -> dict[str, int]:
-    covered: dict[str, int] = {}
-    for item in protocol:
-        if item.event.kind == "installed":
-            covered[item.agent] = max(covered.get(item.agent, 0), item.event.slot)
-    return covered
 
 
 def _agents(protocol: tuple[ProtocolEvent, ...], faults: list[FaultEvent]) -> tuple[str, ...]:

@@ -102,10 +102,8 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
         when = f"{invoke[row] / 1e9:.6f} s to {ended[row] / 1e9:.6f} s"
         title = f"{client}, operation {op['seq']}: {text}; {outcome[row]}; {when}"
         left = x(invoke[row])
-        label_x = _fitted(left, f"1. {label}")
-        bars.append(
-            OperationBar(left, y, max(4.0, right - left), label, title, outcome[row], numbers.get(row, 0), label_x)
-        )
+        width, label_x = max(4.0, right - left), _fitted(left, f"1. {label}")
+        bars.append(OperationBar(left, y, width, label, title, outcome[row], numbers.get(row, 0), label_x))
     return OperationDiagram(
         width=WIDTH,
         height=_y(len(lanes)) + 6,
@@ -142,13 +140,10 @@ def _context(
     named = {event["fault"]: event.get("suspect", False) for event in violation.events if event["kind"] == "fault"}
     spans = sorted(model.fault_spans(begin, end), key=lambda span: -named.get(span[0].index, -1))
     for fault, start, until in sorted(spans[:FAULTS_AT_MOST], key=lambda span: span[1]):
-        y = _y(len(lanes))
-        label = shown(fault_name(fault), 60)
+        y, label, title = _y(len(lanes)), shown(fault_name(fault), 60), shown(fault.describe, 200)
         left, width = x(start), max(3.0, x(until) - x(start))
         lanes.append(("fault", y))
-        bars.append(
-            ContextBar(left, y, width, label, _fitted(left, label), shown(fault.describe, 200), device(fault.kind))
-        )
+        bars.append(ContextBar(left, y, width, label, _fitted(left, label), title, device(fault.kind)))
     return lanes, bars
 
 
@@ -172,10 +167,8 @@ def operation_rows(model: RunModel, violation: Violation) -> dict[int, int]:
     numbers: dict[int, int] = {}
     for fields in [event for event in violation.events if event.get("kind") == "operation"] or violation.operations:
         process, seq = fields.get("process"), fields.get("seq")
-        if isinstance(process, int) and isinstance(seq, int):
-            row = model.commands.get((process, seq))
-            if row is not None:
-                numbers.setdefault(row, len(numbers) + 1)
+        if isinstance(process, int) and isinstance(seq, int) and (process, seq) in model.commands:
+            numbers.setdefault(model.commands[process, seq], len(numbers) + 1)
     return numbers
 
 

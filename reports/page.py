@@ -14,6 +14,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
@@ -24,6 +25,7 @@ from urllib.parse import quote
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
+from harness.files import write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
 from reports import line_coverage, sites, wording
 from reports.agreement import leaders, logged, slots
@@ -37,7 +39,6 @@ from reports.spacetime import Diagram, diagram, run_time
 from reports.statistics import censored_quantile
 from reports.tables import PAGE_STYLE, coverage, environment_rows, fault_rows, file_rows
 from reports.timeline import sample, timeline_data
-from reports.whole_files import write_whole
 from reports.wire import wire_diagram
 
 HERE = Path(__file__).parent
@@ -75,9 +76,8 @@ def report_html(
         try:
             return make()
         except Exception as error:
-            all_warnings.append(
-                f"The part “{name}” could not be built ({type(error).__name__}: {wording.shown(str(error), 200)})."
-            )
+            cause = f"{type(error).__name__}: {wording.shown(str(error), 200)}"
+            all_warnings.append(f"The part “{name}” could not be built ({cause}).")
             return None
 
     chosen = part("timeline", lambda: sample(model))
@@ -85,10 +85,9 @@ def report_html(
     findings, more = _findings(model, part)
     shrunk = part("shrunk plan", lambda: _shrunk_run(model))
     shrunk_findings = _findings(shrunk, part, rules=1)[0] if shrunk else []
-    results = model.results
     context = {
         "model": model,
-        "results": results,
+        "results": model.results,
         "verdict": str(model.verdict or "NONE"),
         "findings": findings,
         "shrunk": shrunk,
@@ -97,10 +96,8 @@ def report_html(
         "headline": part("key figures", lambda: headline(model)) or [],
         "sample": chosen,
         "timeline": bool(data) and not model.operations.empty,
-        "outcome_counts": _outcome_counts(model),
-        "pictures": [
-            (path.stem, _data_uri("image/png", path.read_bytes())) for path in pictures if path.name != "spacetime.png"
-        ],
+        "outcome_counts": Counter(model.operations["outcome"]),
+        "pictures": [(path.stem, _data_uri(path)) for path in pictures if path.name != "spacetime.png"],
         "faults": part("faults", lambda: fault_rows(model)) or [],
         "black_box": model.is_black_box,
         "logged": part("agreement", lambda: logged(model)) or [],
@@ -141,8 +138,8 @@ def json_for_page(data: Any) -> str:
 
 def write_page(path: Path, html: str) -> None:
     """Write the page and its style sheet. If the disk is full, raises OSError and leaves the old page."""
-    write_whole(path.with_name(PAGE_STYLE), stylesheet())
-    write_whole(path, html)
+    write_atomically(path.with_name(PAGE_STYLE), stylesheet().encode())
+    write_atomically(path, html.encode())
 
 
 def stylesheet() -> str:
@@ -196,8 +193,8 @@ def _digest(text: str) -> str:
     return "sha256-" + base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()
 
 
-def _data_uri(kind: str, content: bytes) -> str:
-    return f"data:{kind};base64,{base64.b64encode(content).decode()}"
+def _data_uri(png: Path) -> str:
+    return f"data:image/png;base64,{base64.b64encode(png.read_bytes()).decode()}"
 
 
 def violations(results: Results) -> Iterable[tuple[str, Violation]]:
@@ -236,35 +233,28 @@ def _findings(
             drawn_slots[violation.slot] = violation.rule
         when = run_time(model, violation.time_ns)
         during = tuple(fault_name(fault) for fault in active_faults(model, when)) if violation.time_ns else ()
-        made.append(
-            Finding(
-                check=check,
-                violation=violation,
-                when=wording.instant(when) if violation.time_ns else "",
-                during=during,
-                before=_fault_before(model, when) if violation.time_ns and not during else "",
-                diagram=picture,
-                operations=part("operations", partial(operation_diagram, model, violation)) if drawn else None,
-                others=tuple(others[:OTHERS_AT_MOST]),
-                others_left_out=max(0, len(others) - OTHERS_AT_MOST),
-                same_slot=same_slot,
-                logs=part("log lines", partial(log_view, model, violation)) if drawn else None,
-            )
+        finding = Finding(
+            check=check,
+            violation=violation,
+            when=wording.instant(when) if violation.time_ns else "",
+            during=during,
+            before=_fault_before(model, when) if violation.time_ns and not during else "",
+            diagram=picture,
+            operations=part("operations", partial(operation_diagram, model, violation)) if drawn else None,
+            others=tuple(others[:OTHERS_AT_MOST]),
+            others_left_out=max(0, len(others) - OTHERS_AT_MOST),
+            same_slot=same_slot,
+            logs=part("log lines", partial(log_view, model, violation)) if drawn else None,
         )
+        made.append(finding)
     return made, len(groups) - len(made)
 
 
 def _fault_before(model: RunModel, time_ns: int) -> str:
-    """``kill of r0, over for 158 ms``: the fault that ended last before that time; empty if none did."""
-    over = [
-        (fault.end_ns, fault)
-        for fault in model.all_faults
-        if fault.landed and fault.end_ns is not None and fault.end_ns < time_ns
-    ]
-    if not over:
-        return ""
-    end, fault = max(over, key=lambda pair: pair[0])
-    return f"{fault_name(fault)}, over for {wording.span(time_ns - end)}"
+    """``kill of r0, over for 158 ms``: the last fault that ended before ``time_ns``, when none is active; "" if none did."""
+    over = [(fault, end_ns) for fault, _, end_ns in model.fault_spans(0, time_ns) if fault.end_ns is not None]
+    fault, end_ns = max(over, key=lambda pair: pair[1], default=(None, 0))
+    return f"{fault_name(fault)}, over for {wording.span(time_ns - end_ns)}" if fault else ""
 
 
 def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
@@ -289,11 +279,6 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     if recovery is None:
         return [*rows, ("recovery p50", "—", "no fault was healed")]
     return [*rows, ("recovery p50", wording.span(recovery), "first success after a fault ended")]
-
-
-def _outcome_counts(model: RunModel) -> dict[str, int]:
-    counted = model.operations["outcome"].value_counts()
-    return {outcome: int(counted.get(outcome, 0)) for outcome in OUTCOMES}
 
 
 def reproduce(model: RunModel) -> dict[str, str]:

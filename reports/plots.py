@@ -24,7 +24,6 @@ from matplotlib.patches import Patch
 from matplotlib.ticker import FuncFormatter, MaxNLocator
 from PIL import Image
 
-from harness.record.availability import window_width_ns
 from harness.record.results import FaultResult
 from reports.lanes import Lane, event_lanes, fault_lanes, shaded
 from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
@@ -49,6 +48,7 @@ WIDTH_INCHES = 11.0
 RECOVERY_ROWS_AT_MOST = 30
 _DOTS: dict[str, Any] = {"markersize": 2.0, "markeredgewidth": 0, "alpha": 0.5, "zorder": 2}
 _OUTLINES = {"markersize": 4.0, "markeredgewidth": 0.8, "markerfacecolor": "none", "alpha": 0.9, "zorder": 3}
+_BAR_LABEL: dict[str, Any] = {"va": "center", "fontsize": 8, "color": INK}
 _OUTAGE: dict[str, Any] = {"facecolor": "white", "edgecolor": OUTAGE, "hatch": "xxxx"}
 STYLE: dict[str, Any] = {
     "font.family": "DejaVu Sans",
@@ -68,6 +68,7 @@ STYLE: dict[str, Any] = {
     "ytick.labelcolor": INK,
     "legend.frameon": False,
     "legend.fontsize": 8.5,
+    "legend.labelcolor": INK,
     "text.parse_math": False,
 }
 
@@ -115,7 +116,7 @@ def availability_png(model: RunModel) -> bytes:
             _shade(panel, lanes)
             _time_axis(panel, model)
             panel.xaxis.label.set_visible(kind == kinds[-1])
-        _draw_recovery(panels[-1], model)
+        _draw_recovery(panels[-1], begun)
         return png_bytes(figure)
 
 
@@ -136,9 +137,8 @@ def figure_with_header(
                 color=VERDICT_COLOURS[verdict], va="center")  # fmt: skip
     about = f"{ascii_shown(model.name, 40)}  |  seed {model.seed if model.seed is not None else 'unknown'}"
     if model.results:
-        about += (
-            f"  |  {ascii_shown(backend_name(model.results.world), 20)}, {ascii_shown(model.results.deployment, 20)}"
-        )
+        backend = backend_name(model.results.world)
+        about += f"  |  {ascii_shown(backend, 20)}, {ascii_shown(model.results.deployment, 20)}"
         about += f"  |  bug planted: {ascii_shown(model.results.mutant, 30)}" if model.results.mutant else ""
     figure.text(0.985, 1 - 0.3 / total, about, color=QUIET, va="center", ha="right")
     figure.text(left, 1 - 0.52 / total, "\n".join(lines), color=INK, va="top", linespacing=1.35)
@@ -187,16 +187,13 @@ def _draw_events(panel: Axes, events: list[Lane], first_row: int, duration_ns: i
             length_ns, name = bar.end_ns - bar.begin_ns, ascii_shown(" ".join(bar.targets), 12)
             panel.barh(row, length_ns / 1e9, left=bar.begin_ns / 1e9, height=0.62, color="#cfe5f3", edgecolor="white")
             if length_ns / duration_ns > 0.01 * (len(name) + 0.5):
-                panel.text(
-                    (bar.begin_ns + length_ns / 2) / 1e9, row, name, ha="center", va="center", fontsize=8, color=INK
-                )
+                panel.text((bar.begin_ns + length_ns / 2) / 1e9, row, name, ha="center", **_BAR_LABEL)
 
 
 def _draw_lanes(panel: Axes, lanes: list[Lane], events: list[Lane]) -> None:
     rows = [*lanes, *events]
     panel.grid(False)
-    panel.spines["bottom"].set_visible(False)
-    panel.spines["left"].set_visible(False)
+    panel.spines[["bottom", "left"]].set_visible(False)
     panel.set_ylim(max(1, len(rows)) - 0.4, -0.6)
     panel.set_yticks(range(len(rows)), _lane_names([lane.kind for lane in rows]))
     panel.tick_params(axis="y", length=0)
@@ -238,27 +235,20 @@ def _draw_scatter(panel: Axes, model: RunModel) -> None:
 
 
 def _draw_throughput(panel: Axes, model: RunModel) -> None:
-    table = model.operations
-    width = window_width_ns(model.duration_ns)
     panel.set_ylabel("operations\nended per s")
-    if table.empty:
+    if model.operations.empty:
         _empty(panel, "no operations recorded")
         return
-    base: Any = None
+    top: Any = 0.0
     for outcome in OUTCOMES:
-        ends = model.completions_ns(outcome)
-        rate = windowed_counts(ends, model.duration_ns, width) / (width / 1e9)
-        edges = np.append(np.arange(len(rate)) * width, model.duration_ns) / 1e9
-        base = np.zeros(len(rate)) if base is None else base
-        label = f"{OUTCOME_WORDS[outcome]} ({count(len(ends))})"
-        panel.stairs(
-            base + rate, edges, baseline=base, fill=True, color=OUTCOME_COLOURS[outcome], alpha=0.85, label=label
-        )
-        base = base + rate
+        base, top = top, top + model.throughput(outcome)
+        edges = np.append(np.arange(len(top)) * model.window_ns, model.duration_ns) / 1e9
+        label = f"{OUTCOME_WORDS[outcome]} ({count(len(model.completions_ns(outcome)))})"
+        panel.stairs(top, edges, baseline=base, fill=True, color=OUTCOME_COLOURS[outcome], alpha=0.85, label=label)
     panel.set_ylim(bottom=0)
     panel.yaxis.set_major_locator(MaxNLocator(4, integer=True))
     panel.yaxis.set_major_formatter(FuncFormatter(_plain_number))
-    _legend(panel, None, f"windows of {_ascii_span(width)}")
+    _legend(panel, None, f"windows of {_ascii_span(model.window_ns)}")
 
 
 def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
@@ -278,16 +268,13 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
 
 
 def _draw_quantiles(panel: Axes, model: RunModel) -> None:
-    table = model.succeeded
-    width = window_width_ns(model.duration_ns)
+    table, width = model.succeeded, model.window_ns
     panel.set_ylabel("latency (ms)")
     if table.empty:
         _empty(panel, "no operation succeeded")
         return
-    values = _latency_ms(table)
-    found = windowed_quantiles(
-        table["intended_ns"].to_numpy(np.int64), values, model.duration_ns, width, list(QUANTILE_COLOURS)
-    )
+    starts_ns, values = table["intended_ns"].to_numpy(np.int64), _latency_ms(table)
+    found = windowed_quantiles(starts_ns, values, model.duration_ns, width, list(QUANTILE_COLOURS))
     middle = (np.arange(found.shape[1]) + 0.5) * width / 1e9
     overall = np.quantile(values, list(QUANTILE_COLOURS))
     panel.set_yscale("log")
@@ -356,8 +343,7 @@ def _draw_success_share(panel: Axes, model: RunModel, kind: str) -> None:
     _legend(panel, handles, f"available in {share(found.share)} of windows of {_ascii_span(width)}")
 
 
-def _draw_recovery(panel: Axes, model: RunModel) -> None:
-    begun = [fault for fault in model.faults if fault.begin_ns is not None]
+def _draw_recovery(panel: Axes, begun: list[FaultResult]) -> None:
     faults = begun[:RECOVERY_ROWS_AT_MOST]
     panel.set_xlabel("time to the first success (ms)")
     if not faults:
@@ -373,17 +359,14 @@ def _draw_recovery(panel: Axes, model: RunModel) -> None:
     for row, fault in enumerate(faults):
         sides = ((-0.19, fault.first_ok_after_begin_ns, "#0072b2"), (0.19, fault.first_ok_after_heal_ns, "#e08a00"))
         for shift, wait, colour in sides:
+            y = row + shift
             if wait is None:
-                panel.barh(
-                    row + shift, limit, height=0.32, facecolor="white", edgecolor=colour, hatch="////", linewidth=0
-                )
-                panel.text(limit * 0.004, row + shift, " never before the end ", va="center", fontsize=8,
-                           color=INK, bbox={"facecolor": "white", "edgecolor": "none", "pad": 1})  # fmt: skip
+                panel.barh(y, limit, height=0.32, facecolor="white", edgecolor=colour, hatch="////", linewidth=0)
+                plate = {"facecolor": "white", "edgecolor": "none", "pad": 1}
+                panel.text(limit * 0.004, y, " never before the end ", bbox=plate, **_BAR_LABEL)
             else:
-                panel.barh(row + shift, wait / 1e6, height=0.32, color=colour)
-                panel.text(
-                    wait / 1e6 + limit * 0.006, row + shift, _ascii_span(wait), va="center", fontsize=8, color=INK
-                )
+                panel.barh(y, wait / 1e6, height=0.32, color=colour)
+                panel.text(wait / 1e6 + limit * 0.006, y, _ascii_span(wait), **_BAR_LABEL)
     never = sum(fault.first_ok_after_heal_ns is None for fault in faults)
     handles = [
         Patch(color="#0072b2", label="after the fault began"),
@@ -412,14 +395,11 @@ def _shade(panel: Axes, lanes: list[Lane]) -> None:
 def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
     """Put a title above the panel on the left, and the legend on the right."""
     panel.set_title(title, loc="left", fontsize=8.5, color=QUIET, pad=5)
-    found = panel.get_legend_handles_labels()[0] if handles is None else handles
-    if found:
-        legend = panel.legend(
+    if found := panel.get_legend_handles_labels()[0] if handles is None else handles:
+        panel.legend(
             handles=found, loc="lower right", bbox_to_anchor=(1.0, 1.0), ncols=len(found), borderaxespad=0.15,
             handlelength=1.3, columnspacing=1.4, handletextpad=0.5,
         )  # fmt: skip
-        for text in legend.get_texts():
-            text.set_color(INK)
 
 
 def _empty(panel: Axes, words: str) -> None:

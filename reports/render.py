@@ -3,9 +3,19 @@
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from reports import junit, page, pictures, summary
+from harness.files import write_atomically
+from reports import junit, page, summary
 from reports.model import RunModel, load
-from reports.whole_files import write_whole
+from reports.plots import availability_png, latency_png, timeline_png
+from reports.spacetime_plot import spacetime_png
+
+PICTURES: dict[str, Callable[[RunModel], bytes | None]] = {
+    "timeline.png": timeline_png,
+    "latency.png": latency_png,
+    "availability.png": availability_png,
+    "spacetime.png": spacetime_png,
+}
+"""File name -> the function that draws it. The function returns None if the run has no such picture."""
 
 
 class Rendered(list[Path]):
@@ -24,20 +34,35 @@ def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: 
     """
     model = load(directory)
     compared = None if baseline is None else load(baseline)
-    drawn, warnings = pictures.draw_all(model) if with_pictures else ([], [])
+    drawn, warnings = draw_all(model) if with_pictures else ([], [])
     written = list(drawn)
-    texts: list[tuple[str, Callable[[RunModel], str]]] = [
-        ("junit.xml", junit.junit_xml),
-        ("summary.md", summary.markdown),
-        ("annotations.txt", summary.github_annotations),
-        ("report.html", lambda model: page.report_html(model, drawn, warnings, compared)),
-    ]
-    for name, make in texts:
-        path = directory / name
+    writers: dict[str, Callable[[Path], None]] = {
+        "junit.xml": lambda path: write_atomically(path, junit.junit_xml(model).encode()),
+        "summary.md": lambda path: write_atomically(path, summary.markdown(model).encode()),
+        "annotations.txt": lambda path: write_atomically(path, summary.github_annotations(model).encode()),
+        "report.html": lambda path: page.write_page(path, page.report_html(model, drawn, warnings, compared)),
+    }
+    for name, write in writers.items():
         try:
-            (page.write_page if path.suffix == ".html" else write_whole)(path, make(model))
+            write(directory / name)
+            written.append(directory / name)
         except Exception as error:
             warnings.append(f"{name} could not be written ({type(error).__name__}: {error})")
-        else:
-            written.append(path)
     return Rendered(written, [*model.warnings, *warnings])
+
+
+def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:
+    """Write the run's pictures and remove stale ones. Returns the paths, and a warning for each that could not be drawn."""
+    written, warnings = [], []
+    for name, draw in PICTURES.items():
+        path = model.directory / name
+        try:
+            if (picture := draw(model)) is None:
+                path.unlink(missing_ok=True)
+            else:
+                path.write_bytes(picture)
+                written.append(path)
+        except Exception as error:
+            cause = f"{type(error).__name__}: {error}"
+            warnings.append(f"{name} could not be drawn ({cause}); the verdict does not depend on it")
+    return written, warnings

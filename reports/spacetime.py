@@ -13,13 +13,15 @@ Rules
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from heapq import merge
+from itertools import accumulate, islice, pairwise
+from operator import attrgetter
 
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, Ballot
-from reports.explain import EXPLAINED, FAULT, VERDICT, Reader, Remark, votes_recovered
+from reports.explain import EXPLAINED, FAULT, VERDICT, Letters, Reader, Remark, votes_recovered
 from reports.model import ProtocolEvent, RunModel, device
 from reports.wording import ballot_name, joined, shown, span
 
@@ -48,6 +50,10 @@ _BALLOT_KINDS = frozenset({"prepare", "promised", "leader", "step_down"})
 _EXECUTION = ("exactly-once/", "decision/", "applied-order/")
 """Prefixes of the rules about command execution. For their violations, ``applied`` steps are drawn too."""
 _AT_THE_END = ("durability/", "liveness/")
+"""Prefixes of the rules whose violations show only at the end of the run: lost writes and stalls."""
+_time = attrgetter("time_ns")
+_SentAt = dict[tuple[str, Ballot, int], int]
+"""(agent, ballot, slot; 0 for a promise) -> time."""
 SLOTS_AT_MOST = 3
 _REPORTS = {"Promise": "promised", "Accepted": "accepted"}
 """Message name -> the kind of event that must be durable before the message is sent."""
@@ -150,10 +156,46 @@ class Diagram:
     durable: tuple[Durable, ...] = ()
 
 
+class Layout:
+    """The pixel positions of lanes and rows. ``times``: the time of each row; ``margin``: the room right of the last lane."""
+
+    def __init__(self, lanes: Sequence[str], times: Sequence[int], margin: int) -> None:
+        self.times, self.begin_ns, self.end_ns = times, times[0], times[-1]
+        self.lane_width = max(LANE_LOWEST, min(LANE_HIGHEST, (WIDTH - GUTTER - margin // 2) // len(lanes)))
+        self.xs = {name: GUTTER + self.lane_width * (index + 0.5) for index, name in enumerate(lanes)}
+        self.pauses = ["", *(span(late - early) if late - early > _PAUSE_NS else "" for early, late in pairwise(times))]
+        """For each row, the length of a long pause before it, or ""."""
+        heights = (ROW + (PAUSE_ROOM if pause else 0) for pause in self.pauses)
+        self.ys = list(accumulate(heights, initial=HEAD - 0.1 * ROW))[1:]
+        self.height = self.ys[-1] + 0.7 * ROW
+
+    def y_at(self, time_ns: int) -> float:
+        """Interpolates between rows, and puts earlier and later times half a row beyond the ends."""
+        times, ys = self.times, self.ys
+        if not self.begin_ns <= time_ns <= self.end_ns:
+            return ys[0] - 0.5 * ROW if time_ns < self.begin_ns else ys[-1] + 0.5 * ROW
+        row = bisect_left(times, time_ns)
+        if times[row] == time_ns:
+            return ys[row]
+        part = (time_ns - times[row - 1]) / (times[row] - times[row - 1])
+        return ys[row - 1] + part * (ys[row] - ys[row - 1])
+
+    def fault_bands(self, model: RunModel) -> Iterator[Band]:
+        """Shaded bands for the faults that took effect on these lanes during these rows."""
+        for fault in model.all_faults:
+            until = self.end_ns + 1 if fault.end_ns is None else fault.end_ns
+            if fault.begin_ns is None or not fault.landed or fault.begin_ns > self.end_ns or until < self.begin_ns:
+                continue
+            top, bottom = self.y_at(fault.begin_ns), self.y_at(until)
+            title = f"{shown(fault.describe)}, on {joined([shown(name, 16) for name in fault.targets])}"
+            for left in (self.xs[name] - self.lane_width / 2 + 4 for name in fault.targets if name in self.xs):
+                yield Band(left, top, max(6.0, bottom - top), device(fault.kind), shown(fault.kind, 16), title)
+
+
 def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     """The steps that led to the violation; None if the trace of the run has none of them."""
     slots = _slots(model, violation)
-    visible_ns = _visible_ns(model, violation)
+    visible_ns = model.duration_ns if violation.rule.startswith(_AT_THE_END) else run_time(model, violation.time_ns)
     wanted = _steps_of_slots(model, violation, slots, visible_ns) if slots else _steps_before(model, violation)
     if not wanted:
         return None
@@ -161,51 +203,47 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     sent_at = _first_sent(model)
     remarks, reader = _remarks(model, wanted, sent_at)
     if not any(remark.conflict for remark in remarks):
-        wanted = [
-            *(item for item in wanted if item.time_ns <= visible_ns),
-            _violation_step(violation, wanted, visible_ns),
-        ]
+        last = _violation_step(violation, wanted, visible_ns)
+        wanted = [*(item for item in wanted if item.time_ns <= visible_ns), last]
         remarks, reader = _remarks(model, wanted, sent_at)
     total = len(wanted)
     if total > STEPS_AT_MOST:
         kept = [*range(STEPS_AT_MOST // 4), *range(total - 3 * STEPS_AT_MOST // 4, total)]
         wanted, remarks = [wanted[index] for index in kept], [remarks[index] for index in kept]
     lanes = [name for name in model.agents if name in violation.agents or any(item.agent == name for item in wanted)]
-    lane_width, xs = lane_positions(lanes, MARGIN)
-    times = [item.time_ns for item in wanted]
-    ys = row_heights(times)
-    scale = time_scale(times, ys)
-    ballots = {item.event.ballot for item in wanted if item.event.ballot is not None}
-    arrows, recorded = _arrows(model, xs, scale, (times[0], times[-1]), slots, ballots)
-    durable = _durable(wanted, sent_at, reader, xs, scale, (times[0], times[-1]), slots)
+    layout = Layout(lanes, [item.time_ns for item in wanted], MARGIN)
+    arrows = _arrows(model, layout, slots, {item.event.ballot for item in wanted if item.event.ballot is not None})
+    durable = tuple(dict.fromkeys(_durable(wanted, sent_at or {}, reader, layout, slots)))
+    steps = tuple(
+        Step(
+            number=row + 1,
+            lane=item.agent,
+            x=layout.xs[item.agent],
+            y=layout.ys[row],
+            mark=_DRAWN[item.event.kind][0],
+            letter=reader.letters.of(item.event.value),
+            hue=reader.letters.hue(item.event.value),
+            label=_label(item, slots),
+            when=f"+{span(item.time_ns - layout.begin_ns)}",
+            sentence=remarks[row].sentence,
+            conflict=remarks[row].conflict,
+            pause=layout.pauses[row],
+        )
+        for row, item in enumerate(wanted)
+    )
+    last_labels = (20 + LETTER_WIDTH * len(step.label) for step in steps if step.lane == lanes[-1])
     return Diagram(
-        width=xs[lanes[-1]] + _room([_label(item, slots) for item in wanted if item.agent == lanes[-1]]),
-        height=ys[-1] + 0.7 * ROW,
-        lane_width=lane_width,
-        lanes=tuple(xs.items()),
-        steps=tuple(
-            Step(
-                number=row + 1,
-                lane=item.agent,
-                x=xs[item.agent],
-                y=ys[row],
-                mark=_DRAWN[item.event.kind][0],
-                letter=reader.letters.of(item.event.value),
-                hue=reader.letters.hue(item.event.value),
-                label=_label(item, slots),
-                when=f"+{span(item.time_ns - times[0])}",
-                sentence=remarks[row].sentence,
-                conflict=remarks[row].conflict,
-                pause=pause_before(times, row),
-            )
-            for row, item in enumerate(wanted)
-        ),
-        bands=fault_bands(model, xs, lane_width, scale, times[0], times[-1]),
-        arrows=tuple(_clear_of_notes(arrow, durable) for arrow in arrows),
+        width=layout.xs[lanes[-1]] + max([MARGIN, *last_labels]),
+        height=layout.height,
+        lane_width=layout.lane_width,
+        lanes=tuple(layout.xs.items()),
+        steps=steps,
+        bands=tuple(layout.fault_bands(model)),
+        arrows=tuple(_clear_of_notes(arrow, durable) for arrow in islice(arrows, MESSAGES_AT_MOST)),
         letters=tuple(reader.letters.legend),
         total=total,
-        begins_ns=times[0],
-        messages_recorded=recorded,
+        begins_ns=layout.begin_ns,
+        messages_recorded=any(item.event.kind == "message" for item in model.protocol),
         durable=durable,
     )
 
@@ -246,7 +284,7 @@ def _steps_of_slots(
     ballots = {item.event.ballot for item in about if item.event.ballot is not None}
     begin = about[0].time_ns
     end = max(about[-1].time_ns, visible_ns if violation.agents else 0)
-    letters = Reader(0).letters
+    letters = Letters()
     seen: set[tuple[str, str, Ballot | None, int, str]] = set()
     found = []
     for item in model.protocol:
@@ -274,17 +312,9 @@ def _steps_before(model: RunModel, violation: Violation) -> list[ProtocolEvent]:
     items = [item for item in model.protocol if item.time_ns <= until and item.event.kind in EXPLAINED - {"applied"}]
     own = [item for item in items if item.agent in names][-CONTEXT_STEPS:]
     promised = {item.event.ballot for item in own if item.event.kind == "promised"}
-    elections = [
-        item
-        for item in items
-        if item.agent not in names and item.event.kind in ("prepare", "leader") and item.event.ballot in promised
-    ]
+    others = (item for item in items if item.agent not in names and item.event.ballot in promised)
+    elections = [item for item in others if item.event.kind in ("prepare", "leader")]
     return sorted([*own, *elections[-CONTEXT_STEPS:]], key=_time)
-
-
-def _visible_ns(model: RunModel, violation: Violation) -> int:
-    """When the violation becomes visible. Lost writes and stalls show only at the end of the run."""
-    return model.duration_ns if violation.rule.startswith(_AT_THE_END) else run_time(model, violation.time_ns)
 
 
 def _violation_step(violation: Violation, wanted: Sequence[ProtocolEvent], visible_ns: int) -> ProtocolEvent:
@@ -308,17 +338,13 @@ def _fault_steps(model: RunModel, wanted: Sequence[ProtocolEvent]) -> list[Proto
     return sorted(found, key=_time)
 
 
-def _time(item: ProtocolEvent) -> int:
-    return item.time_ns
-
-
-def _first_sent(model: RunModel) -> dict[tuple[str, Ballot, int], int] | None:
-    """(agent, ballot, slot; 0 for a promise) -> when it was first sent; None if the network recorded nothing.
+def _first_sent(model: RunModel) -> _SentAt | None:
+    """When each promise and vote was first sent; None if the network recorded nothing.
 
     Messages to oneself count too: an acceptor's promise counts as sent when it leads, and its vote when it learns the value.
     """
     acceptors = {item.agent for item in model.protocol if item.event.kind == "promised"}
-    found: dict[tuple[str, Ballot, int], int] = {}
+    found: _SentAt = {}
     recorded = False
     for item in model.protocol:
         event = item.event
@@ -348,34 +374,22 @@ def _clear_of_notes(arrow: Arrow, durable: Sequence[Durable]) -> Arrow:
 
 
 def _durable(
-    wanted: Sequence[ProtocolEvent],
-    sent_at: Mapping[tuple[str, Ballot, int], int] | None,
-    reader: Reader,
-    xs: dict[str, float],
-    scale: Callable[[int], float],
-    rows: tuple[int, int],
-    slots: tuple[int, ...],
-) -> tuple[Durable, ...]:
+    wanted: Sequence[ProtocolEvent], sent_at: _SentAt, reader: Reader, layout: Layout, slots: tuple[int, ...]
+) -> Iterator[Durable]:
     """A "disk" note for each drawn promise and vote, placed at the first message that reports it."""
-    found = []
     for item in wanted:
         kind, ballot = item.event.kind, item.event.ballot
-        if sent_at is None or ballot is None or kind not in _REPORTS.values():
+        if ballot is None or kind not in _REPORTS.values():
             continue
         sent = sent_at.get((item.agent, ballot, item.event.slot if kind == "accepted" else 0))
-        if sent is None or not max(rows[0], item.time_ns) <= sent <= rows[1]:
-            continue
-        letter = reader.letters.of(item.event.value)
-        slot = f" {item.event.slot}:" if len(slots) > 1 and letter else ""
-        found.append(
-            Durable(xs[item.agent], scale(sent), f"disk{slot} {letter + ' ' if letter else ''}{ballot_name(ballot)}")
-        )
-    return tuple(dict.fromkeys(found))
+        if sent is not None and item.time_ns <= sent <= layout.end_ns:
+            letter = reader.letters.of(item.event.value)
+            slot = f" {item.event.slot}:" if len(slots) > 1 and letter else ""
+            text = f"disk{slot} {letter + ' ' if letter else ''}{ballot_name(ballot)}"
+            yield Durable(layout.xs[item.agent], layout.y_at(sent), text)
 
 
-def _remarks(
-    model: RunModel, wanted: Sequence[ProtocolEvent], sent_at: Mapping[tuple[str, Ballot, int], int] | None
-) -> tuple[list[Remark], Reader]:
+def _remarks(model: RunModel, wanted: Sequence[ProtocolEvent], sent_at: _SentAt | None) -> tuple[list[Remark], Reader]:
     """A remark on each step in ``wanted``. The steps in between only update the ``Reader``'s state."""
     acceptors = {item.agent for item in model.protocol if item.event.kind in ("promised", "accepted")}
     reader = Reader(len(acceptors), sent_at)
@@ -407,107 +421,23 @@ def _label(item: ProtocolEvent, slots: tuple[int, ...]) -> str:
     return f"{word}{where} {ballot_name(item.event.ballot)}" if item.event.ballot else f"{word}{where}"
 
 
-def _room(labels: Sequence[str]) -> float:
-    """Room to the right of the last lane."""
-    return max([MARGIN, *(20 + LETTER_WIDTH * len(label) for label in labels)])
-
-
-def lane_positions(lanes: Sequence[str], last_label: int) -> tuple[int, dict[str, float]]:
-    """The width of a lane, and the x of each lane's middle. ``last_label``: the room to the right of the last lane."""
-    width = max(LANE_LOWEST, min(LANE_HIGHEST, (WIDTH - GUTTER - last_label // 2) // len(lanes)))
-    return width, {name: GUTTER + width * (index + 0.5) for index, name in enumerate(lanes)}
-
-
-def row_heights(times: Sequence[int]) -> list[float]:
-    heights = []
-    at = HEAD - 0.1 * ROW
-    for row in range(len(times)):
-        at += ROW + (PAUSE_ROOM if pause_before(times, row) else 0)
-        heights.append(at)
-    return heights
-
-
-def pause_before(times: Sequence[int], row: int) -> str:
-    length = times[row] - times[row - 1] if row else 0
-    return span(length) if length > _PAUSE_NS else ""
-
-
-def time_scale(times: Sequence[int], ys: Sequence[float]) -> Callable[[int], float]:
-    """Returns a function from time to y. It interpolates between rows, and puts other times half a row beyond the ends."""
-
-    def y_of(time_ns: int) -> float:
-        if time_ns < times[0]:
-            return ys[0] - 0.5 * ROW
-        if time_ns > times[-1]:
-            return ys[-1] + 0.5 * ROW
-        row = bisect_left(times, time_ns)
-        if times[row] == time_ns:
-            return ys[row]
-        part = (time_ns - times[row - 1]) / (times[row] - times[row - 1])
-        return ys[row - 1] + part * (ys[row] - ys[row - 1])
-
-    return y_of
-
-
-def fault_bands(
-    model: RunModel, xs: dict[str, float], lane_width: float, scale: Callable[[int], float], begin: int, end: int
-) -> tuple[Band, ...]:
-    """Shaded bands for the faults that took effect on these lanes between ``begin`` and ``end``."""
-    found: list[Band] = []
-    for fault in model.all_faults:
-        until = end + 1 if fault.end_ns is None else fault.end_ns
-        if fault.begin_ns is None or not fault.landed or fault.begin_ns > end or until < begin:
-            continue
-        top, bottom = scale(fault.begin_ns), scale(until)
-        who = joined([shown(name, 16) for name in fault.targets])
-        found.extend(
-            Band(
-                x=xs[name] - lane_width / 2 + 4,
-                y=top,
-                height=max(6.0, bottom - top),
-                device=device(fault.kind),
-                label=shown(fault.kind, 16),
-                title=f"{shown(fault.describe)}, on {who}",
-            )
-            for name in fault.targets
-            if name in xs
-        )
-    return tuple(found)
-
-
-def _arrows(
-    model: RunModel,
-    xs: dict[str, float],
-    scale: Callable[[int], float],
-    rows: tuple[int, int],
-    slots: tuple[int, ...],
-    ballots: set[Ballot],
-) -> tuple[tuple[Arrow, ...], bool]:
-    """The messages between these lanes about these slots or these ballots' phase 1, and whether any message was recorded."""
-    begin, end = rows
-    recorded = False
-    found: list[Arrow] = []
+def _arrows(model: RunModel, layout: Layout, slots: tuple[int, ...], ballots: set[Ballot]) -> Iterator[Arrow]:
+    """The messages between these lanes about these slots or these ballots' phase 1."""
     for item in model.protocol:
-        if item.event.kind != "message":
-            continue
-        recorded = True
-        extra = item.event.extra
-        if not isinstance(extra, dict) or len(found) == MESSAGES_AT_MOST:
+        if item.event.kind != "message" or not isinstance(extra := item.event.extra, dict):
             continue
         name = extra.get("name")
-        about_slot = item.event.slot in slots and name not in PHASE_1
-        if not about_slot and not (name in PHASE_1 and item.event.ballot in ballots):
+        if not (item.event.ballot in ballots if name in PHASE_1 else item.event.slot in slots):
             continue
         source, target, sent = extra.get("source"), extra.get("target"), extra.get("sent_ns")
-        if source not in xs or target not in xs or not isinstance(sent, int):
+        if source not in layout.xs or target not in layout.xs or not isinstance(sent, int):
             continue
         sent -= model.started_ns
-        if sent < begin or item.time_ns > end:
+        if sent < layout.begin_ns or item.time_ns > layout.end_ns:
             continue
         lost = extra.get("fate") != "delivered"
-        x1, x2 = xs[source], xs[target]
+        x1, x2 = layout.xs[source], layout.xs[target]
         title = f"{shown(extra.get('name', 'message'), 24)} from {source} to {target}" + (", lost" if lost else "")
         side = MARK_RADIUS if x2 > x1 else -MARK_RADIUS
         stop = x1 + 0.8 * (x2 - x1) if lost else x2 - side
-        found.append(Arrow(x1 + side, scale(sent), stop, scale(item.time_ns), lost, title))
-    return tuple(found), recorded
+        yield Arrow(x1 + side, layout.y_at(sent), stop, layout.y_at(item.time_ns), lost, title)

@@ -60,11 +60,9 @@ def _draw(panel: Axes, found: Diagram) -> None:
             panel.add_patch(Rectangle((0, step.y - 16), found.width, 32, facecolor="#fdeee7", edgecolor="none"))
     for band in found.bands:
         colour = DEVICE_COLOURS[band.device]
-        size = (found.lane_width - 8, band.height)
-        panel.add_patch(Rectangle((band.x, band.y), *size, facecolor=colour, alpha=0.1, edgecolor="none"))
-        panel.add_patch(
-            Rectangle((band.x, band.y), *size, fill=False, edgecolor=colour, linewidth=0.6, alpha=0.35, hatch="//")
-        )
+        area = (band.x, band.y), found.lane_width - 8, band.height
+        panel.add_patch(Rectangle(*area, facecolor=colour, alpha=0.1, edgecolor="none"))
+        panel.add_patch(Rectangle(*area, fill=False, edgecolor=colour, linewidth=0.6, alpha=0.35, hatch="//"))
         if band.label:
             panel.text(band.x + 2, band.y - 3, ascii_shown(band.label, 14), color=colour, fontsize=8, fontweight="bold")
     for name, x in found.lanes:

@@ -27,12 +27,9 @@ def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_n
     found = np.full((len(at), windows), np.nan)
     window_of = np.clip(times_ns // width_ns, 0, windows - 1)
     order = np.argsort(window_of, kind="stable")
-    cuts = np.searchsorted(window_of[order], np.arange(windows + 1))
-    sorted_values = values[order]
-    for window in range(windows):
-        inside = sorted_values[cuts[window] : cuts[window + 1]]
-        if len(inside):
-            found[:, window] = np.quantile(inside, at)
+    occupied, starts = np.unique(window_of[order], return_index=True)
+    for window, inside in zip(occupied, np.split(values[order], starts[1:]), strict=False):
+        found[:, window] = np.quantile(inside, at)
     return found
 
 
@@ -82,10 +79,8 @@ def paired_ratio(
     None is a censored value (never recovered): infinite; a pair censored on both sides has ratio 1. The lower and upper
     bound are each one-sided at ``confidence``. Raises ValueError for unequal or fewer than 5 pairs, and values <= 0.
     """
-    _check_pairs(base, head)
-    logs = np.array([_log_ratio(before, after) for before, after in zip(base, head, strict=True)])
-    draws = np.random.Generator(np.random.PCG64(seed)).integers(0, len(logs), size=(resamples, len(logs)))
-    middles = _median_of_rows(np.sort(logs[draws], axis=1))
+    logs = _log_ratios(base, head)
+    middles = _median_of_rows(np.sort(logs[_resampled(len(logs), resamples, seed)], axis=1))
     return _interval(float(_median_of_rows(np.sort(logs)[None, :])[0]), middles, floor, confidence, len(logs))
 
 
@@ -99,8 +94,7 @@ def paired_mean_ratio(
     seed: int = 0,
 ) -> RatioInterval:
     """Like ``paired_ratio``, with the geometric mean. Suits many uncensored pairs of which only a few may change."""
-    _check_pairs(base, head)
-    logs = np.array([_log_ratio(before, after) for before, after in zip(base, head, strict=True)])
+    logs = _log_ratios(base, head)
     means = _weights(len(logs), resamples, seed) @ logs / len(logs)
     return _interval(float(logs.mean()), means, floor, confidence, len(logs))
 
@@ -141,11 +135,14 @@ def _check_pairs(base: Sequence[object], head: Sequence[object]) -> None:
         raise ValueError(f"{len(base)} pairs are too few for a confidence interval; give at least {PAIRS_AT_LEAST}")
 
 
+def _resampled(pairs: int, resamples: int, seed: int) -> Ints:
+    return np.random.Generator(np.random.PCG64(seed)).integers(0, pairs, size=(resamples, pairs))
+
+
 @functools.lru_cache(maxsize=8)
 def _weights(pairs: int, resamples: int, seed: int) -> Floats:
     """How often each pair is drawn in each resample: shape (resamples, pairs)."""
-    draws = np.random.Generator(np.random.PCG64(seed)).integers(0, pairs, size=(resamples, pairs))
-    places = draws + pairs * np.arange(resamples)[:, None]
+    places = _resampled(pairs, resamples, seed) + pairs * np.arange(resamples)[:, None]
     return np.bincount(places.ravel(), minlength=pairs * resamples).reshape(resamples, pairs).astype(np.float64)
 
 
@@ -153,14 +150,8 @@ def _interval(estimate: float, logs: Floats, floor: float, confidence: float, pa
     """Build the interval from the logarithms of the ratio and of its resamples."""
     low, high = np.quantile(logs, [1.0 - confidence, confidence], method="nearest")
     beyond = int((logs <= math.log1p(floor)).sum())
-    return RatioInterval(
-        ratio=_exp(estimate),
-        low=_exp(float(low)),
-        high=_exp(float(high)),
-        floor=floor,
-        p_value=(beyond + 1) / (len(logs) + 1),
-        pairs=pairs,
-    )
+    p_value = (beyond + 1) / (len(logs) + 1)
+    return RatioInterval(math.exp(estimate), math.exp(low), math.exp(high), floor, p_value, pairs)
 
 
 def sign_test(base_only: int, head_only: int) -> float:
@@ -170,17 +161,13 @@ def sign_test(base_only: int, head_only: int) -> float:
     return float(at_least / 2**trials)
 
 
-def _log_ratio(before: float | None, after: float | None) -> float:
-    for value in (before, after):
-        if value is not None and not value > 0:
-            raise ValueError(f"{value} is not a positive value; a ratio needs positive numbers")
-    if before is None and after is None:
-        return 0.0
-    if after is None:
-        return math.inf
-    if before is None:
-        return -math.inf
-    return math.log(after / before)
+def _log_ratios(base: Sequence[float | None], head: Sequence[float | None]) -> Floats:
+    """The logarithm of head / base for each pair. None counts as infinite, and equals another None."""
+    _check_pairs(base, head)
+    if invalid := [value for value in (*base, *head) if value is not None and not value > 0]:
+        raise ValueError(f"{invalid[0]} is not a positive value; a ratio needs positive numbers")
+    ratios = (1.0 if old == new else (new or math.inf) / (old or math.inf) for old, new in zip(base, head, strict=True))
+    return np.array([math.log(ratio) if ratio else -math.inf for ratio in ratios])
 
 
 def _median_of_rows(rows: Floats) -> Floats:
@@ -190,10 +177,6 @@ def _median_of_rows(rows: Floats) -> Floats:
     with np.errstate(invalid="ignore"):
         middle = (lower + upper) / 2
     return np.where(np.isnan(middle), 0.0, middle)
-
-
-def _exp(value: float) -> float:
-    return math.inf if value == math.inf else math.exp(value)
 
 
 def holm(p_values: Mapping[str, float], alpha: float = 0.05) -> dict[str, bool]:

@@ -58,12 +58,9 @@ def github_annotations(model: RunModel) -> str:
 
 
 def _command(level: str, title: str, message: str) -> str:
-    name = _escaped_data(shown(f"torture: {title}", 120)).replace(":", "%3A").replace(",", "%2C")
-    return f"::{level} title={name}::{_escaped_data(shown(message, 600))}\n"
-
-
-def _escaped_data(value: str) -> str:
-    return value.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")
+    """One workflow command. ``shown`` has already replaced the line breaks, which GitHub would need escaped too."""
+    name = shown(f"torture: {title}", 120).replace("%", "%25").replace(":", "%3A").replace(",", "%2C")
+    return f"::{level} title={name}::{shown(message, 600).replace('%', '%25')}\n"
 
 
 def _blocks(model: RunModel) -> Iterator[str]:
@@ -75,8 +72,7 @@ def _blocks(model: RunModel) -> Iterator[str]:
         yield "**Interrupted:** the run stopped before its planned end."
     if results and results.mutant:
         yield f"Planted bug {code(results.mutant, 60)}: a violation is expected."
-    facts = reproduce(model)
-    yield f"Reproduce: {code(facts['command'], 600)}"
+    yield f"Reproduce: {code(reproduce(model)['command'], 600)}"
     yield table(("", "", ""), [(name, f"**{value}**", about) for name, value, about in headline(model)])
     for check in model.checks:
         yield from _check(model, check)

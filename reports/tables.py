@@ -2,13 +2,12 @@
 
 import json
 from collections import Counter
-from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 
-from harness.record.results import FaultResult, Results
+from harness.record.results import FaultResult
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 from reports.model import OUTCOMES, RunModel
@@ -59,18 +58,15 @@ class FaultRow:
 
 def fault_rows(model: RunModel) -> list[FaultRow]:
     """One row per fault, in plan order. Beyond ``FAULTS_AT_MOST``, faults without effect or recovery are kept first."""
-    faults = sorted(
-        model.faults, key=lambda fault: (fault.landed and fault.first_ok_after_heal_ns is not None, fault.index)
-    )
+    faults = sorted(model.faults, key=lambda one: (one.landed and one.first_ok_after_heal_ns is not None, one.index))
     done = np.sort(model.completions_ns("ok"))
     edges = np.concatenate(([0], done, [model.duration_ns]))
     rows = []
     for fault in sorted(faults[:FAULTS_AT_MOST], key=lambda fault: fault.index):
         never = fault.first_ok_after_heal_ns is None
         recovered = "not healed" if fault.end_ns is None else "never" if never else "yes"
-        rows.append(
-            FaultRow(fault, evidence_text(fault.evidence), _longest_outage(edges, fault, model.duration_ns), recovered)
-        )
+        outage = _longest_outage(edges, fault, model.duration_ns)
+        rows.append(FaultRow(fault, evidence_text(fault.evidence), outage, recovered))
     return rows
 
 
@@ -139,10 +135,14 @@ def coverage(model: RunModel) -> Coverage:
         for kind, row in cells
         if not all(row)
     )
-    results = model.results
+    results, done = model.results, model.completions_ns("ok")
+    inside = np.zeros(len(done), dtype=np.bool_)
+    for fault, begin_ns, end_ns in model.fault_spans(0, model.duration_ns):
+        inside |= (fault.index >= 0) & (done >= begin_ns) & (done <= end_ns)
+    points = (found for check in model.checks if isinstance(found := check.stats.get("situations"), list | tuple))
     return Coverage(
         functions=functions,
-        inside=_successes_under_faults(model, landed),
+        inside=int(inside.sum()),
         planned=len(model.faults),
         landed=len(landed),
         agents=model.agents,
@@ -155,15 +155,8 @@ def coverage(model: RunModel) -> Coverage:
         ),
         not_tested=_by_reason(results.not_tested) if results else (),
         counts=tuple(_counts(results.counts))[:KEYS_AT_MOST] if results else (),
-        situations=tuple(_situations(results)) if results else (),
+        situations=tuple(shown(str(name), 40) for names in points for name in names[:KEYS_AT_MOST]),
     )
-
-
-def _situations(results: Results) -> Iterator[str]:
-    for check in results.checks:
-        found = check.stats.get("situations")
-        if isinstance(found, (list, tuple)):
-            yield from (shown(str(name), 40) for name in found[:KEYS_AT_MOST])
 
 
 def _by_reason(missing: dict[str, str]) -> tuple[tuple[str, str], ...]:
@@ -172,16 +165,6 @@ def _by_reason(missing: dict[str, str]) -> tuple[tuple[str, str], ...]:
         (shown(", ".join(kind for kind in missing if missing[kind] == why), 200), shown(why, 400))
         for why in dict.fromkeys(missing.values())
     )
-
-
-def _successes_under_faults(model: RunModel, landed: list[FaultResult]) -> int:
-    """Successes that ended while some fault was active; each counts once."""
-    done = model.completions_ns("ok")
-    inside = np.zeros(len(done), dtype=np.bool_)
-    for fault in landed:
-        if fault.begin_ns is not None:
-            inside |= (done >= fault.begin_ns) & (done <= (model.duration_ns if fault.end_ns is None else fault.end_ns))
-    return int(inside.sum())
 
 
 _IN_THE_TABLE = ("by_type", "by_f", "operations")
@@ -231,10 +214,8 @@ def file_rows(model: RunModel) -> list[tuple[str, str, str]]:
         name = path.name
         if path.is_dir():
             inside = [item for item in path.rglob("*") if item.is_file()]
-            size = sum(item.stat().st_size for item in inside)
-            rows.append(
-                (f"{name}/", f"{count(len(inside), 'file')}, {_size(size)}", purposes.get(name, FOLDERS.get(name, "")))
-            )
+            sizes = f"{count(len(inside), 'file')}, {_size(sum(item.stat().st_size for item in inside))}"
+            rows.append((f"{name}/", sizes, purposes.get(name, FOLDERS.get(name, ""))))
         elif not name.endswith(".tmp") and name != PAGE_STYLE:
             size = 0 if name in OWN_OUTPUT else path.stat().st_size
             rows.append((name, _size(size) if size else "", purposes.get(name, "")))

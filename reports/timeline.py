@@ -14,11 +14,11 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from harness.record.availability import window_width_ns
+from harness.record.availability import Availability
 from harness.record.rows import client_name
-from reports.lanes import event_lanes, fault_lanes, shaded
+from reports.lanes import Bar, event_lanes, fault_lanes, shaded
 from reports.model import OUTCOMES, RunModel
-from reports.statistics import windowed_counts, windowed_quantiles
+from reports.statistics import windowed_quantiles
 from reports.wording import joined, shown
 
 POINTS_AT_MOST = 24_000
@@ -67,21 +67,19 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
 
     Times in ``points`` are in units of ``unit_us``, which is 1 µs unless the run is longer than 71 minutes.
     """
-    table = model.operations
-    width = window_width_ns(model.duration_ns)
-    part = table.iloc[chosen.rows]
+    part = model.operations.iloc[chosen.rows]
     functions, function_ids = np.unique(part["f"].to_numpy(dtype=object).astype(str), return_inverse=True)
     keys, key_ids = _names(part["key"].tolist())
     clients, client_ids = np.unique(part["process"].to_numpy(np.int64), return_inverse=True)
     outcome = part["outcome"].cat.codes.to_numpy(np.int64)
     ok = model.succeeded
     starts_ns, latency_ms = ok["intended_ns"].to_numpy(np.int64), ok["latency_ns"].to_numpy(np.float64) / 1e6
-    quantiles = windowed_quantiles(starts_ns, latency_ms, model.duration_ns, width, (0.5, 0.95, 0.99))
+    quantiles = windowed_quantiles(starts_ns, latency_ms, model.duration_ns, model.window_ns, (0.5, 0.95, 0.99))
     lanes = fault_lanes(model.all_faults, model.duration_ns)
     unit_ns = 1000 * max(1, -(-model.duration_ns // (1000 * (2**32 - 1))))
     return {
         "duration_us": model.duration_ns / 1e3,
-        "window_us": width / 1e3,
+        "window_us": model.window_ns / 1e3,
         "points": {
             "unit_us": unit_ns // 1000,
             "count": len(part),
@@ -102,39 +100,26 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
             name: [None if value != value else round(value, 3) for value in row.tolist()]
             for name, row in zip(("p50", "p95", "p99"), quantiles, strict=True)
         },
-        "throughput": {outcome: _rates(model, outcome, width) for outcome in OUTCOMES},
+        "throughput": {one: [round(rate, 2) for rate in model.throughput(one).tolist()] for one in OUTCOMES},
         "windows": len(model.availability.tried),
-        "availability": [
-            {
-                "kind": kind,
-                "window_s": one.width_ns / 1e9,
-                "windows": [
-                    1 if ok else 0 if tried else None for tried, ok in zip(one.tried, one.succeeded, strict=True)
-                ],
-            }
-            for kind, one in model.availability_by_kind.items()
-        ],
+        "availability": [_availability_data(kind, one) for kind, one in model.availability_by_kind.items()],
         "lanes": [
-            {
-                "kind": shown(lane.kind, 16),
-                "device": lane.device,
-                "bars": [
-                    {
-                        "fault": bar.fault,
-                        "begin": bar.begin_ns // 1000,
-                        "end": bar.end_ns // 1000,
-                        "landed": bar.landed,
-                        "targets": joined([shown(name, 16) for name in bar.targets[:8]]),
-                    }
-                    for bar in lane.bars
-                ],
-            }
+            {"kind": shown(lane.kind, 16), "device": lane.device, "bars": [_bar_data(bar) for bar in lane.bars]}
             for lane in (*lanes, *event_lanes(model))
         ],
-        "shaded": {
-            name: [[begin // 1000, end // 1000] for begin, end in spans] for name, spans in shaded(lanes).items()
-        },
+        "shaded": {name: (np.array(spans) // 1000).tolist() for name, spans in shaded(lanes).items()},
     }
+
+
+def _availability_data(kind: str, found: Availability) -> dict[str, Any]:
+    windows = [1 if ok else 0 if tried else None for tried, ok in zip(found.tried, found.succeeded, strict=True)]
+    return {"kind": kind, "window_s": found.width_ns / 1e9, "windows": windows}
+
+
+def _bar_data(bar: Bar) -> dict[str, Any]:
+    begin, end = bar.begin_ns // 1000, bar.end_ns // 1000
+    targets = joined([shown(name, 16) for name in bar.targets[:8]])
+    return {"fault": bar.fault, "begin": begin, "end": end, "landed": bar.landed, "targets": targets}
 
 
 def _packed(values: npt.NDArray[Any], kind: type[np.unsignedinteger[Any]]) -> str:
@@ -149,9 +134,3 @@ def _names(values: list[Any]) -> tuple[list[str], npt.NDArray[np.int64]]:
     if len(index_of) > NAMES_AT_MOST:
         names.append("another key")
     return names, np.minimum(np.array(ids, dtype=np.int64), NAMES_AT_MOST)
-
-
-def _rates(model: RunModel, outcome: str, width: int) -> list[float]:
-    """Operations per second that ended in each window."""
-    ends = model.completions_ns(outcome)
-    return [round(float(rate), 2) for rate in windowed_counts(ends, model.duration_ns, width) / (width / 1e9)]

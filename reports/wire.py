@@ -15,13 +15,11 @@ from dataclasses import dataclass, replace
 
 import msgspec
 
-from harness.record.log_lines import LogLine
 from harness.record.results import Violation
-from reports import spacetime
 from reports.log_view import mentions, weigh
 from reports.model import RunModel
 from reports.operations import operation_rows
-from reports.spacetime import LETTER_WIDTH, MARK_RADIUS, ROW, STEPS_AT_MOST, Arrow, Diagram, Step
+from reports.spacetime import LETTER_WIDTH, MARK_RADIUS, ROW, STEPS_AT_MOST, Arrow, Diagram, Layout, Step
 from reports.wording import count, shown, span
 
 FILE = "trace/wire.jsonl"
@@ -164,40 +162,30 @@ def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool
 def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int], bool]) -> list[_Item]:
     """The first lines that match ``log_events`` in the gaps between the violation's events."""
     lines = (line for found in model.log_events.values() for line in found)
-    between = sorted({one for one in lines if begin_ns <= one.time_ns <= end_ns and not near(one.time_ns)}, key=_time)
-    return [_Item(one.time_ns, one.node, "diamond", one.text, f"{one.source} logs: {one.text}") for one in between[:6]]
-
-
-def _time(line: LogLine) -> tuple[int, str]:
-    return line.time_ns, line.source
+    between = {one for one in lines if begin_ns <= one.time_ns <= end_ns and not near(one.time_ns)}
+    first = sorted(between, key=lambda one: (one.time_ns, one.source))[:6]
+    return [_Item(one.time_ns, one.node, "diamond", one.text, f"{one.source} logs: {one.text}") for one in first]
 
 
 def _laid_out(model: RunModel, items: list[_Item], total: int) -> Diagram:
     items = [replace(item, lane=item.lane.partition(".")[0], target=item.target.partition(".")[0]) for item in items]
     names = {name for item in items for name in (item.lane, item.target) if name}
     lanes = sorted(names, key=lambda name: (name != CLIENTS, len(name), name))
-    lane_width, xs = spacetime.lane_positions(lanes, LAST_LABEL)
-    width = xs[lanes[-1]] + LAST_LABEL
-    times = [item.time_ns for item in items]
-    ys = spacetime.row_heights(times)
-    scale = spacetime.time_scale(times, ys)
+    layout = Layout(lanes, [item.time_ns for item in items], LAST_LABEL)
+    width = layout.xs[lanes[-1]] + LAST_LABEL
     steps, arrows = [], []
     for row, item in enumerate(items):
-        x, room = xs[item.lane], int((width - xs[item.lane] - 24) / LETTER_WIDTH)
+        x, y = layout.xs[item.lane], layout.ys[row]
+        room = int((width - x - 24) / LETTER_WIDTH)
         label = shown(item.label.replace('"', "").replace("`", ""), 400)  # JSON is shorter without its quotes
         label = label if len(label) <= room else f"{label[: room - 1]}…"
-        when, pause = f"{item.time_ns / 1e9:.6f}", spacetime.pause_before(times, row)
-        sentence = shown(item.sentence, 300)
-        steps.append(
-            Step(row + 1, item.lane, x, ys[row], item.mark, "", 0, label, when, sentence, item.conflict, pause)
-        )
+        when, pause, sentence = f"{item.time_ns / 1e9:.6f}", layout.pauses[row], shown(item.sentence, 300)
+        steps.append(Step(row + 1, item.lane, x, y, item.mark, "", 0, label, when, sentence, item.conflict, pause))
         if item.target and item.target != item.lane:
-            lost, to_x = item.arrives_ns is None, xs[item.target]
+            lost, to_x = item.arrives_ns is None, layout.xs[item.target]
             stop = x + 0.8 * (to_x - x) if lost else to_x - MARK_RADIUS / 3 * (1 if to_x > x else -1)
-            to_y = ys[row] + ROW / 2 if item.arrives_ns is None else max(ys[row] + ROW / 2, scale(item.arrives_ns))
-            arrows.append(Arrow(x, ys[row], stop, to_y, lost, sentence))
-    labelled = spacetime.fault_bands(model, xs, lane_width, scale, times[0], times[-1])
-    bands, height = tuple(replace(band, label="") for band in labelled), ys[-1] + 0.7 * ROW
-    return Diagram(
-        width, height, lane_width, tuple(xs.items()), tuple(steps), bands, tuple(arrows), (), total, times[0], True
-    )
+            to_y = y + ROW / 2 if item.arrives_ns is None else max(y + ROW / 2, layout.y_at(item.arrives_ns))
+            arrows.append(Arrow(x, y, stop, to_y, lost, sentence))
+    bands = tuple(replace(band, label="") for band in layout.fault_bands(model))
+    parts = tuple(layout.xs.items()), tuple(steps), bands, tuple(arrows)
+    return Diagram(width, layout.height, layout.lane_width, *parts, (), total, layout.begin_ns, messages_recorded=True)

@@ -25,8 +25,7 @@ def shown(value: Any, limit: int = VALUE_LIMIT) -> str:
     text = value if isinstance(value, str) else _plain(value)
     if not text:
         return "(empty)"
-    kept = text[:limit]
-    line = "".join(_visible(character) for character in kept)
+    line = "".join(map(_visible, text[:limit]))
     return line if len(text) <= limit else f"{line}… ({len(text):,} characters)"
 
 
@@ -47,12 +46,7 @@ def _plain(value: Any) -> str:
 
 
 def _visible(character: str) -> str:
-    if character in "\n\r\t":
-        return {"\n": "\\n", "\r": "\\r", "\t": "\\t"}[character]
-    if unicodedata.category(character) not in _HIDDEN:
-        return character
-    code = ord(character)
-    return f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
+    return character.encode("unicode_escape").decode() if unicodedata.category(character) in _HIDDEN else character
 
 
 def span(ns: float | None) -> str:
@@ -77,12 +71,10 @@ def instant(ns: int | None) -> str:
     return "—" if ns is None else f"{ns / 1e9:.3f} s"
 
 
-def count(number: float, noun: str = "") -> str:
+def count(number: float | None, noun: str = "") -> str:
     """``1,024 operations``, ``1 operation``; the noun is given in the singular."""
-    text = f"{number:,.0f}"
-    if not noun:
-        return text
-    return f"{text} {noun if number == 1 else noun + 's'}"
+    text = "—" if number is None else f"{number:,.0f}"
+    return f"{text} {noun if number == 1 else noun + 's'}" if noun else text
 
 
 def share(number: float | None) -> str:

@@ -16,6 +16,7 @@ from harness.checkers.transactions.dependencies import Dependencies
 from harness.checkers.transactions.levels import LevelResults
 from harness.checkers.transactions.witness import order_writes
 from harness.clients.context import open_system
+from harness.files import write_atomically
 from harness.histories.events import TYPES, FormatError
 from harness.paxos.planning import with_options
 from harness.paxos.strategies.elections import bare_quorum, force_election
@@ -132,6 +133,10 @@ def have_own_scratch(scratch: Path, folder: Path) -> None:
 
 def breaks_read_uncommitted(judgement: LevelResults) -> object:
     return uncommitted.violation(judgement.found)
+
+
+def write_whole(path: Path, text: str) -> None:
+    write_atomically(path, text.encode())
 
 
 def write_kill_matrix_page(matrix: Any, path: Path) -> Path:

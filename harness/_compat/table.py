@@ -87,8 +87,10 @@ paxos_impl -> harness._compat: applier=paxos_roles changes=paxos_roles checksums
 paxos_impl -> harness.devtools.documents: rules=protocol
 paxos_impl.mutants -> harness._compat: rules=paxos_roles
 paxos_impl.mutants -> paxos_impl.mutants: waiting=pairs
+reports -> harness._compat: whole_files=retired
 reports -> harness.devtools.kill_matrix: kill_matrix=page
 reports -> harness.regression: compare_plot=plot gate=decision gate_text=text
+reports -> reports: pictures=render
 """
 
 _NAMES = """

@@ -16,8 +16,8 @@ from PIL import Image
 
 from reports.model import load
 from reports.palette import OUTCOME_COLOURS
-from reports.pictures import PICTURES, draw_all
 from reports.plots import _label_decades, _lane_names, _plain_number
+from reports.render import PICTURES, draw_all
 
 MakeRun = Callable[..., Path]
 SIGNATURE = b"\x89PNG\r\n\x1a\n"
