@@ -58,15 +58,13 @@ class AdaptiveScheduler(ChainedScheduler):
 
     def needs_more_time(self) -> bool:
         """Whether a fault has yet to begin, finish or take effect, or no operation has succeeded during a fault yet."""
+        late = {index for index, active in self._active.items() if active.begun_ns >= self._planned_ns}
         return (
-            any(edge == BEGIN or self._is_late(index) for _, edge, index in self._due)
+            any(edge == BEGIN or index in late for _, edge, index in self._due)
             or any(not self._is_simulator_only(index) for index in self._triggers.waiting())
             or any(not self._has_taken_effect(active) for active in self._active.values())
             or (bool(self._active) and not self._served())
         )
-
-    def _is_late(self, index: int) -> bool:
-        return index in self._active and self._active[index].begun_ns >= self._planned_ns
 
     def advance(self, now_ns: int) -> None:
         if now_ns >= self._planned_ns and not self.healed:
@@ -127,15 +125,13 @@ class AdaptiveScheduler(ChainedScheduler):
         lasted_ns = max(self.backend.now_ns() - active.begun_ns, active.fault.duration_ns)
         longest_ns = EXTENSION_FACTOR * active.fault.duration_ns
         if self._has_taken_effect(active):
-            longest_ns = 0 if self._served() or self._other_faults_remain(index) else LAST_FAULT_NS
+            others_remain = self._due or len(self._active) > 1 or self._triggers.waiting()
+            longest_ns = 0 if self._served() or others_remain else LAST_FAULT_NS
         if lasted_ns < longest_ns:
             self._change(index, duration_ns=lasted_ns + RECHECK_NS)
             heapq.heappush(self._due, (active.begun_ns + lasted_ns + RECHECK_NS, END, index))
             return
         self._end(index)
-
-    def _other_faults_remain(self, index: int) -> bool:
-        return bool(self._due) or len(self._active) > 1 or bool(self._triggers.waiting())
 
     def _has_taken_effect(self, active: Active) -> bool:
         evidence = active.evidence

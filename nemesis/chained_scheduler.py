@@ -105,9 +105,8 @@ class ChainedScheduler(Scheduler):
 
     def _poll_leader(self, *, now: bool) -> None:
         awaited = self._triggers.watched_kinds | self._end_triggers.watched_kinds
-        lazily = awaited.isdisjoint((FAILOVER, "leader")) and (
-            self.plan.virtual.lazy_leader or not self._leader_matters()
-        )
+        awaits_leader = not awaited.isdisjoint((FAILOVER, "leader"))
+        lazily = not awaits_leader and (self.plan.virtual.lazy_leader or not self._leader_matters())
         if (now or lazily != self._polls_lazily) and isinstance(self.backend, LeaderHost):
             self._polls_lazily = lazily
             self.backend.poll_leader(lazily)

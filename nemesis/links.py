@@ -83,8 +83,7 @@ class Links:
             return {}
         kind, tally, links = self._tallies.pop(fault)
         for link in links:
-            left = tuple(rule for rule in self.by_link.get(link, ()) if rule.fault != fault)
-            if left:
+            if left := tuple(rule for rule in self.by_link.get(link, ()) if rule.fault != fault):
                 self.by_link[link] = left
             else:
                 self.by_link.pop(link, None)

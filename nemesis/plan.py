@@ -11,33 +11,10 @@ import msgspec
 
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.nesting import MOST_DEPTH, Nesting
-from nemesis.plan_data import CLOCK_DRIFT as CLOCK_DRIFT
-from nemesis.plan_data import DEFAULT_MIX as DEFAULT_MIX
-from nemesis.plan_data import FUNCTIONS as FUNCTIONS
-from nemesis.plan_data import MILLISECOND as MILLISECOND
-from nemesis.plan_data import PLAN_VERSION as PLAN_VERSION
-from nemesis.plan_data import SECOND as SECOND
-from nemesis.plan_data import Cluster as Cluster
-from nemesis.plan_data import Costs as Costs
-from nemesis.plan_data import Deployment as Deployment
-from nemesis.plan_data import Disk as Disk
-from nemesis.plan_data import Heal as Heal
-from nemesis.plan_data import Limits as Limits
-from nemesis.plan_data import Network as Network
-from nemesis.plan_data import Plan as Plan
-from nemesis.plan_data import Plant as Plant
-from nemesis.plan_data import Reads as Reads
-from nemesis.plan_data import Storm as Storm
-from nemesis.plan_data import SystemUsed as SystemUsed
-from nemesis.plan_data import Timing as Timing
-from nemesis.plan_data import Virtual as Virtual
-from nemesis.plan_data import Workload as Workload
-from nemesis.plan_data import changes_members as changes_members
-from nemesis.plan_data import fault_key as fault_key
-from nemesis.plan_data import members as members
-from nemesis.plan_data import playing as playing
+from nemesis.plan_data import *  # noqa: F403
+from nemesis.plan_data import FUNCTIONS, PLAN_VERSION, Costs, Plan, Plant, Storm, SystemUsed, members
 from nemesis.shorthand import ShorthandError, expand
-from nemesis.suggest import did_you_mean
+from nemesis.suggest import unknown_name
 from nemesis.validation import problems
 
 MOST_FAULTS = 100_000
@@ -53,10 +30,7 @@ class PlanError(ValueError):
     """An invalid plan. Each of ``problems`` is one line that names a field and its mistake."""
 
     def __init__(self, where: str, problems: list[str]) -> None:
-        shown = [
-            problem if len(problem) < 1000 else f"{problem[:500]} … {problem[-400:]}"
-            for problem in problems[:MOST_PROBLEMS]
-        ]
+        shown = [one if len(one) < 1000 else f"{one[:500]} … {one[-400:]}" for one in problems[:MOST_PROBLEMS]]
         more = [f"… and more; only the first {MOST_PROBLEMS} are listed"] if len(problems) > MOST_PROBLEMS else []
         super().__init__("\n  ".join([f"{where} is not a valid plan:", *shown, *more]))
         self.where = where
@@ -144,15 +118,10 @@ def _type_problem(text: str) -> str:
     what, _, path = text.partition(" - at `")
     path = path.rstrip("`").removeprefix("$").removeprefix(".")
     what = what.replace("`", "")
-    unknown = re.fullmatch(r"Object contains unknown field (\S+)", what)
-    if unknown:
-        fields = _fields_at(path)
-        allowed = ", ".join(fields)
-        what = f"unknown field {unknown[1]!r}{did_you_mean(unknown[1], fields)}; allowed: {allowed}"
-    choice = re.fullmatch(r"Invalid enum value '(.*)'", what)
-    if choice:
-        choices = _choices_at(path)
-        what = f"unknown value {choice[1]!r}{did_you_mean(choice[1], choices)}; allowed: {', '.join(choices)}"
+    if unknown := re.fullmatch(r"Object contains unknown field (\S+)", what):
+        what = unknown_name("field", unknown[1], _fields_at(path))
+    elif unknown := re.fullmatch(r"Invalid enum value '(.*)'", what):
+        what = unknown_name("value", unknown[1], _choices_at(path))
     return f"{path or 'top level'}: {what[0].lower()}{what[1:]}"
 
 
@@ -192,33 +161,28 @@ def scaled(plan: Plan, factor: float) -> Plan:
     if not factor > 0:
         raise ValueError(f"factor must be positive, not {factor}")
     return msgspec.structs.replace(
-        plan,
-        duration_ns=round(plan.duration_ns * factor),
-        settle_ns=round(plan.settle_ns * factor),
+        _scaled_times(plan, factor),
         timing=msgspec.structs.replace(_scaled_times(plan.timing, factor), scale=plan.timing.scale / factor),
         workload=msgspec.structs.replace(plan.workload, rate=plan.workload.rate / factor),
         network=_scaled_times(plan.network, factor),
-        costs=None if plan.costs is None else _scaled_costs(plan.costs, factor),
+        costs=plan.costs and _scaled_costs(plan.costs, factor),
         disk=_scaled_times(plan.disk, factor),
         faults=tuple(_scaled_fault(fault, factor) for fault in plan.faults),
     )
 
 
-Timed = TypeVar("Timed", Timing, Network, Disk)
+Timed = TypeVar("Timed", bound=msgspec.Struct)
 
 
 def _scaled_times(record: Timed, factor: float) -> Timed:
-    times = {name: getattr(record, name) for name in record.__struct_fields__ if name.endswith("_ns")}
-    return msgspec.structs.replace(record, **{name: round(value * factor) for name, value in times.items()})
+    """Scale the fields that hold nanoseconds, except for None and -1 ("forever")."""
+    times = {name: getattr(record, name) or 0 for name in record.__struct_fields__ if "_ns" in name}
+    return msgspec.structs.replace(record, **{name: round(ns * factor) for name, ns in times.items() if ns > 0})
 
 
 def _scaled_costs(costs: Costs, factor: float) -> Costs:
-    times = {name: getattr(costs, name) for name in costs.__struct_fields__ if "_ns" in name}
-    return msgspec.structs.replace(
-        costs,
-        link_bytes_per_second=round(costs.link_bytes_per_second / factor),
-        **{name: round(value * factor) for name, value in times.items()},
-    )
+    bandwidth = round(costs.link_bytes_per_second / factor)
+    return msgspec.structs.replace(_scaled_times(costs, factor), link_bytes_per_second=bandwidth)
 
 
 def _scaled_fault(fault: Fault, factor: float) -> Fault:
@@ -231,17 +195,7 @@ def _scaled_fault(fault: Fault, factor: float) -> Fault:
         low = spec.lowest if spec.lowest is not None else stretched
         high = spec.highest if spec.highest is not None else stretched
         params[name] = round(min(max(stretched, low), high))
-    return msgspec.structs.replace(
-        fault,
-        at_ns=None if fault.at_ns is None else round(fault.at_ns * factor),
-        after_ns=round(fault.after_ns * factor),
-        from_ns=None if fault.from_ns is None else round(fault.from_ns * factor),
-        within_ns=round(fault.within_ns * factor),
-        wait_ns=round(fault.wait_ns * factor),
-        linger_ns=round(fault.linger_ns * factor),
-        duration_ns=fault.duration_ns if fault.duration_ns < 0 else round(fault.duration_ns * factor),
-        params=params,
-    )
+    return msgspec.structs.replace(_scaled_times(fault, factor), params=params)
 
 
 def encode_plan(plan: Plan) -> bytes:

@@ -26,6 +26,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
+from subprocess import PIPE
 
 import psutil
 
@@ -260,9 +261,7 @@ class _Stutter:
             raise NotSupported("the fault stutter needs /proc; use Linux") from None
         command = [sys.executable, "-I", "-S", _STUTTERER, *map(str, (pid, start, running, period_ns, os.getpid()))]
         command += ["tree"] if isinstance(victim, Tree) else []
-        self._child = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, process_group=0
-        )
+        self._child = subprocess.Popen(command, stdin=PIPE, stdout=PIPE, bufsize=0, process_group=0)
         self.pid = self._child.pid
         self._output = b""
         """The helper's output: a byte for each command that it obeyed, then its final report."""
@@ -294,24 +293,20 @@ class _Stutter:
         assert self._child.stdout is not None
         until = time.monotonic() + CONFIRM_S
         while not enough():
-            ready, _, _ = select.select([self._child.stdout], [], [], max(0.0, until - time.monotonic()))
-            if not ready:
+            if not select.select([self._child.stdout], [], [], max(0.0, until - time.monotonic()))[0]:
                 return False
-            more = os.read(self._child.stdout.fileno(), 4096)
-            if not more:
+            if not (more := os.read(self._child.stdout.fileno(), 4096)):
                 return True
             self._output += more
         return True
 
     def end(self, held: bool) -> Evidence:
         """Stop the helper, and resume the victim unless ``held`` says that another fault keeps it paused."""
-        assert self._child.stdin is not None and self._child.stdout is not None
         self._write(b"q")
         if not self._read_until(lambda: self._output.endswith(b"}\n")):
             self._child.kill()
-        self._child.wait()
-        self._child.stdin.close()
-        self._child.stdout.close()
+        with self._child:  # closes the pipes
+            self._child.wait()
         if not held:
             self.victim.signal(psutil.Process.resume)
         report = self._output.strip().rpartition(b"\n")[2]
@@ -373,9 +368,11 @@ class _Pin:
 
     def __init__(self, victim: Victim) -> None:
         self.victim = victim
-        self._faults: list[int] = []
-        known = {victim.process.pid, *self._threads()}
-        self._before = {thread: allowed for thread in known if (allowed := _allowed(thread))}
+        self._faults: set[int] = set()
+        self._before: dict[int, set[int]] = {}
+        for thread in {victim.process.pid, *self._threads()}:
+            with suppress(ProcessLookupError):
+                self._before[thread] = os.sched_getaffinity(thread)
 
     def _threads(self) -> list[int]:
         threads: list[int] = []
@@ -385,32 +382,24 @@ class _Pin:
         return threads
 
     def add(self, fault: int, cpu: int) -> None:
-        self._faults.append(fault)
+        self._faults.add(fault)
         for thread in self._threads():
-            _allow(thread, {cpu})
+            _set_affinity(thread, {cpu})
 
     def remove(self, fault: int) -> bool:
         """Restore the affinity if no other fault still pins the threads. Returns whether it was restored."""
-        if fault in self._faults:
-            self._faults.remove(fault)
+        self._faults.discard(fault)
         if self._faults:
             return False
         main = self._before.get(self.victim.process.pid)
         if self.victim.state() != GONE:
             for thread in self._threads():
                 if allowed := self._before.get(thread, main):  # a new thread gets the main thread's CPUs
-                    _allow(thread, allowed)
+                    _set_affinity(thread, allowed)
         return True
 
 
-def _allowed(thread: int) -> set[int]:
-    try:
-        return os.sched_getaffinity(thread)
-    except ProcessLookupError:
-        return set()
-
-
-def _allow(thread: int, cpus: set[int]) -> None:
+def _set_affinity(thread: int, cpus: set[int]) -> None:
     try:
         os.sched_setaffinity(thread, cpus)
     except ProcessLookupError:

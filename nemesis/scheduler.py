@@ -97,7 +97,8 @@ class Scheduler:
         """
         self._due.clear()
         for index in reversed(list(self._active)):
-            if not self._stays(self._active[index], broken):
+            disabled = self._disabled_by(self._active[index])
+            if not disabled or not broken.issuperset(disabled):
                 self._end(index)
         if not self.healed:
             self.healed = True
@@ -105,10 +106,6 @@ class Scheduler:
             for index, why in [*((index, "did not fire") for index in self._triggers.waiting()), *late]:
                 fault = self.plan.faults[index]
                 self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} {why}"})
-
-    def _stays(self, active: Active, broken: frozenset[int]) -> bool:
-        hit = self._disabled_by(active)
-        return bool(hit) and broken.issuperset(hit)
 
     def _disabled_by(self, active: Active) -> list[int]:
         return steps_of(active.fault).disables(active, self.nodes)

@@ -42,14 +42,7 @@ def plays(agent: AgentView, role: str) -> bool:
     return role in (agent.system_role, agent.role) or (agent.role == "replica" and not agent.system_role)
 
 
-def resolve(
-    target: str,
-    agents: Sequence[AgentView],
-    *,
-    leader: int | None,
-    it: int | None,
-    draw: Draw,
-) -> list[int]:
+def resolve(target: str, agents: Sequence[AgentView], *, leader: int | None, it: int | None, draw: Draw) -> list[int]:
     """Agent ids that ``target`` (see ``faults.TARGETS``) means now, in ascending order; empty if no agent fits.
 
     ``it``: the agent that triggered the fault. Raises ValueError for an unknown target.

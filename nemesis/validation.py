@@ -4,13 +4,15 @@ import math
 import re
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import asdict
+
 from harness.plugins.registry import plugin_for
 from nemesis.aliases import bound, in_order
 from nemesis.dates import date_ns
 from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan_data import Plan
 from nemesis.sites import PREFIXES
-from nemesis.suggest import did_you_mean
+from nemesis.suggest import did_you_mean, unknown_name
 from nemesis.triggers import (
     BLACK_BOX_EVENTS,
     BLACK_BOX_ONLY,
@@ -31,44 +33,12 @@ LONGEST_NS = 7 * 24 * 3600 * 1_000_000_000
 HIGHEST_MESSAGE_BYTES = 131_072
 """The size limit of a message: one frame of the link proxy."""
 
-_POSITIVE = (
-    "duration_ns",
-    "cluster.nodes",
-    "virtual.processors",
-    "cluster.proposers",
-    "cluster.acceptors",
-    "cluster.learners",
-    "timing.scale",
-    "timing.heartbeat_ns",
-    "timing.election_timeout_ns",
-    "timing.retransmit_ns",
-    "timing.client_retry_ns",
-    "timing.operation_timeout_ns",
-    "limits.window",
-    "limits.batch_commands",
-    "limits.batch_bytes",
-    "limits.max_sessions",
-    "limits.page_bytes",
-    "limits.queue_commands",
-    "limits.rounds_kept",
-    "workload.clients",
-    "workload.keys",
-    "workload.value_bytes",
-    "workload.settle_rate",
+_MAY_BE_ZERO = (
+    *("settle_ns", "cluster.spares", "limits.snapshot_every", "limits.keep_slots", "limits.checksum_every"),
+    *("workload.operations", "workload.rate", "network.", "disk."),
 )
-_NOT_NEGATIVE = (
-    "cluster.spares",
-    "settle_ns",
-    "limits.snapshot_every",
-    "limits.keep_slots",
-    "limits.checksum_every",
-    "workload.operations",
-    "workload.rate",
-    "network.latency_ns",
-    "network.jitter_ns",
-    "disk.sync_ns",
-    "disk.jitter_ns",
-)
+"""Prefixes of the settings that may be 0. Other numbers must be positive."""
+_FRACTIONS = ("workload.bound", "workload.malformed", "virtual.split_share")
 _AT_MOST = {
     "cluster.nodes": HIGHEST_NODES,
     "virtual.processors": 64,
@@ -93,17 +63,7 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     use."""
     if not is_name(plan.name):
         yield f"name: {plan.name!r} cannot name a directory; use letters, digits, '.', '_' and '-'"
-    for path in _POSITIVE:
-        if not _value(plan, path) > 0:
-            yield f"{path}: must be positive, not {_value(plan, path)}"
-    for path in _NOT_NEGATIVE:
-        if _value(plan, path) < 0:
-            yield f"{path}: must not be negative: {_value(plan, path)}"
-    if not math.isfinite(plan.workload.rate):
-        yield f"workload.rate: must be a finite number, not {plan.workload.rate}"
-    for path, highest in _AT_MOST.items():
-        if _value(plan, path) > highest:
-            yield f"{path}: must be at most {highest}, not {_value(plan, path)}"
+    yield from _numbers(plan)
     if plan.timing.heartbeat_ns >= plan.timing.election_timeout_ns:
         yield (
             f"timing.heartbeat_ns: {plan.timing.heartbeat_ns} must be less than election_timeout_ns "
@@ -114,9 +74,6 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
             f'cluster.reads: "{plan.cluster.reads}" needs cluster.deployment "collapsed", because a separate '
             "proposer has no state to read"
         )
-    for name, share in (("bound", plan.workload.bound), ("malformed", plan.workload.malformed)):
-        if not 0 <= share <= 1:
-            yield f"workload.{name}: must be between 0 and 1, not {share}"
     plugin = plugin_for(plan)
     if plan.workload.malformed and not plugin.sends_malformed_requests:
         yield "workload.malformed: only clients of the built-in Paxos send such requests; leave it out"
@@ -133,18 +90,34 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     yield from _members(plan)
     yield from _storm(plan)
     for index, fault in enumerate(plan.faults):
-        yield from _process(f"faults[{index}]", fault, plan)
-        yield from _chained(f"faults[{index}]", fault, plan, members)
-        has_own_roles = plan.cluster.deployment == "system"
-        yield from _fault(
-            f"faults[{index}]", _without_aliases(fault, members), plan.duration_ns, members, has_own_roles
-        )
-        yield from _observable(f"faults[{index}].trigger", fault.trigger, not plugin.traces_protocol)
+        where, with_names = f"faults[{index}]", _without_aliases(fault, members)
+        yield from _process(where, fault, plan)
+        yield from _chained(where, fault, plan, members)
+        yield from _fault(where, with_names, plan, members)
+        yield from _observable(f"{where}.trigger", fault.trigger, not plugin.traces_protocol)
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
-            yield (
-                f"faults[{index}].params.peer: faults do not affect the clients' links by default; set "
-                "client_links_faulty to true"
-            )
+            yield f"{where}.params.peer: faults do not affect the clients' links by default; set client_links_faulty to true"
+
+
+def _numbers(plan: Plan) -> Iterator[str]:
+    settings: dict[str, object] = {"duration_ns": plan.duration_ns, "settle_ns": plan.settle_ns}
+    settings |= {"virtual.processors": plan.virtual.processors, "virtual.split_share": plan.virtual.split_share}
+    for part in ("cluster", "timing", "limits", "workload", "network", "disk"):
+        settings |= {f"{part}.{name}": value for name, value in asdict(getattr(plan, part)).items()}
+    for path, value in settings.items():
+        if not isinstance(value, int | float) or isinstance(value, bool):
+            continue
+        if path in _FRACTIONS:
+            if not 0 <= value <= 1:
+                yield f"{path}: must be between 0 and 1, not {value}"
+        elif not value > 0 and not path.startswith(_MAY_BE_ZERO):
+            yield f"{path}: must be positive, not {value}"
+        elif value < 0:
+            yield f"{path}: must not be negative: {value}"
+        elif value > _AT_MOST.get(path, math.inf):
+            yield f"{path}: must be at most {_AT_MOST[path]}, not {value}"
+    if not math.isfinite(plan.workload.rate):
+        yield f"workload.rate: must be a finite number, not {plan.workload.rate}"
 
 
 def _process(where: str, fault: Fault, plan: Plan) -> Iterator[str]:
@@ -165,7 +138,7 @@ def _storm(plan: Plan) -> Iterator[str]:
         yield "storm: this strategy needs --system; choose another strategy for the built-in Paxos"
     for kind in plan.storm.kinds:
         if kind not in KINDS:
-            yield f"storm.kinds: unknown fault {kind!r}{did_you_mean(kind, KINDS)}; allowed: {_list(KINDS)}"
+            yield f"storm.kinds: {unknown_name('fault', kind, KINDS)}"
 
 
 def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
@@ -240,14 +213,6 @@ def is_name(text: str) -> bool:
     return _NAME.fullmatch(text) is not None
 
 
-def _value(plan: Plan, path: str) -> float:
-    found: object = plan
-    for name in path.split("."):
-        found = getattr(found, name)
-    assert isinstance(found, (int, float))
-    return found
-
-
 SIZES_MB = range(1, 10**6 + 1)
 SIZES_MB_TEXT = "must be a whole number of megabytes between 1 and 1,000,000"
 
@@ -260,8 +225,6 @@ def _virtual(plan: Plan) -> Iterator[str]:
         date_ns(plan.virtual.start_date)
     except ValueError as error:
         yield f"virtual.start_date: {error}"
-    if not 0 <= plan.virtual.split_share <= 1:
-        yield f"virtual.split_share: must be between 0 and 1, not {plan.virtual.split_share}"
     if (size := plan.virtual.socket_buffer_bytes) and not 4096 <= size <= 1 << 20:
         yield f"virtual.socket_buffer_bytes: must be 0, or between 4096 and {1 << 20}, not {size}"
 
@@ -276,26 +239,24 @@ def _costs(plan: Plan) -> Iterator[str]:
 def _mix(mix: dict[str, float], functions: list[str]) -> Iterator[str]:
     for name, weight in mix.items():
         if name not in functions:
-            yield f"workload.mix: unknown function {name!r}{did_you_mean(name, functions)}; allowed: {_list(functions)}"
+            yield f"workload.mix: {unknown_name('function', name, functions)}"
         elif not 0 <= weight < math.inf:
             yield f"workload.mix.{name}: must be finite and not negative: {weight}"
     if not any(weight > 0 for weight in mix.values()):
         yield "workload.mix: is empty; give one function a positive weight"
 
 
-def _fault(
-    where: str, fault: Fault, plan_ns: int, members: list[tuple[str, str]], has_own_roles: bool
-) -> Iterator[str]:
+def _fault(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
     kind = KINDS.get(fault.kind)
     if kind is None:
-        yield f"{where}.kind: unknown fault {fault.kind!r}{did_you_mean(fault.kind, KINDS)}; allowed: {_list(KINDS)}"
+        yield f"{where}.kind: {unknown_name('fault', fault.kind, KINDS)}"
     if fault.at_ns is not None and fault.trigger is not None:
         yield f"{where}: has both at_ns and trigger; a fault begins at a time or at a trigger, leave one out"
     elif fault.at_ns is not None:
         if fault.at_ns < 0:
             yield f"{where}.at_ns: must not be negative: {fault.at_ns}"
-        elif fault.at_ns >= plan_ns > 0:
-            yield f"{where}.at_ns: {fault.at_ns} is not before the end of the plan (duration_ns {plan_ns})"
+        elif fault.at_ns >= plan.duration_ns > 0:
+            yield f"{where}.at_ns: {fault.at_ns} is not before the end of the plan (duration_ns {plan.duration_ns})"
     elif fault.trigger is not None:
         yield from _trigger(f"{where}.trigger", fault.trigger, members)
     else:
@@ -313,20 +274,17 @@ def _fault(
         yield (
             f"{where}.duration_ns: a {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
         )
-    yield from _target(f"{where}.target", fault, members, has_own_roles)
-    if kind is not None:
-        for name, value in fault.params.items():
-            spec = kind.params.get(name)
-            if spec is None:
-                allowed = _list(kind.params) or "none"
-                suggestion = did_you_mean(name, kind.params)
-                yield f"{where}.params: {kind.name} has no parameter {name!r}{suggestion}; allowed: {allowed}"
-            else:
-                yield from _parameter(f"{where}.params.{name}", spec, value)
-                if name == "by" and value not in ("", *dict(members)):
-                    yield _no_agent(f"{where}.params.by", str(value), members)
-                if name == "peer" and value not in ("", ALL_CLIENTS, *dict(members)):
-                    yield _no_agent(f"{where}.params.peer", str(value), members)
+    yield from _target(f"{where}.target", fault, members, has_own_roles=plan.cluster.deployment == "system")
+    if kind is None:
+        return
+    for name, value in fault.params.items():
+        if name not in kind.params:
+            hint = f"{did_you_mean(name, kind.params)}; allowed: {_list(kind.params) or 'none'}"
+            yield f"{where}.params: {kind.name} has no parameter {name!r}{hint}"
+            continue
+        yield from _parameter(f"{where}.params.{name}", kind.params[name], value)
+        if name in ("by", "peer") and value not in ("", *dict(members)) and (name, value) != ("peer", ALL_CLIENTS):
+            yield _no_agent(f"{where}.params.{name}", str(value), members)
 
 
 def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[str]:
@@ -334,7 +292,7 @@ def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[st
         if not isinstance(value, str):
             yield f"{where}: expected a string, got {value!r}"
         elif spec.choices and value not in spec.choices:
-            yield f"{where}: unknown value {value!r}{did_you_mean(value, spec.choices)}; allowed: {_list(spec.choices)}"
+            yield f"{where}: {unknown_name('value', value, spec.choices)}"
         return
     if isinstance(value, str) or (isinstance(spec.default, int) and not isinstance(value, int)):
         wanted = "a whole number" if isinstance(spec.default, int) else "a number"
@@ -356,8 +314,7 @@ def _target(where: str, fault: Fault, members: list[tuple[str, str]], has_own_ro
             if one not in dict(members):
                 yield _no_agent(where, one, members)
     elif fault.target not in simple:
-        suggestion = did_you_mean(fault.target, simple)
-        yield f"{where}: unknown target {fault.target!r}{suggestion}; allowed: {_list(simple)}, role:ROLE, agent:NAME"
+        yield f"{where}: {unknown_name('target', fault.target, simple)}, role:ROLE, agent:NAME"
     elif fault.target == "it" and fault.trigger is None:
         yield (
             f"{where}: 'it' means the node that fired the trigger, but this fault has no trigger; add one, or choose "
@@ -396,7 +353,7 @@ def _observable(where: str, text: str | None, black_box: bool) -> Iterator[str]:
 
 def _role(where: str, role: str, members: list[tuple[str, str]]) -> Iterator[str]:
     if role not in ROLES:
-        yield f"{where}: unknown role {role!r}{did_you_mean(role, ROLES)}; allowed: {_list(ROLES)}"
+        yield f"{where}: {unknown_name('role', role, ROLES)}"
     elif not any(played in (role, "replica") for _, played in members):
         yield f"{where}: no node has the role {role}; the nodes are: {_list(dict(members))}"
 

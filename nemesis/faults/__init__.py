@@ -1,40 +1,13 @@
 """Faults: what can be done to a cluster, as data.
 
 A fault is a record: kind, target, a time *or* a trigger, a length, parameters. The same record drives every backend. Each
-kind is a file in this folder, with its inject and heal steps (``steps.py``), and a line in ``KINDS``.
+kind is a file in this folder, with its inject and heal steps (``steps.py``), and a word in ``_MODULES``.
 """
 
 from collections.abc import Collection
+from importlib import import_module
 from typing import TypeVar
 
-from nemesis.faults import (
-    clients,
-    clock_drift,
-    clock_jump,
-    corrupt,
-    delay,
-    disk_full,
-    drop,
-    duplicate,
-    hog,
-    interference,
-    io_error,
-    kill,
-    members,
-    partition,
-    pause,
-    power,
-    processes,
-    reorder,
-    rot,
-    slow_sync,
-    stall,
-    stutter,
-    sync_error,
-    throttle,
-    verify,
-    wipe,
-)
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.faults.fault import Device, Fault, ParameterSpec
 from nemesis.faults.kind import Kind
@@ -44,35 +17,17 @@ from nemesis.port import NotSupported, Parameter
 
 __all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec"]
 
+_MODULES = """
+kill pause stutter hog power partition delay drop duplicate reorder throttle corrupt wipe disk_full sync_error slow_sync
+io_error clock_jump clock_drift members rot clients processes interference verify
+"""
 KINDS: dict[str, Kind] = {
-    module.KIND.name: module.KIND
-    for module in (
-        kill,
-        pause,
-        stutter,
-        hog,
-        power,
-        partition,
-        delay,
-        drop,
-        duplicate,
-        reorder,
-        throttle,
-        corrupt,
-        wipe,
-        disk_full,
-        sync_error,
-        slow_sync,
-        io_error,
-        clock_jump,
-        clock_drift,
-        members,
-        rot,
-    )
-} | {kind.name: kind for kind in (clients.ACTION, clients.CLIENT_PAUSE, clients.CLIENT_PARTITION, clients.SURGE)}
-KINDS |= {kind.name: kind for kind in (processes.TERMINATE, processes.UPGRADE)}
-KINDS |= {kind.name: kind for kind in (interference.RESET, interference.HOLD, interference.STARVE, stall.KIND)}
-KINDS[verify.VERIFY] = verify.KIND
+    kind.name: kind
+    for module in _MODULES.split()
+    for kind in vars(import_module(f"{__name__}.{module}")).values()
+    if isinstance(kind, Kind)
+}
+"""All kinds, in the order of their definition. Generated plans depend on this order."""
 
 KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]
 DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]

@@ -7,11 +7,11 @@ from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import CLIENTS
 from nemesis.faults.steps import Active, Nodes, Steps
-from nemesis.port import Evidence, LinkRule, NotSupported
+from nemesis.port import Evidence, LinkRule, NotSupported, Parameter
 
 RUNNING, DONE = "running", "done"
 """Outcomes of an action. Any other outcome is the error that it raised; its effect is then unknown, as after a timeout."""
-MISTAKES = ("NameError", "ImportError", "ModuleNotFoundError")
+CODE_ERRORS = ("NameError", "ImportError", "ModuleNotFoundError")
 """Errors that show a mistake in the action's own code."""
 
 
@@ -47,7 +47,7 @@ class Act(Steps):
             for node, name in zip(active.targets, active.names, strict=True)
         }
         failed = {name: outcome for name, outcome in outcomes.items() if outcome not in (RUNNING, DONE)}
-        mistakes = {name: error for name, error in failed.items() if error.startswith(MISTAKES)}
+        mistakes = {name: error for name, error in failed.items() if error.startswith(CODE_ERRORS)}
         found = {"outcomes": outcomes, "raised": failed, "given_up": mistakes}
         return {key: value for key, value in found.items() if value}
 
@@ -56,6 +56,8 @@ class Act(Steps):
 
 
 class PauseClients(Steps):
+    effect_key = "clients_paused"
+
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
@@ -70,11 +72,10 @@ class PauseClients(Steps):
             host.send_to_clients(f"resume {node}")
         return {"clients_paused": host.client_report().get("paused", 0) - active.evidence["paused_before"]}
 
-    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        return bool(evidence.get("clients_paused"))
-
 
 class Surge(Steps):
+    effect_key = "operations"
+
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
@@ -90,24 +91,18 @@ class Surge(Steps):
         host.send_to_clients(f"end_surge {active.index}")
         return {"operations": host.client_report().get("surges", {}).get(str(active.index), 0)}
 
-    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        return bool(evidence.get("operations"))
-
 
 class CutClients(Steps):
+    effect_key = "dropped"
+
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         _host(nodes)
         links = [link for node in active.targets for link in ((CLIENTS, node), (node, CLIENTS))]
-        everything = {"probability": 1.0, "limit": 0}
-        return nodes.backend.add_links(
-            [LinkRule(active.index, "drop", *link, {**everything}, active.key) for link in links]
-        )
+        drop_all: dict[str, Parameter] = {"probability": 1.0, "limit": 0}
+        return nodes.backend.add_links([LinkRule(active.index, "drop", *link, drop_all, active.key) for link in links])
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         return nodes.backend.remove_links(active.index)
-
-    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        return bool(evidence.get("dropped"))
 
 
 ACTION = Kind(
@@ -117,19 +112,6 @@ ACTION = Kind(
     "{name} {targets}",
     {"name": ParameterSpec("", about="one of the system's `actions`")},
     steps=Act(),
-)
-SURGE = Kind(
-    "surge",
-    "clients",
-    "Extra clients send a burst of requests, by default writes, to the target. With `--system` only, and only for "
-    "workloads whose clients hold no state.",
-    "send {targets} up to {per_second} more requests/s from {clients} clients",
-    {
-        "clients": ParameterSpec(16, 1, 1000, about="extra clients at each target"),
-        "per_second": ParameterSpec(250, 1, 1_000_000, about="operations per second, over all these clients"),
-        "reads": ParameterSpec(0.0, 0.0, 1.0, about="the share of them that read recently written keys"),
-    },
-    steps=Surge(),
 )
 CLIENT_PAUSE = Kind(
     "client_pause",
@@ -145,4 +127,17 @@ CLIENT_PARTITION = Kind(
     "Cuts the target off from all clients, so that their sessions and leases there expire. With `--system` only.",
     "cut the clients off from {targets}",
     steps=CutClients(),
+)
+SURGE = Kind(
+    "surge",
+    "clients",
+    "Extra clients send a burst of requests, by default writes, to the target. With `--system` only, and only for "
+    "workloads whose clients hold no state.",
+    "send {targets} up to {per_second} more requests/s from {clients} clients",
+    {
+        "clients": ParameterSpec(16, 1, 1000, about="extra clients at each target"),
+        "per_second": ParameterSpec(250, 1, 1_000_000, about="operations per second, over all these clients"),
+        "reads": ParameterSpec(0.0, 0.0, 1.0, about="the share of them that read recently written keys"),
+    },
+    steps=Surge(),
 )

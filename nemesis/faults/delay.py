@@ -12,7 +12,6 @@ class Delay(OnMessages):
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         self.delay_ns = int(params["delay_ns"])
-        self.jitter_ns = int(params["jitter_ns"])
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         if self.spent():

@@ -35,11 +35,9 @@ class DiskCondition(DiskSteps):
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         """The fault took effect only if it affected a disk call. The built-in simulator and earlier releases do not count
         affected calls, so the default rule applies to them."""
-        return (
-            any(evidence[AFFECTED_CALLS].values())
-            if AFFECTED_CALLS in evidence
-            else super().took_effect(targets, evidence)
-        )
+        if AFFECTED_CALLS in evidence:
+            return any(evidence[AFFECTED_CALLS].values())
+        return super().took_effect(targets, evidence)
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         evidence = nodes.backend.heal_disk(active.index, active.fault.kind, active.targets)

@@ -3,15 +3,11 @@
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
-from nemesis.port import Parameter
 
 
 class Drop(OnMessages):
     shows = "dropped"
     stage = 2
-
-    def configure(self, params: dict[str, Parameter], key: str) -> None:
-        self.probability = float(params["probability"])
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         if (self.limit and self.spent()) or self.draw() >= self.probability:

@@ -2,16 +2,11 @@
 
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnMessages
-from nemesis.port import Parameter
 
 
 class Duplicate(OnMessages):
     shows = "duplicated"
     stage = 3
-
-    def configure(self, params: dict[str, Parameter], key: str) -> None:
-        self.probability = float(params["probability"])
-        self.jitter_ns = int(params["jitter_ns"])
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         if (self.limit and self.spent()) or self.draw() >= self.probability:

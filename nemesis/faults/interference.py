@@ -6,8 +6,12 @@ from typing import Any, Protocol, runtime_checkable
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.port import Evidence, NotSupported, Parameter
+from nemesis.triggers import event_of
 
 NEEDS_VIRTUAL_TIME = "only virtual time can target a connection or a thread; use torture simulate --system"
+NO_THREAD = (
+    "no thread of the target has fired the trigger; a stall needs one such as line:raft.go:120, synced or log:TEXT"
+)
 
 
 @runtime_checkable
@@ -38,6 +42,14 @@ class Interference(Steps):
         return any(name in evidence for name in targets)
 
 
+class Stall(Interference):
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        return super().inject(active, nodes) or {"nobody": NO_THREAD}
+
+    def arguments(self, active: Active) -> dict[str, Parameter]:
+        return {"event": event_of(active.fault.trigger)}
+
+
 RESET = Kind(
     "reset",
     "simulation",
@@ -60,4 +72,12 @@ STARVE = Kind(
     "One of the target's busiest threads does not run, while its other threads do. In virtual time only.",
     "starve a thread of {targets}",
     steps=Interference(),
+)
+STALL = Kind(
+    "stall",
+    "simulation",
+    "Holds the thread that fired the trigger, at that source line, file operation or log line. The node's other threads run. "
+    "It needs a trigger and the target `it`. In virtual time only.",
+    "stall a thread of {targets}",
+    steps=Stall(),
 )

@@ -1,7 +1,6 @@
 """The fault ``members``: an operator changes the membership of the cluster."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from nemesis.draws import Draw, sample
 from nemesis.faults.fault import ParameterSpec
@@ -11,6 +10,8 @@ from nemesis.port import AgentView, Evidence, MemberChange, Parameter
 
 
 class ChangeMembers(Steps):
+    effect_key = "in_force"
+
     def candidates(self, params: Mapping[str, Parameter], agents: list[AgentView]) -> list[AgentView]:
         """Only a node that is not a member can be added; the other changes target members."""
         return [view for view in agents if view.votes == (params["change"] != "add")]
@@ -23,9 +24,6 @@ class ChangeMembers(Steps):
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         return nodes.backend.end_change(active.index)
-
-    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        return bool(evidence.get("in_force"))
 
 
 KIND = Kind(

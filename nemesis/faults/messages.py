@@ -5,6 +5,7 @@ A link is directed: (source id, target id). All clients together count as one en
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from itertools import product
 from typing import Any, ClassVar
 
 from msgspec.structs import replace
@@ -71,6 +72,8 @@ class OnMessages:
         self.fault = rule.fault
         self.tally = tally
         self.limit = int(rule.params.get("limit", 0))
+        self.probability = float(rule.params.get("probability", 1.0))
+        self.jitter_ns = int(rule.params.get("jitter_ns", 0))
         self._key = key
         self.draw: Draw = self._draw_first
         """The random stream of this fault on this link."""
@@ -83,7 +86,7 @@ class OnMessages:
         return self.draw()
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
-        """Read the parameters, in which defaults are filled in. ``key`` names a random stream."""
+        """Read the kind's other parameters, in which defaults are filled in. ``key`` names a random stream."""
 
     def spent(self) -> bool:
         """Whether the fault has affected as many messages as its limit allows."""
@@ -156,13 +159,7 @@ def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, pe
     others = [view.id for view in agents if not peer or view.name == peer]
     if clients and peer in ("", ALL_CLIENTS):
         others.append(CLIENTS)
-    links: dict[Link, None] = {}
-    for one in targets:
-        for other in others:
-            if other == one:
-                continue
-            if way in ("both", "out"):
-                links[one, other] = None
-            if way in ("both", "in"):
-                links[other, one] = None
-    return list(links)
+    links: list[Link] = []
+    for one, other in product(targets, others):
+        links += {"out": [(one, other)], "in": [(other, one)], "both": [(one, other), (other, one)]}[way]
+    return [link for link in dict.fromkeys(links) if link[0] != link[1]]

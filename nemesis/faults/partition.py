@@ -151,8 +151,5 @@ def _reachable(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[i
     else:
         size = len(rest) // 2 if draw() < 0.5 else (len(rest) + 1) // 2
     groups = [group for group in (rest[:size], rest[size:]) if group]
-    reaches: dict[int, set[int]] = {one: set(ring) for one in bridge}
-    for group in groups:
-        for one in group:
-            reaches[one] = {*group, *bridge}
+    reaches = {one: set(ring) for one in bridge} | {one: {*group, *bridge} for group in groups for one in group}
     return reaches, [[*group, *bridge] for group in groups]

@@ -2,6 +2,8 @@
 
 from typing import Protocol, runtime_checkable
 
+from msgspec.structs import replace
+
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.steps import Active, Crash, Nodes, Steps
@@ -41,13 +43,10 @@ def _await_exit(active: Active, nodes: Nodes) -> Evidence:
 
 
 class Terminate(Crash):
-    def __init__(self, upgrade: bool = False) -> None:
-        self._upgrade = upgrade
-
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         _, evidence = nodes.hold_down(active)
-        return evidence | host.terminate(active.targets, upgrade=self._upgrade)
+        return evidence | host.terminate(active.targets, upgrade=active.fault.kind == UPGRADE.name)
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         if not isinstance(nodes.backend, ProcessHost):
@@ -102,11 +101,8 @@ class PauseProcess(OnProcess):
 
 
 class TerminateProcess(OnProcess):
-    def __init__(self, upgrade: bool = False) -> None:
-        self._upgrade = upgrade
-
     def begin(self, host: ProcessHost, active: Active) -> Evidence:
-        return host.terminate(active.targets, active.fault.process, upgrade=self._upgrade)
+        return host.terminate(active.targets, active.fault.process, upgrade=active.fault.kind == UPGRADE.name)
 
     def end(self, host: ProcessHost, active: Active, nodes: Nodes, released: list[int]) -> Evidence:
         return {"stopped": _await_exit(active, nodes)} | super().end(host, active, nodes, released)
@@ -130,15 +126,10 @@ TERMINATE = Kind(
     steps=Terminate(),
     on_process=TerminateProcess(),
 )
-UPGRADE = Kind(
-    "upgrade",
-    "lifecycle",
-    "Like `terminate`, but also increments `node.upgrades`, which `command` can use to choose the version. With "
+UPGRADE = replace(
+    TERMINATE,
+    name="upgrade",
+    about="Like `terminate`, but also increments `node.upgrades`, which `command` can use to choose the version. With "
     "`--system` only.",
-    "upgrade {targets}",
-    {"grace_ns": GRACE},
-    lasts=False,
-    leaves="down",
-    steps=Terminate(upgrade=True),
-    on_process=TerminateProcess(upgrade=True),
+    sentence="upgrade {targets}",
 )

@@ -3,16 +3,11 @@
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnMessages
-from nemesis.port import Parameter
 
 
 class Reorder(OnMessages):
     shows = "reordered"
     stage = 5
-
-    def configure(self, params: dict[str, Parameter], key: str) -> None:
-        self.probability = float(params["probability"])
-        self.jitter_ns = int(params["jitter_ns"])
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         if (self.limit and self.spent()) or self.draw() >= self.probability:

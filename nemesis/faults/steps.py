@@ -95,6 +95,9 @@ def held_only_by(holds: Mapping[int, set[int]], active: Active) -> list[int]:
 class Steps:
     """What a kind of fault does. Stateless: one object serves all faults of its kind."""
 
+    effect_key = ""
+    """If set, the fault took effect only if its evidence has a true value under this key."""
+
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         """Begin the fault. Raises NotSupported if the backend cannot inject it; ``heal`` is then still called."""
         raise NotSupported(f"the fault {active.fault.kind!r} has no inject step")
@@ -108,6 +111,8 @@ class Steps:
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         """Decide from the combined evidence of ``inject`` and ``heal``. By default, the fault must have hit a running node."""
+        if self.effect_key:
+            return bool(evidence.get(self.effect_key))
         away = evidence.get("already_down")
         return bool(targets) and not (isinstance(away, list) and set(targets) <= set(away))
 

@@ -61,9 +61,8 @@ def generate(name: str, seed: int, frame: Frame | None = None) -> Plan:
     """Generate a plan from the seed, keeping the settings that ``frame`` fixes. Raises UnknownStrategy."""
     strategy = STRATEGIES.get(released(name))
     if strategy is None:
-        raise UnknownStrategy(
-            f"unknown strategy {name!r}{did_you_mean(name, STRATEGIES)}; the strategies are: {', '.join(STRATEGIES)}"
-        )
+        hint = did_you_mean(name, STRATEGIES)
+        raise UnknownStrategy(f"unknown strategy {name!r}{hint}; the strategies are: {', '.join(STRATEGIES)}")
     frame = frame or Frame()
     plan: Plan = import_module(strategy.module).generate(seed, frame)
     if frame.reads is not None:

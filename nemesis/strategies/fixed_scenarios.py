@@ -14,9 +14,9 @@ from nemesis.aliases import LEADER
 from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
-from nemesis.strategies.frame import Frame, cluster_of, stepped
+from nemesis.strategies.frame import Frame, stepped
 from nemesis.strategies.names import released
-from nemesis.strategies.torture import TIMING
+from nemesis.strategies.torture import real_time_plan
 from nemesis.triggers import ordinal
 
 DURATION_NS = 30 * SECOND
@@ -39,18 +39,7 @@ Scenario = Callable[[Plan, Draw, int], list[Fault]]
 
 def without_faults(seed: int, strategy: str, frame: Frame) -> Plan:
     """The base of all plans for a user's system."""
-    base = frame.base
-    return replace(
-        base,
-        seed=seed,
-        strategy=released(strategy),
-        cluster=cluster_of(frame.deployment or base.cluster.deployment, frame.nodes or base.cluster.nodes),
-        duration_ns=frame.duration_ns or DURATION_NS,
-        settle_ns=frame.settle_ns or max(base.settle_ns, SETTLE_NS),
-        timing=TIMING if base.timing == Plan().timing else base.timing,
-        workload=frame.workload or base.workload,
-        limits=frame.limits or base.limits,
-    )
+    return real_time_plan(seed, released(strategy), frame, DURATION_NS, SETTLE_NS)
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -111,18 +100,11 @@ def isolate_and_kill_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     """Isolate and then kill the leader, which loses writes that were acknowledged before their replication."""
     isolated_ns, dead_ns = _ms(draw, 800, 2000), _ms(draw, 1500, 3000)
     leader, since_ns = (f"agent:{LEADER}", at_ns) if plugin_for(plan).chained_faults else ("leader", None)
-    isolate = {"shape": "isolate"}
-    return [
-        Fault(
-            "partition",
-            leader,
-            at_ns,
-            duration_ns=isolated_ns + 100 * MILLISECOND,
-            params={**isolate},
-            from_ns=since_ns,
-        ),
-        Fault(choice(draw, ("kill", "power")), leader, at_ns + isolated_ns, duration_ns=dead_ns, from_ns=since_ns),
-    ]
+    isolate = Fault(
+        "partition", leader, at_ns, duration_ns=isolated_ns + 100 * MILLISECOND, params={"shape": "isolate"}
+    )
+    kill = Fault(choice(draw, ("kill", "power")), leader, at_ns + isolated_ns, duration_ns=dead_ns)
+    return [replace(fault, from_ns=since_ns) for fault in (isolate, kill)]
 
 
 def kill_all(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
@@ -162,10 +144,8 @@ def partition_with_crash(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     shape = choice(draw, ("isolate", "halves", "majority", "ring", "bridge", "one_way"))
     lasts_ns = _ms(draw, 1500, 3500)
     partition = Fault("partition", "leader", at_ns=at_ns, duration_ns=lasts_ns, params={"shape": shape})
-    within = Fault(
-        choice(draw, ("pause", "kill")), "one", at_ns=at_ns + lasts_ns // 2, duration_ns=_ms(draw, 300, 1500)
-    )
-    return [partition, within]
+    kind = choice(draw, ("pause", "kill"))
+    return [partition, Fault(kind, "one", at_ns=at_ns + lasts_ns // 2, duration_ns=_ms(draw, 300, 1500))]
 
 
 SCENARIOS: tuple[Scenario, ...] = (

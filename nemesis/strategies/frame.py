@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from nemesis.draws import Draw, below, between, choice, stream, weighted
+from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Cluster, Disk, Limits, Network, Plan, Timing, Workload
 from nemesis.plan_data import Deployment, Heal, Reads
@@ -86,15 +86,13 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
     def part(name: str) -> Draw:
         return stream(f"{seed}/frame/{name}")
 
-    drawn: Deployment = choice(part("deployment"), _DEPLOYMENTS)
-    deployment = frame.deployment or drawn
-    nodes, others = part("nodes"), part("others")
-    cluster = cluster_of(deployment, frame.nodes or choice(nodes, (3, 3, 5)))
-    if frame.nodes is None:
-        cluster = _with_random_roles(cluster, others)
+    random_deployment: Deployment = choice(part("deployment"), _DEPLOYMENTS)
+    cluster = cluster_of(frame.deployment or random_deployment, frame.nodes or choice(part("nodes"), (3, 3, 5)))
+    if frame.nodes is None and cluster.deployment != "collapsed":
+        draw, counts = part("others"), (1, 2, 2, 2, 3)
+        cluster = replace(cluster, proposers=choice(draw, counts), learners=choice(draw, counts))
     faulty = part("client links")() < 0.15
     heal: Heal = "majority" if part("heal")() < 0.3 else base.heal
-    workload = frame.workload or _workload(part("workload"))
     return replace(
         base,
         seed=seed,
@@ -102,7 +100,7 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
         cluster=cluster,
         duration_ns=frame.duration_ns or stepped(between(part("duration"), *_DURATIONS_MS) * MILLISECOND),
         settle_ns=frame.settle_ns or choice(part("settle"), _SETTLES_MS) * MILLISECOND,
-        workload=workload,
+        workload=frame.workload or _workload(part("workload")),
         limits=frame.limits or _limits(part("limits")),
         network=_network(part("network")),
         disk=_disk(part("disk"), base.disk),
@@ -116,14 +114,6 @@ def cluster_of(deployment: Deployment, nodes: int) -> Cluster:
     if deployment != "classic":
         return Cluster(deployment=deployment, nodes=nodes)
     return Cluster(deployment="classic", proposers=2, acceptors=nodes, learners=2)
-
-
-def _with_random_roles(cluster: Cluster, draw: Draw) -> Cluster:
-    """Give a cluster with separate roles random numbers of proposers and learners."""
-    proposers, learners = choice(draw, (1, 2, 2, 2, 3)), choice(draw, (1, 2, 2, 2, 3))
-    if cluster.deployment == "collapsed":
-        return cluster
-    return replace(cluster, proposers=proposers, learners=learners)
 
 
 def stragglers(plan: Plan, draw: Draw) -> Fault:
@@ -163,7 +153,7 @@ def _workload(draw: Draw) -> Workload:
         rate=rate,
         settle_rate=settle_share(rate),
         keys=choice(draw, (1, 2, 3, 5)),
-        mix=dict(_MIXES[below(draw, len(_MIXES))]),
+        mix=dict(choice(draw, _MIXES)),
         value_bytes=choice(draw, (16, 16, 16, 512)),
     )
 

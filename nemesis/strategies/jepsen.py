@@ -21,10 +21,7 @@ def generate(seed: int, frame: Frame) -> Plan:
         kind = choice(draw, ("kill", "pause", "partition"))
         target = choice(draw, ("one", "minority", "majority", "all"))
         shape: dict[str, Parameter] = {"shape": choice(draw, ("isolate", "halves", "majority", "ring", "bridge"))}
-        if kind == "partition":
-            fault = Fault(kind, "one", at_ns=at_ns, duration_ns=timeouts(plan, draw, 2.0, 3.0), params=shape)
-        else:
-            fault = Fault(kind, target, at_ns=at_ns, duration_ns=timeouts(plan, draw, 2.0, 3.0))
-        faults.append(fault)
+        fault = Fault(kind, target, at_ns=at_ns, duration_ns=timeouts(plan, draw, 2.0, 3.0))
+        faults.append(replace(fault, target="one", params=shape) if kind == "partition" else fault)
         at_ns += timeouts(plan, draw, 5.0, 8.0)
     return replace(plan, faults=tuple(faults), heal="all", final_power_cut=False)

@@ -144,14 +144,11 @@ def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
         case "hog":
             return {"hogs": between(draw, 1, 3)}
         case "power":
-            return {
-                "unsynced": weighted(draw, {"lost": 3.0, "torn": 3.0, "garbled": 2.0, "scattered": 3.0, "kept": 1.0})
-            }
+            fates = {"lost": 3.0, "torn": 3.0, "garbled": 2.0, "scattered": 3.0, "kept": 1.0}
+            return {"unsynced": weighted(draw, fates)}
         case "partition":
-            shape = weighted(
-                draw, {"isolate": 3.0, "one_way": 2.0, "halves": 1.5, "majority": 1.0, "ring": 1.0, "bridge": 1.0}
-            )
-            direction = choice(draw, ("deaf", "mute"))
+            shapes = {"isolate": 3.0, "one_way": 2.0, "halves": 1.5, "majority": 1.0, "ring": 1.0, "bridge": 1.0}
+            shape, direction = weighted(draw, shapes), choice(draw, ("deaf", "mute"))
             return {"shape": shape, "direction": direction} if shape == "one_way" else {"shape": shape}
         case "delay":
             return {"delay_ns": spread(draw, timeout, 0.05, 1.5), "jitter_ns": spread(draw, timeout, 0.0, 1.0)}

@@ -6,7 +6,7 @@ reaches states that a mix of all kinds never does.
 
 from msgspec.structs import replace
 
-from nemesis.draws import choice, sample, weighted
+from nemesis.draws import Draw, choice, sample, weighted
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin, network_noise
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, random_fault, timeouts
@@ -18,6 +18,11 @@ def generate(seed: int, frame: Frame) -> Plan:
     kept = [kind for kind in KINDS_AND_WEIGHTS if draw() < 0.35] or sample(draw, list(KINDS_AND_WEIGHTS), 1)
     weights = {kind: KINDS_AND_WEIGHTS[kind] for kind in kept}
     pace, longest = choice(draw, (0.5, 1.0, 1.0, 2.0)), choice(draw, (1.0, 3.0, 6.0))
+    return with_random_faults(plan, draw, weights, pace, longest)
+
+
+def with_random_faults(plan: Plan, draw: Draw, weights: dict[str, float], pace: float, longest: float) -> Plan:
+    """Add a fault about every ``pace`` election timeouts, each at most ``longest`` timeouts long."""
     faults = network_noise(plan, draw)
     at_ns = timeouts(plan, draw, 0.2, 2.0)
     while at_ns < plan.duration_ns:

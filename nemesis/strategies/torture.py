@@ -41,24 +41,27 @@ _Item = tuple[str, str, dict[str, Parameter]]
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    """Settings that the frame leaves open come from its base plan, and are not random."""
+    cluster = frame.base.cluster
+    nodes = frame.nodes or (cluster.nodes if cluster.deployment == "collapsed" else cluster.acceptors)
+    plan = real_time_plan(seed, "torture", replace(frame, nodes=nodes), DURATION_NS, SETTLE_NS)
+    faults = _episodes(plan, stream(f"{seed}/torture"))
+    return replace(plan, faults=tuple(faults), client_links_faulty=bool(frame.client_links_faulty))
+
+
+def real_time_plan(seed: int, strategy: str, frame: Frame, duration_ns: int, settle_ns: int) -> Plan:
+    """A plan with timeouts for real processes. Settings that the frame leaves open come from its base, and are not random."""
     base = frame.base
-    nodes = frame.nodes or (base.cluster.nodes if base.cluster.deployment == "collapsed" else base.cluster.acceptors)
-    workload = frame.workload or base.workload
-    plan = replace(
+    return replace(
         base,
         seed=seed,
-        strategy="torture",
-        cluster=cluster_of(frame.deployment or base.cluster.deployment, nodes),
-        duration_ns=frame.duration_ns or DURATION_NS,
-        settle_ns=frame.settle_ns or max(base.settle_ns, SETTLE_NS),
+        strategy=strategy,
+        cluster=cluster_of(frame.deployment or base.cluster.deployment, frame.nodes or base.cluster.nodes),
+        duration_ns=frame.duration_ns or duration_ns,
+        settle_ns=frame.settle_ns or max(base.settle_ns, settle_ns),
         timing=TIMING if base.timing == Timing() else base.timing,
-        workload=workload,
+        workload=frame.workload or base.workload,
         limits=frame.limits or base.limits,
-        client_links_faulty=frame.client_links_faulty or False,
     )
-    draw = stream(f"{seed}/torture")
-    return replace(plan, faults=tuple(_episodes(plan, draw)))
 
 
 def _episodes(plan: Plan, draw: Draw) -> list[Fault]:

@@ -46,7 +46,9 @@ def extended(tmp_path: Path) -> Path:
         assert f"`{new}`" in PAGE and name in PAGE
         text = (tmp_path / name).read_text(encoding="utf-8")
         after, count = re.subn(rf"\b{known}(?=,\)?$|$)", f"{known}, {new}", text, flags=re.MULTILINE)
-        assert count == 2, "one import and one list"
+        if "_MODULES" in text:
+            after, count = re.subn(rf" {known}\b(?!\w)", f" {known} {new}", text)
+        assert count == (1 if "_MODULES" in text else 2), "one list, and otherwise also one import"
         (tmp_path / name).write_text(after, encoding="utf-8")
     return tmp_path
 
