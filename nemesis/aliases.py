@@ -30,16 +30,16 @@ def follower_aliases(nodes: int) -> list[str]:
 def assign(agents: Sequence[AgentView], leader: int | None, draw: Draw) -> dict[str, str]:
     """Alias -> name. Followers are in random order. If nobody leads, a random node is ``@leader``."""
     shuffled = sample(draw, agents, len(agents))
-    return in_order([view.name for view in sorted(shuffled, key=lambda view: view.id != leader)])
+    return aliases_in_order([view.name for view in sorted(shuffled, key=lambda view: view.id != leader)])
 
 
-def in_order(names: Sequence[str]) -> dict[str, str]:
+def aliases_in_order(names: Sequence[str]) -> dict[str, str]:
     """Alias -> name, with the first name as the leader."""
     first, *rest = names
     return {LEADER: first, FOLLOWERS: ",".join(rest), **dict(zip(follower_aliases(len(names)), rest, strict=True))}
 
 
-def bound(fault: Fault, names: Mapping[str, str]) -> Fault:
+def bind_aliases(fault: Fault, names: Mapping[str, str]) -> Fault:
 
     def named(text: str) -> str:
         return _ALIAS.sub(lambda alias: names.get(alias[0], alias[0]), text)

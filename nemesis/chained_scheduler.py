@@ -85,7 +85,7 @@ class ChainedScheduler(Scheduler):
         times = [heap[0][0] for heap in (self._due, self._windows) if heap]
         if self._polls_lazily and not self.plan.virtual.lazy_leader:
             times += [time_ns - LOOK_AHEAD_NS for time_ns in self._starts_ns()]
-        return min([*times, self._sample_ns] if self._samples() else times, default=None)
+        return min([*times, self._sample_ns] if self._needs_samples() else times, default=None)
 
     def advance(self, now_ns: int) -> None:
         while self._windows and self._windows[0][0] <= now_ns:
@@ -98,7 +98,7 @@ class ChainedScheduler(Scheduler):
                 self._triggers.forget(index)
                 fault = self.plan.faults[index]
                 self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} did not fire"})
-        if self._samples() and now_ns >= self._sample_ns:
+        if self._needs_samples() and now_ns >= self._sample_ns:
             self._sample(now_ns)
         super().advance(now_ns)
         self._poll_leader(now=False)
@@ -160,7 +160,7 @@ class ChainedScheduler(Scheduler):
         if fault.from_ns not in self._aliases_at:
             draw = stream(f"{self.plan.seed}/aliases/{fault.from_ns}")
             self._aliases_at[fault.from_ns] = aliases.assign(self.backend.agents(), self.backend.leader(), draw)
-        return aliases.bound(fault, self._aliases_at[fault.from_ns])
+        return aliases.bind_aliases(fault, self._aliases_at[fault.from_ns])
 
     def _arm(self, index: int) -> None:
         fault = self._fault(index)
@@ -226,7 +226,7 @@ class ChainedScheduler(Scheduler):
     def _record_row(self, edge: Edge, index: int, kind: str, names: tuple[str, ...], evidence: Evidence) -> None:
         self._write("note" if kind == VERIFY else edge, index, kind, names, evidence)
 
-    def _samples(self) -> bool:
+    def _needs_samples(self) -> bool:
         return bool(self._awaiting_success) or self._verifying is not None
 
     def _sample(self, now_ns: int) -> None:

@@ -28,27 +28,27 @@ from nemesis.port import AgentView, Evidence, LinkRule
 UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()
 _ON_MESSAGES = {kind.name: kind.on_messages for kind in KINDS.values() if kind.on_messages is not None}
-EFFECTS = tuple(dict.fromkeys(one.shows for one in _ON_MESSAGES.values()))
+EFFECTS = tuple(dict.fromkeys(one.effect for one in _ON_MESSAGES.values()))
 """Counts in the evidence of a link fault that show an effect. If all are zero, the fault affected no message."""
 
 
 def evidence_of(kind: str, tally: Tally) -> Evidence:
     """A link fault's evidence: its non-zero counts, the count of its intended effect, and why it had no effect, if so."""
-    shown: Evidence = {"links": tally.links, "messages": tally.met}
-    shown |= {name: tally.effects[name] for name in EFFECTS if tally.effects[name] or name == _ON_MESSAGES[kind].shows}
-    if tally.taken:
-        shown |= {"taken_first": sum(tally.taken.values()), "taken_by": sorted(tally.taken)}
+    shown: Evidence = {"links": tally.links, "messages": tally.seen}
+    shown |= {name: tally.effects[name] for name in EFFECTS if tally.effects[name] or name == _ON_MESSAGES[kind].effect}
+    if tally.dropped_earlier:
+        shown |= {"taken_first": sum(tally.dropped_earlier.values()), "taken_by": sorted(tally.dropped_earlier)}
     if not tally.affected:
         shown["untouched"] = _why_untouched(kind, tally)
     return shown
 
 
 def _why_untouched(kind: str, tally: Tally) -> str:
-    by = sorted(tally.taken)
+    by = sorted(tally.dropped_earlier)
     earlier = f"fault{'s' if len(by) > 1 else ''} {' and '.join(map(str, by))}"
-    if tally.met:
-        spared = _ON_MESSAGES[kind].spares.format(count=tally.met)
-        return f"{spared}; {earlier} had already dropped {sum(tally.taken.values())} more" if by else spared
+    if tally.seen:
+        spared = _ON_MESSAGES[kind].no_effect_reason.format(count=tally.seen)
+        return f"{spared}; {earlier} had already dropped {sum(tally.dropped_earlier.values())} more" if by else spared
     if by:
         return f"0 messages reached this fault: {earlier} had already dropped them"
     return "no message was sent on its links"
@@ -105,11 +105,11 @@ class Links:
         dropped_by = -1
         for rule in rules:
             if copies:
-                rule.tally.met += 1
+                rule.tally.seen += 1
                 copies = rule.apply(copies, now_ns)
                 dropped_by = rule.fault
             else:
-                rule.tally.taken[dropped_by] = rule.tally.taken.get(dropped_by, 0) + 1
+                rule.tally.dropped_earlier[dropped_by] = rule.tally.dropped_earlier.get(dropped_by, 0) + 1
         return tuple(copies)
 
 

@@ -2,7 +2,7 @@
 
 import re
 
-MOST_DEPTH = 100
+MAX_DEPTH = 100
 _SKELETON = bytes.maketrans(b"{(})", b"[[]]")
 _OTHER = bytes(set(range(256)) - set(b'[]{}()"\\;'))
 _TOKEN = re.compile(rb'[\[\]{}()"\n;]|\\.?', re.DOTALL)
@@ -18,7 +18,7 @@ class Nesting:
         self.escaped = False
 
     def too_deep_at(self, piece: bytes) -> int | None:
-        """The offset in this piece at which the nesting exceeds ``MOST_DEPTH``, if it does."""
+        """The offset in this piece at which the nesting exceeds ``MAX_DEPTH``, if it does."""
         start, self.escaped = int(self.escaped), False
         if self.inside != b";" and self._shallow(piece[start:]):
             return None
@@ -32,7 +32,7 @@ class Nesting:
                 self.inside = token
             elif token in b"[{(":
                 self.depth += 1
-                if self.depth > MOST_DEPTH:
+                if self.depth > MAX_DEPTH:
                     return found.start()
             elif token in b"]})":
                 self.depth = max(0, self.depth - 1)
@@ -49,11 +49,11 @@ class Nesting:
         brackets = b"".join(parts[::2])
         if b";" in brackets or b"\\" in brackets:
             return False
-        for removed in range(MOST_DEPTH // 4):
+        for removed in range(MAX_DEPTH // 4):
             if b"[]" not in brackets:
                 opened = brackets.count(b"[")
                 after = max(0, self.depth - (len(brackets) - opened)) + opened
-                if max(self.depth, after) + removed > MOST_DEPTH:
+                if max(self.depth, after) + removed > MAX_DEPTH:
                     return False
                 self.depth, self.inside = after, b"" if len(parts) % 2 else b'"'
                 return True

@@ -10,16 +10,16 @@ from typing import Any, TypeVar, get_args, get_type_hints
 import msgspec
 
 from nemesis.faults import KINDS, Fault, Parameter
-from nemesis.nesting import MOST_DEPTH, Nesting
+from nemesis.nesting import MAX_DEPTH, Nesting
 from nemesis.plan_data import *  # noqa: F403
 from nemesis.plan_data import FUNCTIONS, PLAN_VERSION, Costs, Plan, Plant, Storm, SystemUsed, members
 from nemesis.shorthand import ShorthandError, expand
 from nemesis.suggest import unknown_name
 from nemesis.validation import problems
 
-MOST_FAULTS = 100_000
-MOST_PLAN_BYTES = 64 << 20
-MOST_PROBLEMS = 20
+MAX_FAULTS = 100_000
+MAX_PLAN_BYTES = 64 << 20
+MAX_PROBLEMS = 20
 _OMITTED_IF_UNUSED = (
     *("system", "costs", "storm", "virtual", "cluster.reads", "cluster.spares", "cluster.names"),
     *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned"),
@@ -30,8 +30,8 @@ class PlanError(ValueError):
     """An invalid plan. Each of ``problems`` is one line that names a field and its mistake."""
 
     def __init__(self, where: str, problems: list[str]) -> None:
-        shown = [one if len(one) < 1000 else f"{one[:500]} … {one[-400:]}" for one in problems[:MOST_PROBLEMS]]
-        more = [f"… and more; only the first {MOST_PROBLEMS} are listed"] if len(problems) > MOST_PROBLEMS else []
+        shown = [one if len(one) < 1000 else f"{one[:500]} … {one[-400:]}" for one in problems[:MAX_PROBLEMS]]
+        more = [f"… and more; only the first {MAX_PROBLEMS} are listed"] if len(problems) > MAX_PROBLEMS else []
         super().__init__("\n  ".join([f"{where} is not a valid plan:", *shown, *more]))
         self.where = where
         self.problems = problems
@@ -41,7 +41,7 @@ def validate(plan: Plan, where: str = "the plan") -> None:
     """Check what the types cannot express. Raises PlanError with all problems found."""
     if plan.version != PLAN_VERSION:
         raise PlanError(where, [_version_problem(plan.version)])
-    found = list(islice(problems(plan, members(plan.cluster), FUNCTIONS), MOST_PROBLEMS + 1))
+    found = list(islice(problems(plan, members(plan.cluster), FUNCTIONS), MAX_PROBLEMS + 1))
     if found:
         raise PlanError(where, found)
 
@@ -54,15 +54,15 @@ def load_plan(path: Path) -> Plan:
 def read_plan_bytes(path: Path) -> bytes:
     """Read a plan file, up to one byte over the size limit, so that ``decode_plan`` can reject an oversized one."""
     with path.open("rb") as file:
-        return file.read(MOST_PLAN_BYTES + 1)
+        return file.read(MAX_PLAN_BYTES + 1)
 
 
 def decode_plan(
     data: bytes, where: str = "the plan", complete: Callable[[dict[str, Any]], dict[str, Any]] | None = None
 ) -> Plan:
     """Decode and validate a plan, or raise PlanError. ``where`` names it in errors; ``complete`` fills in omissions."""
-    if len(data) > MOST_PLAN_BYTES:
-        limits = f"{MOST_PLAN_BYTES >> 20} MB (and {MOST_FAULTS:,} faults)"
+    if len(data) > MAX_PLAN_BYTES:
+        limits = f"{MAX_PLAN_BYTES >> 20} MB (and {MAX_FAULTS:,} faults)"
         raise PlanError(where, [f"the file is larger than the limit of {limits}; split it into shorter plans"])
     encoding = json.detect_encoding(data)
     if encoding != "utf-8":  # a byte-order mark, or UTF-16, as Windows saves text
@@ -87,13 +87,13 @@ class _RawFaults(msgspec.Struct):
 
 def _check_size_limits(data: bytes, where: str) -> None:
     if Nesting().too_deep_at(data) is not None:
-        raise PlanError(where, [f"values are nested more deeply than the limit of {MOST_DEPTH} levels"])
+        raise PlanError(where, [f"values are nested more deeply than the limit of {MAX_DEPTH} levels"])
     try:
         count = len(msgspec.json.decode(data, type=_RawFaults).faults)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return  # the full decoding that follows reports the error
-    if count > MOST_FAULTS:
-        raise PlanError(where, [f"faults: {count:,} are more than the limit of {MOST_FAULTS:,}; split the plan"])
+    if count > MAX_FAULTS:
+        raise PlanError(where, [f"faults: {count:,} are more than the limit of {MAX_FAULTS:,}; split the plan"])
 
 
 def _version_problem(version: int) -> str:

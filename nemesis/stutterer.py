@@ -17,14 +17,14 @@ import signal
 import sys
 import time
 
-LOOK_S = 0.2
+POLL_S = 0.2
 """How often to check whether the harness is still running."""
 
-LONGEST_STOP_S = 1.0
+MAX_STOP_S = 1.0
 """The longest wait for the stop in ``stop_once`` to take effect."""
 
 
-class Over(Exception):
+class Finished(Exception):
     """Ends the stuttering. The message is the reason: "told" (by ``q``), "orphaned" (no harness) or "gone" (no victim)."""
 
 
@@ -44,10 +44,10 @@ class Stutterer:
         self.since = time.monotonic()
 
     def state(self) -> str:
-        """The victim's state letter in /proc; for a tree, that of any running process. Raises Over if the victim is gone."""
+        """The victim's state letter in /proc; for a tree, that of any running process. Raises Finished if it is gone."""
         fields = _stat(self.pid)
         if fields[0] in "ZX" or fields[19] != self.start:
-            raise Over("gone")
+            raise Finished("gone")
         if not self.tree:
             return fields[0]
         alive = [state for pid in _descendants(self.pid) if (state := _stat(pid)[0]) not in "ZX"]
@@ -62,7 +62,7 @@ class Stutterer:
                     os.kill(pid, number)
                 except ProcessLookupError:
                     if not self.tree:
-                        raise Over("gone") from None
+                        raise Finished("gone") from None
             reached.update(fresh)
 
     def wait(self, seconds: float) -> None:
@@ -70,20 +70,20 @@ class Stutterer:
         left = seconds
         while self.held or left > 0:
             began = time.monotonic()
-            ready, _, _ = select.select([0], [], [], LOOK_S if self.held else min(left, LOOK_S))
+            ready, _, _ = select.select([0], [], [], POLL_S if self.held else min(left, POLL_S))
             if self.held:
                 self.held_s += time.monotonic() - began
             else:
                 left -= time.monotonic() - began
             if os.getppid() != self.parent:
-                raise Over("orphaned")
+                raise Finished("orphaned")
             if not ready:
                 continue
             command = os.read(0, 1)
             if not command:
-                raise Over("orphaned")
+                raise Finished("orphaned")
             if command == b"q":
-                raise Over("told")
+                raise Finished("told")
             self.held = command == b"h"
             os.write(1, command)
 
@@ -100,18 +100,18 @@ class Stutterer:
         self.signal(signal.SIGCONT)
 
     def run(self) -> str:
-        """Stutter until ``Over``, and return its reason."""
+        """Stutter until ``Finished``, and return its reason."""
         try:
             while True:
                 self.cycle()
-        except Over as reason:
+        except Finished as reason:
             why = str(reason)
         if why != "gone" and not (self.held and why == "told"):
             try:
                 if not self.seen_stopped:
                     self.stop_once()
                 self.signal(signal.SIGCONT)
-            except Over:
+            except Finished:
                 why = "gone"
         return why
 
@@ -119,7 +119,7 @@ class Stutterer:
         """Stop the victim once, because on a busy machine the fault may end before any stop was seen."""
         self.signal(signal.SIGSTOP)
         self.stops += 1
-        until = time.monotonic() + LONGEST_STOP_S
+        until = time.monotonic() + MAX_STOP_S
         while not self.seen_stopped and time.monotonic() < until:
             self.seen_stopped += self.state() in "Tt"
 

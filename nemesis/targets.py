@@ -67,12 +67,12 @@ def resolve(target: str, agents: Sequence[AgentView], *, leader: int | None, it:
     if target == "leader" and len(leaders) > 1:
         return some(leaders, 1)
     if target == "leader":
-        return [leader] if leader is not None else some(_who_could_lead(views), 1)
+        return [leader] if leader is not None else some(_possible_leaders(views), 1)
     kind, _, name = target.partition(":")
     if kind == "others":
         spared = it if it is not None else leader
         if spared is None and views:
-            spared = choice(draw, _who_could_lead(views)).id
+            spared = choice(draw, _possible_leaders(views)).id
         return [view.id for view in views if view.id != spared and view.name not in name.split(",")]
     if target == "it":
         return [it] if it is not None else []
@@ -84,5 +84,5 @@ def resolve(target: str, agents: Sequence[AgentView], *, leader: int | None, it:
     raise ValueError(f"unknown target {target!r}")
 
 
-def _who_could_lead(views: Sequence[AgentView]) -> list[AgentView]:
+def _possible_leaders(views: Sequence[AgentView]) -> list[AgentView]:
     return [view for view in views if view.role in LEADING_ROLES] or list(views)

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import asdict
 
 from harness.plugins.registry import plugin_for
-from nemesis.aliases import bound, in_order
+from nemesis.aliases import aliases_in_order, bind_aliases
 from nemesis.dates import date_ns
 from nemesis.faults import ALL_CLIENTS, KINDS, KINDS_ON_PROCESS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.plan_data import Plan
@@ -27,10 +27,10 @@ from nemesis.triggers import (
     split_site,
 )
 
-HIGHEST_NODES = 25
+MAX_NODES = 25
 LONGEST_NS = 7 * 24 * 3600 * 1_000_000_000
 """A week. Anything longer is assumed to be a mistake."""
-HIGHEST_MESSAGE_BYTES = 131_072
+MAX_MESSAGE_BYTES = 131_072
 """The size limit of a message: one frame of the link proxy."""
 
 _MAY_BE_ZERO = (
@@ -39,15 +39,15 @@ _MAY_BE_ZERO = (
 )
 """Prefixes of the settings that may be 0. Other numbers must be positive."""
 _FRACTIONS = ("workload.bound", "workload.malformed", "virtual.split_share")
-_AT_MOST = {
-    "cluster.nodes": HIGHEST_NODES,
+_MAXIMA = {
+    "cluster.nodes": MAX_NODES,
     "virtual.processors": 64,
-    "cluster.proposers": HIGHEST_NODES,
-    "cluster.acceptors": HIGHEST_NODES,
-    "cluster.learners": HIGHEST_NODES,
-    "limits.batch_bytes": HIGHEST_MESSAGE_BYTES,
-    "limits.page_bytes": HIGHEST_MESSAGE_BYTES,
-    "workload.value_bytes": HIGHEST_MESSAGE_BYTES // 2,
+    "cluster.proposers": MAX_NODES,
+    "cluster.acceptors": MAX_NODES,
+    "cluster.learners": MAX_NODES,
+    "limits.batch_bytes": MAX_MESSAGE_BYTES,
+    "limits.page_bytes": MAX_MESSAGE_BYTES,
+    "workload.value_bytes": MAX_MESSAGE_BYTES // 2,
     "workload.clients": 10_000,
     "workload.keys": 10_000_000,
     "duration_ns": LONGEST_NS,
@@ -114,8 +114,8 @@ def _numbers(plan: Plan) -> Iterator[str]:
             yield f"{path}: must be positive, not {value}"
         elif value < 0:
             yield f"{path}: must not be negative: {value}"
-        elif value > _AT_MOST.get(path, math.inf):
-            yield f"{path}: must be at most {_AT_MOST[path]}, not {value}"
+        elif value > _MAXIMA.get(path, math.inf):
+            yield f"{path}: must be at most {_MAXIMA[path]}, not {value}"
     if not math.isfinite(plan.workload.rate):
         yield f"workload.rate: must be a finite number, not {plan.workload.rate}"
 
@@ -143,7 +143,11 @@ def _storm(plan: Plan) -> Iterator[str]:
 
 def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
     """Bind aliases such as ``@leader`` to arbitrary nodes, which is enough for validation."""
-    return fault if fault.from_ns is None or not members else bound(fault, in_order([name for name, _ in members]))
+    return (
+        fault
+        if fault.from_ns is None or not members
+        else bind_aliases(fault, aliases_in_order([name for name, _ in members]))
+    )
 
 
 def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
@@ -193,8 +197,8 @@ def _members(plan: Plan) -> Iterator[str]:
     cluster = plan.cluster
     if cluster.spares and cluster.deployment != "collapsed":
         yield f'cluster.spares: only replicas can be added later; deployment is "{cluster.deployment}", not "collapsed"'
-    elif cluster.nodes + cluster.spares > HIGHEST_NODES:
-        yield f"cluster.spares: nodes and spares together must be at most {HIGHEST_NODES}"
+    elif cluster.nodes + cluster.spares > MAX_NODES:
+        yield f"cluster.spares: nodes and spares together must be at most {MAX_NODES}"
     first_change = next((index for index, fault in enumerate(plan.faults) if fault.kind == "members"), None)
     if first_change is None:
         return
@@ -284,7 +288,7 @@ def _fault(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]])
             continue
         yield from _parameter(f"{where}.params.{name}", kind.params[name], value)
         if name in ("by", "peer") and value not in ("", *dict(members)) and (name, value) != ("peer", ALL_CLIENTS):
-            yield _no_agent(f"{where}.params.{name}", str(value), members)
+            yield _unknown_node(f"{where}.params.{name}", str(value), members)
 
 
 def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[str]:
@@ -312,7 +316,7 @@ def _target(where: str, fault: Fault, members: list[tuple[str, str]], has_own_ro
     elif colon and kind in ("agent", "others"):
         for one in name.split(","):
             if one not in dict(members):
-                yield _no_agent(where, one, members)
+                yield _unknown_node(where, one, members)
     elif fault.target not in simple:
         yield f"{where}: {unknown_name('target', fault.target, simple)}, role:ROLE, agent:NAME"
     elif fault.target == "it" and fault.trigger is None:
@@ -331,7 +335,7 @@ def _trigger(where: str, text: str, members: list[tuple[str, str]]) -> Iterator[
     if trigger.role:
         yield from _role(where, trigger.role, members)
     if trigger.agent and trigger.agent not in dict(members):
-        yield _no_agent(where, trigger.agent, members)
+        yield _unknown_node(where, trigger.agent, members)
 
 
 def _observable(where: str, text: str | None, black_box: bool) -> Iterator[str]:
@@ -358,7 +362,7 @@ def _role(where: str, role: str, members: list[tuple[str, str]]) -> Iterator[str
         yield f"{where}: no node has the role {role}; the nodes are: {_list(dict(members))}"
 
 
-def _no_agent(where: str, name: str, members: list[tuple[str, str]]) -> str:
+def _unknown_node(where: str, name: str, members: list[tuple[str, str]]) -> str:
     return f"{where}: no node is named {name!r}; the nodes are: {_list(dict(members))}"
 
 

@@ -16,12 +16,12 @@ from reports.wording import ballot_name, joined, value_text
 
 WIDTH = 900
 GUTTER = 84
-CELLS_AT_MOST = 272
+MAX_CELLS = 272
 """Cells per learner. With more slots, a cell stands for several and shows the worst state among them."""
-SLOTS_AT_MOST = 20_000_000
+MAX_SLOTS = 20_000_000
 """Nothing is drawn if the slot numbers span more than this, because one of them is then probably corrupt."""
-MISMATCHES_AT_MOST = 20
-LEADERSHIPS_AT_MOST = 300
+MAX_MISMATCHES = 20
+MAX_LEADERSHIPS = 300
 STATES = ("known", "snapshot", "gap", "mismatch")
 
 
@@ -90,11 +90,11 @@ class Leaders:
 
 
 def slots(model: RunModel) -> Slots | None:
-    """None if no learner recorded a slot, or the slot numbers span more than ``SLOTS_AT_MOST``."""
+    """None if no learner recorded a slot, or the slot numbers span more than ``MAX_SLOTS``."""
     return _grid(model.learned, model.agents, model.covered, lambda value: value_text(model.values[value]))
 
 
-def logged(model: RunModel) -> list[Slots]:
+def log_grids(model: RunModel) -> list[Slots]:
     """A grid like that of ``slots`` for each ``agreement`` log pattern of the system file that matched a line."""
     grids = []
     for name, pattern in model.declared.agreement.items():
@@ -127,14 +127,14 @@ def _grid(
     slot = table["slot"].to_numpy(np.int64)
     first, last = int(slot.min()), int(slot.max())
     size = last - first + 1
-    if size > SLOTS_AT_MOST:
+    if size > MAX_SLOTS:
         return None
     value = table["value_id"].to_numpy(np.int64)
     known_value = np.full(size, -1, dtype=np.int64)
     known_value[slot[::-1] - first] = value[::-1]
     bad_slots = np.unique(slot[value != known_value[slot - first]])
     names = [name for name in agents if name in set(table["agent"])]
-    per_cell = -(-size // CELLS_AT_MOST)
+    per_cell = -(-size // MAX_CELLS)
     learners = []
     for name in names:
         state = np.full(size, STATES.index("gap"), dtype=np.int8)
@@ -146,7 +146,7 @@ def _grid(
         state[np.intersect1d(bad_slots - first, mine)] = STATES.index("mismatch")
         learners.append((name, _cells(state, per_cell, first, noun, label), len(np.unique(mine)), gaps))
     mismatches = (
-        Mismatch(label(bad), _values(table, bad, describe)) for bad in bad_slots[:MISMATCHES_AT_MOST].tolist()
+        Mismatch(label(bad), _values_in_slot(table, bad, describe)) for bad in bad_slots[:MAX_MISMATCHES].tolist()
     )
     return Slots(label(first), label(last), per_cell, tuple(learners), tuple(mismatches), len(bad_slots), noun)
 
@@ -168,7 +168,7 @@ def _cells(
     return tuple(found)
 
 
-def _values(table: pd.DataFrame, slot: int, describe: Callable[[int], str]) -> tuple[tuple[str, str], ...]:
+def _values_in_slot(table: pd.DataFrame, slot: int, describe: Callable[[int], str]) -> tuple[tuple[str, str], ...]:
     groups = table[table["slot"] == slot].groupby("value_id", sort=False)["agent"]
     return tuple((joined(agents.unique().tolist()), describe(int(str(value_id)))) for value_id, agents in groups)
 
@@ -185,13 +185,13 @@ def leaders(model: RunModel) -> Leaders:
         duelling.update([index, *rivals] if rivals else ())
     scale = (WIDTH - GUTTER) / model.duration_ns
     leaderships = []
-    for index, (name, ballot, begin, end) in enumerate(terms[:LEADERSHIPS_AT_MOST]):
+    for index, (name, ballot, begin, end) in enumerate(terms[:MAX_LEADERSHIPS]):
         x, width = GUTTER + begin * scale, max(2.0, (end - begin) * scale)
         leaderships.append(Leadership(name, ballot, begin, end, x, width, ballot_name(ballot), index in duelling))
     began = [item for item in model.protocol if item.event.kind == "prepare"]
     attempts = tuple(
         Attempt(item.agent, GUTTER + item.time_ns * scale, ballot_name(item.event.ballot), item.time_ns)
-        for item in began[:LEADERSHIPS_AT_MOST]
+        for item in began[:MAX_LEADERSHIPS]
     )
     active = {term[0] for term in terms} | {item.agent for item in began}
     lanes = tuple(name for name in model.agents if name in active)

@@ -16,7 +16,7 @@ from reports.page import render, write_page
 from reports.sites import reached
 from reports.wording import joined
 
-CLUSTERS_AT_MOST = 200
+MAX_CLUSTERS = 200
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -124,7 +124,7 @@ def write_campaign_page(directory: Path) -> Path:
     """Write report.html into a campaign's directory. Raises what ``read_campaign`` raises."""
     campaign = read_campaign(directory)
     warnings: list[str] = []
-    clusters = (*campaign.clusters[:CLUSTERS_AT_MOST], *campaign.undecided)
+    clusters = (*campaign.clusters[:MAX_CLUSTERS], *campaign.undecided)
     context = {
         "name": directory.name,
         "campaign": campaign,

@@ -11,11 +11,11 @@ from reports.campaign import read_campaign
 from reports.page import render, write_page
 from reports.palette import VERDICT_WORDS
 
-RUNS_AT_MOST = 2_000
+MAX_RUNS = 2_000
 """Only the newest runs are listed. The page says how many there are."""
 
 
-class Brief(msgspec.Struct, frozen=True):
+class RunSummary(msgspec.Struct, frozen=True):
     """The part of results.json that the index shows."""
 
     name: str
@@ -36,7 +36,7 @@ class Entry:
     test: str
     run: str
     verdict: str
-    brief: Brief | None
+    brief: RunSummary | None
     link: str
     """The path of the run's report, or of its directory if it has no report, relative to the store."""
 
@@ -51,7 +51,7 @@ def write_index(store: Path) -> Path:
     totals = Counter(entry.verdict for entry in found)
     worst_first = [*map(str, sorted(Verdict, key=RANK.__getitem__, reverse=True)), "NONE"]
     counts = [(verdict, VERDICT_WORDS[verdict], totals[verdict]) for verdict in worst_first if totals[verdict]]
-    context = {"store": store.name, "entries": found[:RUNS_AT_MOST], "total": len(found), "counts": counts}
+    context = {"store": store.name, "entries": found[:MAX_RUNS], "total": len(found), "counts": counts}
     path = store / "index.html"
     write_page(path, render("index.html.j2", context, scripts=("report.js",)))
     return path
@@ -66,22 +66,22 @@ def entries(store: Path) -> list[Entry]:
 
 
 def _entry(test: str, run: Path) -> Entry:
-    brief: Brief | None
+    brief: RunSummary | None
     try:
         if (run / "campaign.json").is_file():
             brief = _campaign(test, run)
         else:
-            brief = msgspec.json.decode((run / "results.json").read_bytes(), type=Brief)
+            brief = msgspec.json.decode((run / "results.json").read_bytes(), type=RunSummary)
     except (OSError, msgspec.MsgspecError):
         brief = None
     page = "report.html" if (run / "report.html").is_file() else ""
     return Entry(test, run.name, str(brief.verdict) if brief else "NONE", brief, f"{test}/{run.name}/{page}")
 
 
-def _campaign(test: str, run: Path) -> Brief:
+def _campaign(test: str, run: Path) -> RunSummary:
     found = read_campaign(run)
     seed = run.name.split("-", 1)[-1].split(".")[0]
-    return Brief(
+    return RunSummary(
         name=test,
         verdict=Verdict(found.verdict),
         sentence=f"{found.sentence}{': ' if found.clusters else ''}{', '.join(one.rule for one in found.clusters[:4])}",

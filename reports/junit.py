@@ -14,7 +14,7 @@ from harness.record.results import CheckResult, Verdict, Violation, worst
 from reports.model import RunModel
 from reports.wording import shown
 
-VIOLATIONS_AT_MOST = 20
+MAX_VIOLATIONS = 20
 
 
 def junit_xml(model: RunModel) -> str:
@@ -62,10 +62,10 @@ def _case(check: CheckResult, suite: str) -> ET.Element:
 
 def _text(check: CheckResult) -> str:
     lines = [shown(check.summary, 500)]
-    for violation in check.violations[:VIOLATIONS_AT_MOST]:
+    for violation in check.violations[:MAX_VIOLATIONS]:
         lines.append(f"{shown(violation.rule, 120)}: {shown(violation.sentence, 500)}")
         lines += [f"  because {shown(reason, 300)}" for reason in violation.because[:12]]
-    left_out = len(check.violations) - VIOLATIONS_AT_MOST
+    left_out = len(check.violations) - MAX_VIOLATIONS
     if left_out > 0:
         lines.append(f"and {left_out:,} more, in results.json")
     return "\n".join(lines)

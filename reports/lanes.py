@@ -8,9 +8,9 @@ from harness.record.results import FaultResult
 from nemesis.faults import KINDS
 from reports.model import RunModel, device, takes_down
 
-LANES_AT_MOST = 24
+MAX_LANES = 24
 """The most rows to draw. Further faults share the last row of their kind."""
-MARKS_AT_MOST = 500
+MAX_MARKS = 500
 """The most log lines to draw in one lane. If there are more, they are sampled evenly."""
 
 
@@ -45,7 +45,7 @@ def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
     kinds = sorted(bars, key=lambda kind: (order.get(kind, len(order)), kind))
     lanes: list[Lane] = []
     for index, kind in enumerate(kinds):
-        room = max(1, LANES_AT_MOST - len(lanes) - (len(kinds) - index - 1))
+        room = max(1, MAX_LANES - len(lanes) - (len(kinds) - index - 1))
         lanes += [Lane(kind, device(kind), tuple(row)) for row in _rows(bars[kind], room)]
     return lanes
 
@@ -69,9 +69,9 @@ def leader_lane(model: RunModel) -> Lane:
 def event_lanes(model: RunModel) -> list[Lane]:
     """Lanes to put below the faults: the leader, each of the system's ``log_events`` that matched, and the violations."""
     lanes = [leader_lane(model)]
-    for name, lines in list(model.log_events.items())[:LANES_AT_MOST]:
+    for name, lines in list(model.log_events.items())[:MAX_LANES]:
         during = [line for line in lines if line.time_ns >= 0]
-        thinned = during[:: 1 + len(during) // MARKS_AT_MOST]
+        thinned = during[:: 1 + len(during) // MAX_MARKS]
         marks = (Bar(-1, name, "event", (line.source,), line.time_ns, line.time_ns, True) for line in thinned)
         lanes.append(Lane(name, "event", tuple(marks)))
     found = [one for check in model.checks for one in check.violations]

@@ -17,7 +17,7 @@ _DEPENDENCY = re.compile(r"^.*/(pkg/mod|vendor|registry/src/[^/]+)/|@v[^/]+")
 
 
 @dataclass
-class Part:
+class Scope:
     """A package, a file, a function or a whole program."""
 
     name: str
@@ -43,13 +43,13 @@ class Part:
 
 @dataclass
 class Program:
-    total: Part
+    total: Scope
     unit: str
     """What is counted: "line", or without line information "function"."""
-    packages: list[Part]
-    files: list[Part]
-    never_ran: list[Part]
-    fault_only: list[Part]
+    packages: list[Scope]
+    files: list[Scope]
+    never_ran: list[Scope]
+    fault_only: list[Scope]
     """The functions with lines that ran only under faults, those with the most such lines first."""
 
 
@@ -62,18 +62,18 @@ def programs(coverage: Coverage) -> list[Program]:
 
 
 def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> Program:
-    total, package_of = Part(outline.program), _packages(outline)
-    packages = {name: Part(name) for name in package_of}
+    total, package_of = Scope(outline.program), _packages(outline)
+    packages = {name: Scope(name) for name in package_of}
     files = [
-        Part(f"{package}/{posixpath.basename(path)}") for package, path in zip(package_of, outline.files, strict=True)
+        Scope(f"{package}/{posixpath.basename(path)}") for package, path in zip(package_of, outline.files, strict=True)
     ]
-    functions: dict[tuple[int, int], Part] = {}
+    functions: dict[tuple[int, int], Scope] = {}
     ran = {outline.lines[index].function for index in reached}
     for index, (file, number, function) in enumerate(outline.lines):
         if (function, file) not in functions:
             name, size = outline.functions[function]
             place = f"{posixpath.basename(outline.files[file])}:{number}" if number else ""
-            functions[function, file] = Part(name.rpartition("/")[2], place, size)
+            functions[function, file] = Scope(name.rpartition("/")[2], place, size)
         for part in (total, packages[package_of[file]], files[file], functions[function, file]):
             part.lines += 1
             part.reached += index in reached

@@ -14,10 +14,10 @@ from harness.record.results import Violation
 from reports.model import RunModel
 from reports.operations import operation_rows
 
-LINES_AT_MOST = 400
-NOTABLE_AT_MOST = 150
+MAX_LINES = 400
+MAX_NOTABLE = 150
 BEFORE_NS, AFTER_NS = 1_000_000_000, 200_000_000
-COMMON = 10
+ROUTINE_THRESHOLD = 10
 """A line is routine if more than this many lines in the window start with the same words, ignoring numbers."""
 _NUMBERS = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _SHAPE_WORDS = 8
@@ -54,15 +54,15 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
     lines = [line for line in model.logs.lines if begin <= line.time_ns <= end]
     if not lines:
         return None
-    weights = weigh(model, violation, lines)
+    weights = classify_lines(model, violation, lines)
 
     def distance(index: int) -> int:
         return min(abs(lines[index].time_ns - time) for time in times)
 
     nearest = sorted(range(len(lines)), key=lambda index: (weights[index] != "evidence", distance(index)))
-    kept = [index for index in nearest if weights[index] != "routine"][:NOTABLE_AT_MOST]
+    kept = [index for index in nearest if weights[index] != "routine"][:MAX_NOTABLE]
     first = set(kept)
-    kept += [index for index in nearest if index not in first][: LINES_AT_MOST - len(kept)]
+    kept += [index for index in nearest if index not in first][: MAX_LINES - len(kept)]
     entries = [Entry(lines[at].time_ns, lines[at].source, lines[at].text, "log", weights[at]) for at in sorted(kept)]
     entries += [
         Entry(event["time_ns"], event["node"], event["text"], event["kind"], "evidence")
@@ -74,25 +74,27 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
     return LogView(tuple(entries), nodes, begin, end, len(kept), len(lines))
 
 
-def weigh(model: RunModel, violation: Violation, lines: list[LogLine]) -> list[str]:
+def classify_lines(model: RunModel, violation: Violation, lines: list[LogLine]) -> list[str]:
     """Classify each line as evidence, notable or routine."""
     quoted = [event for event in violation.events if event["kind"] == "log"]
     evidence = {(event["time_ns"], event["node"], event["text"][:100]) for event in quoted}
     events = {(line.time_ns, line.text) for found in model.log_events.values() for line in found}
-    mentioned = mentions(model, violation)
+    mentioned = value_pattern(model, violation)
     shapes = [" ".join(_NUMBERS.sub("", line.text[:200]).split()[:_SHAPE_WORDS]) for line in lines]
     counts = Counter(shapes)
 
     def weight(line: LogLine, shape: str) -> str:
         if (line.time_ns, line.node, line.text[:100]) in evidence:
             return "evidence"
-        notable = counts[shape] <= COMMON or (line.time_ns, line.text) in events or mentioned.search(line.text)
+        notable = (
+            counts[shape] <= ROUTINE_THRESHOLD or (line.time_ns, line.text) in events or mentioned.search(line.text)
+        )
         return "notable" if notable else "routine"
 
     return [weight(line, shape) for line, shape in zip(lines, shapes, strict=True)]
 
 
-def mentions(model: RunModel, violation: Violation) -> re.Pattern[str]:
+def value_pattern(model: RunModel, violation: Violation) -> re.Pattern[str]:
     """A pattern that matches the values of the violation's operations, as whole words."""
     words: set[str] = set()
     for row in operation_rows(model, violation):

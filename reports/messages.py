@@ -13,7 +13,7 @@ from reports.page import asset, json_for_page
 from reports.wording import shown
 
 HERE = Path(__file__).parent
-MOST_SHOWN = 20_000
+MAX_MESSAGES = 20_000
 """The most messages on the page. If there are more, those around the violation are kept, or else the first."""
 CLIENTS = "clients"
 
@@ -22,25 +22,25 @@ def write_messages_page(directory: Path, results: Results) -> Path:
     """Write ``messages.html`` into the run's directory."""
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
     times_ns = [one.time_ns for check in results.checks for one in check.violations if one.time_ns]
-    data = data_of(case, min(times_ns) // 1000 if times_ns else None)
+    data = page_data(case, min(times_ns) // 1000 if times_ns else None)
     page = (HERE / "templates" / "messages.html").read_text().replace("/*CSS*/", asset("report.css"), 1)
     path = directory / "messages.html"
     write_atomically(path, page.replace("/*DATA*/", json_for_page(data), 1).encode())
     return path
 
 
-def data_of(case: Case, broken_us: int | None) -> dict[str, Any]:
+def page_data(case: Case, broken_us: int | None) -> dict[str, Any]:
     """The page's data. A message is [sent, arrived, from lane, to lane, label, lost]; times are µs since the run began."""
     lanes = [CLIENTS, *(name for name, _ in members(case.plan.cluster))]
     messages = sorted([*_between_nodes(case, lanes), *_client_messages(case)])
     first = 0
     if broken_us is not None:
         before = sum(message[0] < broken_us for message in messages)
-        first = max(0, min(before - MOST_SHOWN // 2, len(messages) - MOST_SHOWN))
-    kept = messages[first : first + MOST_SHOWN]
+        first = max(0, min(before - MAX_MESSAGES // 2, len(messages) - MAX_MESSAGES))
+    kept = messages[first : first + MAX_MESSAGES]
     edges = {"begin": "begins", "end": "ends"}
     faults = [
-        [_since(case, row.time_ns), f"{row.kind} {edges[row.edge]}"]
+        [_elapsed_us(case, row.time_ns), f"{row.kind} {edges[row.edge]}"]
         for row in case.faults
         if row.fault >= 0 and row.edge in edges
     ]
@@ -48,7 +48,7 @@ def data_of(case: Case, broken_us: int | None) -> dict[str, Any]:
     return {"lanes": lanes, "messages": kept, "faults": faults, "broken_us": broken_us, "left_out": left_out}
 
 
-def _since(case: Case, time_ns: int) -> int:
+def _elapsed_us(case: Case, time_ns: int) -> int:
     return (time_ns - case.started_ns) // 1000
 
 
@@ -58,7 +58,7 @@ def _between_nodes(case: Case, lanes: list[str]) -> Iterator[list[Any]]:
         for row in rows:
             if row.kind == "message" and isinstance(row.extra, dict):
                 message = row.extra
-                ends = [_since(case, message["sent_ns"]), _since(case, row.time_ns)]
+                ends = [_elapsed_us(case, message["sent_ns"]), _elapsed_us(case, row.time_ns)]
                 lost = int(message["fate"] == "lost")
                 yield [*ends, lane_of[message["source"]], lane_of[message["target"]], shown(message["name"]), lost]
 
@@ -67,7 +67,7 @@ def _client_messages(case: Case) -> Iterator[list[Any]]:
     """Requests and their answers. The server is known only for requests that succeeded."""
     for call in case.calls:
         if call.type == "ok" and call.ret_ns is not None and call.node >= 0:
-            asked, answered = _since(case, call.call_ns), _since(case, call.ret_ns)
+            asked, answered = _elapsed_us(case, call.call_ns), _elapsed_us(case, call.ret_ns)
             value = "" if call.value is None else f" {shown(call.value)}"
             yield [asked, asked, 0, call.node + 1, f"{call.f}{value}"[:60], 0]
             yield [answered, answered, call.node + 1, 0, f"{call.f}_ok", 0]

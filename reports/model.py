@@ -194,10 +194,10 @@ def load(directory: Path) -> RunModel:
             f"{directory} is not a run directory; give one that `torture run` wrote, such as store/latest"
         )
     warnings: list[str] = []
-    results = _try(lambda: read_results(directory), None, "results.json", warnings)
+    results = _read_or_warn(lambda: read_results(directory), None, "results.json", warnings)
     nothing: dict[str, Any] = {}
-    plan = _try(lambda: _object(directory / "plan.json"), nothing, "plan.json", warnings)
-    environment = _try(lambda: _object(directory / "env.json"), nothing, "env.json", warnings)
+    plan = _read_or_warn(lambda: _read_json_object(directory / "plan.json"), nothing, "plan.json", warnings)
+    environment = _read_or_warn(lambda: _read_json_object(directory / "env.json"), nothing, "env.json", warnings)
     history = _rows(directory, "history", Operation, warnings)
     faults = last_tries(sorted(_rows(directory, "faults", FaultEvent, warnings), key=lambda row: row.time_ns))
     events = [*_agent_events(directory, "decided", warnings), *_agent_events(directory, "trace", warnings)]
@@ -212,12 +212,14 @@ def load(directory: Path) -> RunModel:
     times = [row.time_ns - started for row in (*history, *faults)] + [item.time_ns for item in protocol[-1:]]
     duration = max(1_000_000, results.duration_ns if results else 0, *times)
     operations = _operations_table(history, started, duration, warnings)
-    learned, values = _learned(protocol)
+    learned, values = _learned_table(protocol)
     snapshots = sorted((item.agent, item.event.slot) for item in protocol if item.event.kind == "installed")
     names = zip(operations["process"].tolist(), operations["seq"].tolist(), strict=True)
     shrink = None
     if (path := directory / SHRINK_FACTS).is_file():
-        shrink = _try(lambda: msgspec.json.decode(path.read_bytes(), type=ShrinkFacts), None, SHRINK_FACTS, warnings)
+        shrink = _read_or_warn(
+            lambda: msgspec.json.decode(path.read_bytes(), type=ShrinkFacts), None, SHRINK_FACTS, warnings
+        )
     return RunModel(
         directory=directory,
         results=results,
@@ -240,7 +242,7 @@ def load(directory: Path) -> RunModel:
     )
 
 
-def _try(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]) -> Part:
+def _read_or_warn(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]) -> Part:
     try:
         return read()
     except FileNotFoundError:
@@ -250,7 +252,7 @@ def _try(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]
     return missing
 
 
-def _object(path: Path) -> dict[str, Any]:
+def _read_json_object(path: Path) -> dict[str, Any]:
     found = json.loads(path.read_bytes())
     if not isinstance(found, dict):
         raise ValueError("it is not a JSON object")
@@ -372,19 +374,19 @@ def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tu
             landed=begin is not None and took_effect(edge.kind, edge.targets, evidence),
             operations_ok_inside=int(((done >= low) & (done <= high)).sum()),
             operations_unknown_inside=int(((unknown >= low) & (unknown <= high)).sum()),
-            first_ok_after_begin_ns=_wait_until_next(done, begin),
-            first_ok_after_heal_ns=_wait_until_next(done, end),
+            first_ok_after_begin_ns=_time_to_next(done, begin),
+            first_ok_after_heal_ns=_time_to_next(done, end),
         )
         found.append(result)
     return tuple(found)
 
 
-def _wait_until_next(times: Any, since: int | None) -> int | None:
+def _time_to_next(times: Any, since: int | None) -> int | None:
     position = len(times) if since is None else int(np.searchsorted(times, since))
     return None if since is None or position == len(times) else int(times[position]) - since
 
 
-def _learned(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[tuple[Command, ...], ...]]:
+def _learned_table(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[tuple[Command, ...], ...]]:
     ids: dict[bytes, int] = {}
     values: list[tuple[Command, ...]] = []
     encode = msgspec.msgpack.Encoder().encode

@@ -8,8 +8,8 @@ from harness.record.rows import FaultEvent
 from reports.model import RunModel
 from reports.wording import joined
 
-MOMENTS_AT_MOST = 80
-LINES_AT_MOST = 12
+MAX_MOMENTS = 80
+MAX_LINES = 12
 
 
 @dataclass(frozen=True)
@@ -34,19 +34,19 @@ def moments(model: RunModel) -> tuple[Moment, ...]:
     if not model.is_black_box:
         return ()
     lines = [Line(line.time_ns, line.source, line.text) for line in model.logs.lines]
-    events = [(row.time_ns - model.started_ns, text) for row in model.fault_rows if (text := _what(row))]
+    events = [(row.time_ns - model.started_ns, text) for row in model.fault_rows if (text := _event_text(row))]
     events.insert(0, (min([0, *(line.time_ns for line in lines[:1]), *(time for time, _ in events[:1])]), "start"))
     found: list[Moment] = []
     times, end = [line.time_ns for line in lines], 0
     for (time_ns, what), (until_ns, _) in pairwise([*events, (model.duration_ns + 1, "")]):
         first = bisect_left(times, time_ns, end)
         end = bisect_left(times, until_ns, first)
-        kept = lines[first : min(end, first + LINES_AT_MOST)]
+        kept = lines[first : min(end, first + MAX_LINES)]
         found.append(Moment(time_ns, what, tuple(kept), end - first - len(kept)))
-    return tuple(found[:MOMENTS_AT_MOST])
+    return tuple(found[:MAX_MOMENTS])
 
 
-def _what(row: FaultEvent) -> str:
+def _event_text(row: FaultEvent) -> str:
     """A few words for a fault, an exit or a new leader; empty for other notes."""
     who = joined(row.targets)
     if row.kind == "exit":

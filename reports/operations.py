@@ -14,9 +14,9 @@ WIDTH = 900
 GUTTER = 132
 ROW = 36
 TOP = 20
-CONTEXT_AT_MOST = 6
+MAX_CONTEXT = 6
 """The most other operations on the key to draw."""
-FAULTS_AT_MOST = 6
+MAX_FAULTS = 6
 LETTER_WIDTH = 7.6
 """The width of a letter in pixels, generous enough for bold text in a wide font."""
 TICK_ROOM = 40
@@ -85,7 +85,7 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
         if key in keys and row not in numbers and ended[row] >= begin and invoke[row] <= end
     ]
     others.sort(key=lambda row: (outcome[row] != "ok", min(abs(invoke[row] - invoke[one]) for one in numbers)))
-    drawn = sorted([*numbers, *others[:CONTEXT_AT_MOST]], key=lambda row: invoke[row])
+    drawn = sorted([*numbers, *others[:MAX_CONTEXT]], key=lambda row: invoke[row])
 
     def x(time_ns: int) -> float:
         return GUTTER + (WIDTH - GUTTER) * (min(max(time_ns, begin), end) - begin) / (end - begin)
@@ -102,7 +102,7 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
         when = f"{invoke[row] / 1e9:.6f} s to {ended[row] / 1e9:.6f} s"
         title = f"{client}, operation {op['seq']}: {text}; {outcome[row]}; {when}"
         left = x(invoke[row])
-        width, label_x = max(4.0, right - left), _fitted(left, f"1. {label}")
+        width, label_x = max(4.0, right - left), _label_x(left, f"1. {label}")
         bars.append(OperationBar(left, y, width, label, title, outcome[row], numbers.get(row, 0), label_x))
     return OperationDiagram(
         width=WIDTH,
@@ -110,9 +110,9 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
         lanes=tuple(lanes),
         bars=tuple(bars),
         ticks=tuple((x(time), label) for time, label in time_ticks(begin, end) if x(time) <= WIDTH - TICK_ROOM),
-        left_out=max(0, len(others) - CONTEXT_AT_MOST),
+        left_out=max(0, len(others) - MAX_CONTEXT),
         context=tuple(context),
-        faults_left_out=max(0, len(model.fault_spans(begin, end)) - FAULTS_AT_MOST),
+        faults_left_out=max(0, len(model.fault_spans(begin, end)) - MAX_FAULTS),
     )
 
 
@@ -120,7 +120,7 @@ def _y(row: int) -> float:
     return TOP + 6 + ROW * row
 
 
-def _fitted(x: float, label: str) -> float:
+def _label_x(x: float, label: str) -> float:
     """Where a label starts so that it ends inside the diagram."""
     return max(GUTTER, min(x, WIDTH - LETTER_WIDTH * len(label)))
 
@@ -139,11 +139,11 @@ def _context(
     lanes += [("leader", _y(0))] if terms else []
     named = {event["fault"]: event.get("suspect", False) for event in violation.events if event["kind"] == "fault"}
     spans = sorted(model.fault_spans(begin, end), key=lambda span: -named.get(span[0].index, -1))
-    for fault, start, until in sorted(spans[:FAULTS_AT_MOST], key=lambda span: span[1]):
+    for fault, start, until in sorted(spans[:MAX_FAULTS], key=lambda span: span[1]):
         y, label, title = _y(len(lanes)), shown(fault_name(fault), 60), shown(fault.describe, 200)
         left, width = x(start), max(3.0, x(until) - x(start))
         lanes.append(("fault", y))
-        bars.append(ContextBar(left, y, width, label, _fitted(left, label), title, device(fault.kind)))
+        bars.append(ContextBar(left, y, width, label, _label_x(left, label), title, device(fault.kind)))
     return lanes, bars
 
 

@@ -28,7 +28,7 @@ from markupsafe import Markup, escape
 from harness.files import write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
 from reports import line_coverage, sites, wording
-from reports.agreement import leaders, logged, slots
+from reports.agreement import leaders, log_grids, slots
 from reports.baseline import compare_runs
 from reports.log_view import LogView, log_view
 from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES, RunModel, fault_name, load
@@ -42,9 +42,9 @@ from reports.timeline import sample, timeline_data
 from reports.wire import wire_diagram
 
 HERE = Path(__file__).parent
-RULES_AT_MOST = 10
-OTHERS_AT_MOST = 8
-DIAGRAMS_AT_MOST = 3
+MAX_RULES = 10
+MAX_OTHERS = 8
+MAX_DIAGRAMS = 3
 Part = TypeVar("Part")
 
 
@@ -100,7 +100,7 @@ def report_html(
         "pictures": [(path.stem, _data_uri(path)) for path in pictures if path.name != "spacetime.png"],
         "faults": part("faults", lambda: fault_rows(model)) or [],
         "black_box": model.is_black_box,
-        "logged": part("agreement", lambda: logged(model)) or [],
+        "logged": part("agreement", lambda: log_grids(model)) or [],
         "digests": [row.evidence for row in model.notes("digests")][-1:],
         "moments": part("nodes", lambda: moments(model)) or (),
         "slots": part("agreement", lambda: slots(model)),
@@ -212,7 +212,7 @@ def _shrunk_run(model: RunModel) -> RunModel | None:
 
 
 def _findings(
-    model: RunModel, part: Callable[[str, Callable[[], Any]], Any], rules: int = RULES_AT_MOST
+    model: RunModel, part: Callable[[str, Callable[[], Any]], Any], rules: int = MAX_RULES
 ) -> tuple[list[Finding], int]:
     """Returns one finding per violated rule, and the number of rules left out. The rule that shrinking preserved is first."""
     groups: dict[tuple[str, str], list[Violation]] = {}
@@ -225,7 +225,7 @@ def _findings(
     drawn_slots: dict[int, str] = {}
     for index, ((check, _), group) in enumerate(ordered[:rules]):
         violation, *others = group
-        drawn = index < DIAGRAMS_AT_MOST
+        drawn = index < MAX_DIAGRAMS
         same_slot = "" if violation.slot is None else drawn_slots.get(violation.slot, "")
         draw = wire_diagram if model.is_black_box else diagram
         picture = part("space-time diagram", partial(draw, model, violation)) if drawn and not same_slot else None
@@ -241,8 +241,8 @@ def _findings(
             before=_fault_before(model, when) if violation.time_ns and not during else "",
             diagram=picture,
             operations=part("operations", partial(operation_diagram, model, violation)) if drawn else None,
-            others=tuple(others[:OTHERS_AT_MOST]),
-            others_left_out=max(0, len(others) - OTHERS_AT_MOST),
+            others=tuple(others[:MAX_OTHERS]),
+            others_left_out=max(0, len(others) - MAX_OTHERS),
             same_slot=same_slot,
             logs=part("log lines", partial(log_view, model, violation)) if drawn else None,
         )

@@ -45,7 +45,7 @@ from reports.wording import ascii_shown, backend_name, count, share, span
 DPI = 110
 COLOURS = 256
 WIDTH_INCHES = 11.0
-RECOVERY_ROWS_AT_MOST = 30
+MAX_RECOVERY_ROWS = 30
 _DOTS: dict[str, Any] = {"markersize": 2.0, "markeredgewidth": 0, "alpha": 0.5, "zorder": 2}
 _OUTLINES = {"markersize": 4.0, "markeredgewidth": 0.8, "markerfacecolor": "none", "alpha": 0.9, "zorder": 3}
 _BAR_LABEL: dict[str, Any] = {"va": "center", "fontsize": 8, "color": INK}
@@ -107,7 +107,7 @@ def availability_png(model: RunModel) -> bytes:
     """Share of reads and of writes that succeeded in each window, outages, and the recovery time after each fault."""
     lanes = fault_lanes(model.all_faults, model.duration_ns)
     begun = [fault for fault in model.faults if fault.begin_ns is not None]
-    rows = min(len(begun), RECOVERY_ROWS_AT_MOST)
+    rows = min(len(begun), MAX_RECOVERY_ROWS)
     kinds = list(model.availability_by_kind) or ["operations"]
     with matplotlib.style.context(["default", STYLE]):
         figure, panels = figure_with_header(model, (*(1.3 for _ in kinds), 0.55 + 0.34 * max(1, rows)), shared=False)
@@ -344,7 +344,7 @@ def _draw_success_share(panel: Axes, model: RunModel, kind: str) -> None:
 
 
 def _draw_recovery(panel: Axes, begun: list[FaultResult]) -> None:
-    faults = begun[:RECOVERY_ROWS_AT_MOST]
+    faults = begun[:MAX_RECOVERY_ROWS]
     panel.set_xlabel("time to the first success (ms)")
     if not faults:
         _empty(panel, "no faults")

@@ -9,7 +9,7 @@ from harness.record.search_files import Step, read_search, read_sites
 from nemesis.sites import CODE, FILE
 from nemesis.storm.memory import PLAYED, STEADY, Memory
 
-COLUMNS_AT_MOST = 9
+MAX_COLUMNS = 9
 """Less frequent fault kinds share one column."""
 OTHER_KINDS = "other"
 CURVES = {
@@ -18,7 +18,7 @@ CURVES = {
     "lines_stalled": "lines stalled",
     "lines_covered": "lines covered",
 }
-WIDTH, HEIGHT, POINTS_AT_MOST = 200, 60, 200
+WIDTH, HEIGHT, MAX_POINTS = 200, 60, 200
 
 
 @dataclass(frozen=True)
@@ -40,7 +40,7 @@ class Curve:
 
 
 @dataclass(frozen=True)
-class Reached:
+class SearchSummary:
     episodes: int
     columns: tuple[str, ...]
     rows: tuple[SiteRow, ...]
@@ -67,7 +67,7 @@ class Reached:
         return "".join(parts)
 
 
-def reached(directory: Path) -> Reached | None:
+def reached(directory: Path) -> SearchSummary | None:
     """Read the search's results from a run or campaign directory. Returns None if the search did not generate its faults."""
     memory = read_sites(directory)
     if memory is None or not memory.episodes:
@@ -77,7 +77,7 @@ def reached(directory: Path) -> Reached | None:
     columns, rows = _table(memory)
     lines = {site for site in memory.all_sites() if site.startswith(CODE)}
     chosen = {key.removeprefix(PLAYED): count for key, count in memory.tried.items() if key.startswith(PLAYED)}
-    return Reached(
+    return SearchSummary(
         memory.episodes,
         columns,
         rows,
@@ -94,7 +94,7 @@ def _table(memory: Memory) -> tuple[tuple[str, ...], tuple[SiteRow, ...]]:
     totals: Counter[str] = Counter()
     for site in sorted(sites):
         totals.update(memory.strikes.get(site, {}))
-    named = [kind for kind, _ in totals.most_common(COLUMNS_AT_MOST)]
+    named = [kind for kind, _ in totals.most_common(MAX_COLUMNS)]
     rows = []
     for site in sites:
         kinds = memory.strikes.get(site, {})
@@ -109,6 +109,6 @@ def _table(memory: Memory) -> tuple[tuple[str, ...], tuple[SiteRow, ...]]:
 def _curve(progress: list[Step], field: str) -> Curve:
     values = [0, *(getattr(step, field) for step in progress)]
     runs, highest = len(progress), max(values)
-    sampled = sorted({*range(0, runs, max(1, runs // POINTS_AT_MOST)), runs})
+    sampled = sorted({*range(0, runs, max(1, runs // MAX_POINTS)), runs})
     points = " ".join(f"{WIDTH * run / runs:.1f},{HEIGHT * (1 - values[run] / highest):.1f}" for run in sampled)
     return Curve(CURVES[field], values[-1], max(0, values[-1] - values[runs - runs // 4]), points)

@@ -9,7 +9,7 @@ Rules
 * Messages are drawn only if the network recorded them (trace rows of kind ``message``).
 * A promise or vote is sent only once it is durable, so each such message adds a "disk" note beside the sender's lane.
 * The last step shows the violation. If no step breaks a rule by itself, a step is added that states it.
-* At most ``STEPS_AT_MOST`` steps and ``MESSAGES_AT_MOST`` messages are drawn; the diagram says how many steps there were.
+* At most ``MAX_STEPS`` steps and ``MAX_MESSAGES`` messages are drawn; the diagram says how many steps there were.
 """
 
 from bisect import bisect_left
@@ -25,8 +25,8 @@ from reports.explain import EXPLAINED, FAULT, VERDICT, Letters, Reader, Remark, 
 from reports.model import ProtocolEvent, RunModel, device
 from reports.wording import ballot_name, joined, shown, span
 
-STEPS_AT_MOST = 48
-MESSAGES_AT_MOST = 80
+MAX_STEPS = 48
+MAX_MESSAGES = 80
 PHASE_1 = ("Prepare", "Promise")
 CONTEXT_STEPS = 24
 """Steps shown before a violation that names no slot."""
@@ -40,24 +40,24 @@ MARGIN = 100
 """The minimum room for the label of the last lane."""
 LETTER_WIDTH = 7
 HEAD = 46
-LANE_LOWEST = 104
-LANE_HIGHEST = 220
+MIN_LANE_WIDTH = 104
+MAX_LANE_WIDTH = 220
 MARK_RADIUS = 11
 """Arrows begin and end this far from the middle of a lane, so that they do not cross the marks."""
 _PAUSE_NS = 20_000_000
 _SLOT_KINDS = frozenset({"propose", "accepted", "chosen"})
 _BALLOT_KINDS = frozenset({"prepare", "promised", "leader", "step_down"})
-_EXECUTION = ("exactly-once/", "decision/", "applied-order/")
+_EXECUTION_RULES = ("exactly-once/", "decision/", "applied-order/")
 """Prefixes of the rules about command execution. For their violations, ``applied`` steps are drawn too."""
-_AT_THE_END = ("durability/", "liveness/")
+_END_OF_RUN_RULES = ("durability/", "liveness/")
 """Prefixes of the rules whose violations show only at the end of the run: lost writes and stalls."""
 _time = attrgetter("time_ns")
 _SentAt = dict[tuple[str, Ballot, int], int]
 """(agent, ballot, slot; 0 for a promise) -> time."""
-SLOTS_AT_MOST = 3
-_REPORTS = {"Promise": "promised", "Accepted": "accepted"}
+MAX_SLOTS = 3
+_DURABLE_BEFORE = {"Promise": "promised", "Accepted": "accepted"}
 """Message name -> the kind of event that must be durable before the message is sent."""
-_DRAWN: dict[str, tuple[str, str]] = {
+_MARKS: dict[str, tuple[str, str]] = {
     "prepare": ("triangle", "prepare"),
     "promised": ("diamond", "promise"),
     "leader": ("star", "leads"),
@@ -161,7 +161,7 @@ class Layout:
 
     def __init__(self, lanes: Sequence[str], times: Sequence[int], margin: int) -> None:
         self.times, self.begin_ns, self.end_ns = times, times[0], times[-1]
-        self.lane_width = max(LANE_LOWEST, min(LANE_HIGHEST, (WIDTH - GUTTER - margin // 2) // len(lanes)))
+        self.lane_width = max(MIN_LANE_WIDTH, min(MAX_LANE_WIDTH, (WIDTH - GUTTER - margin // 2) // len(lanes)))
         self.xs = {name: GUTTER + self.lane_width * (index + 0.5) for index, name in enumerate(lanes)}
         self.pauses = ["", *(span(late - early) if late - early > _PAUSE_NS else "" for early, late in pairwise(times))]
         """For each row, the length of a long pause before it, or ""."""
@@ -195,7 +195,9 @@ class Layout:
 def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     """The steps that led to the violation; None if the trace of the run has none of them."""
     slots = _slots(model, violation)
-    visible_ns = model.duration_ns if violation.rule.startswith(_AT_THE_END) else run_time(model, violation.time_ns)
+    visible_ns = (
+        model.duration_ns if violation.rule.startswith(_END_OF_RUN_RULES) else run_time(model, violation.time_ns)
+    )
     wanted = _steps_of_slots(model, violation, slots, visible_ns) if slots else _steps_before(model, violation)
     if not wanted:
         return None
@@ -207,8 +209,8 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
         wanted = [*(item for item in wanted if item.time_ns <= visible_ns), last]
         remarks, reader = _remarks(model, wanted, sent_at)
     total = len(wanted)
-    if total > STEPS_AT_MOST:
-        kept = [*range(STEPS_AT_MOST // 4), *range(total - 3 * STEPS_AT_MOST // 4, total)]
+    if total > MAX_STEPS:
+        kept = [*range(MAX_STEPS // 4), *range(total - 3 * MAX_STEPS // 4, total)]
         wanted, remarks = [wanted[index] for index in kept], [remarks[index] for index in kept]
     lanes = [name for name in model.agents if name in violation.agents or any(item.agent == name for item in wanted)]
     layout = Layout(lanes, [item.time_ns for item in wanted], MARGIN)
@@ -220,7 +222,7 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
             lane=item.agent,
             x=layout.xs[item.agent],
             y=layout.ys[row],
-            mark=_DRAWN[item.event.kind][0],
+            mark=_MARKS[item.event.kind][0],
             letter=reader.letters.of(item.event.value),
             hue=reader.letters.hue(item.event.value),
             label=_label(item, slots),
@@ -239,7 +241,7 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
         lanes=tuple(layout.xs.items()),
         steps=steps,
         bands=tuple(layout.fault_bands(model)),
-        arrows=tuple(_clear_of_notes(arrow, durable) for arrow in islice(arrows, MESSAGES_AT_MOST)),
+        arrows=tuple(_clear_of_notes(arrow, durable) for arrow in islice(arrows, MAX_MESSAGES)),
         letters=tuple(reader.letters.legend),
         total=total,
         begins_ns=layout.begin_ns,
@@ -270,14 +272,14 @@ def _slots(model: RunModel, violation: Violation) -> tuple[int, ...]:
         for slot, value_id in zip(model.learned["slot"].tolist(), model.learned["value_id"].tolist(), strict=True):
             if holds[value_id] and slot not in found:
                 found.append(slot)
-    return tuple(sorted(found[:SLOTS_AT_MOST]))
+    return tuple(sorted(found[:MAX_SLOTS]))
 
 
 def _steps_of_slots(
     model: RunModel, violation: Violation, slots: tuple[int, ...], visible_ns: int
 ) -> list[ProtocolEvent]:
     """Everything about these slots, with the elections of the ballots that took part; repeated votes are left out."""
-    kinds = _SLOT_KINDS | {"applied"} if violation.rule.startswith(_EXECUTION) else _SLOT_KINDS
+    kinds = _SLOT_KINDS | {"applied"} if violation.rule.startswith(_EXECUTION_RULES) else _SLOT_KINDS
     about = [item for item in model.protocol if item.event.slot in slots and item.event.kind in kinds]
     if not about:
         return []
@@ -353,7 +355,7 @@ def _first_sent(model: RunModel) -> _SentAt | None:
         if event.kind == "message" and isinstance(event.extra, dict):
             recorded = True
             sent, source = event.extra.get("sent_ns"), str(event.extra.get("source"))
-            step = _REPORTS.get(str(event.extra.get("name")))
+            step = _DURABLE_BEFORE.get(str(event.extra.get("name")))
             if step is not None and isinstance(sent, int):
                 name = (source, event.ballot, event.slot if step == "accepted" else 0)
                 found[name] = min(found.get(name, sent - model.started_ns), sent - model.started_ns)
@@ -379,7 +381,7 @@ def _durable(
     """A "disk" note for each drawn promise and vote, placed at the first message that reports it."""
     for item in wanted:
         kind, ballot = item.event.kind, item.event.ballot
-        if ballot is None or kind not in _REPORTS.values():
+        if ballot is None or kind not in _DURABLE_BEFORE.values():
             continue
         sent = sent_at.get((item.agent, ballot, item.event.slot if kind == "accepted" else 0))
         if sent is not None and item.time_ns <= sent <= layout.end_ns:
@@ -409,7 +411,7 @@ def _remarks(model: RunModel, wanted: Sequence[ProtocolEvent], sent_at: _SentAt 
 def _label(item: ProtocolEvent, slots: tuple[int, ...]) -> str:
     if item.event.kind == FAULT:
         return f"{shown(item.event.extra['kind'], 12)} {item.event.extra['word']}"
-    word = _DRAWN[item.event.kind][1]
+    word = _MARKS[item.event.kind][1]
     if item.event.kind == "recovered":
         ballot = item.event.ballot
         state = [f"promise {ballot_name(ballot)}" if ballot is not None and ballot[0] >= 0 else "no promise"]

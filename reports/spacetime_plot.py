@@ -16,7 +16,7 @@ from reports.spacetime import Diagram, Step, first_diagram
 from reports.wire import wire_diagram
 from reports.wording import ascii_shown, instant
 
-CONFLICTS_AT_MOST = 4
+MAX_CONFLICTS = 4
 _MARKERS: dict[str, Any] = {
     "triangle": "^",
     "diamond": "D",
@@ -112,6 +112,6 @@ def _caption(found: Diagram) -> list[str]:
         lines.append("disk = must be durable from here on, because the node has sent a message that reports it")
     lines += [ascii_shown(f"{letter} = {text}", 130) for letter, text in found.letters[:4]]
     conflicts = [step for step in found.steps if step.conflict]
-    for step in conflicts[:CONFLICTS_AT_MOST]:
+    for step in conflicts[:MAX_CONFLICTS]:
         lines += textwrap.wrap(ascii_shown(f"! {step.when}: {step.sentence}", 400), 130, subsequent_indent="   ")
     return lines

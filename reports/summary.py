@@ -14,22 +14,22 @@ from reports.spacetime import run_time
 from reports.tables import evidence_text
 from reports.wording import count, instant, shown, span
 
-BYTES_AT_MOST = 60_000
-VIOLATIONS_AT_MOST = 10
-FAULTS_AT_MOST = 60
-ANNOTATIONS_AT_MOST = 10
+MAX_BYTES = 60_000
+MAX_VIOLATIONS = 10
+MAX_FAULTS = 60
+MAX_ANNOTATIONS = 10
 """GitHub shows ten errors per step."""
 _SPECIAL = re.compile(r"([\\`*_{}\[\]()#+.!|<>~&$-])")
 _BACKTICKS = re.compile(r"`+")
 
 
 def markdown(model: RunModel) -> str:
-    """The summary, at most ``BYTES_AT_MOST`` bytes; what does not fit is left out, with a note."""
+    """The summary, at most ``MAX_BYTES`` bytes; what does not fit is left out, with a note."""
     kept: list[str] = []
     used = 0
     for block in _blocks(model):
         size = len(block.encode()) + 2
-        if used + size > BYTES_AT_MOST - 200:
+        if used + size > MAX_BYTES - 200:
             kept.append("*Shortened: the rest is in report.html.*")
             break
         kept.append(block)
@@ -51,9 +51,9 @@ def github_annotations(model: RunModel) -> str:
             lines.append(_command("error" if check.verdict is Verdict.ERROR else "warning", check.name, check.summary))
     if not lines and results.verdict is not Verdict.PASS:
         lines.append(_command("warning", str(results.verdict), results.sentence))
-    if len(lines) > ANNOTATIONS_AT_MOST:
-        more = len(lines) - ANNOTATIONS_AT_MOST + 1
-        lines = [*lines[: ANNOTATIONS_AT_MOST - 1], _command("notice", "more", f"{more} more, in results.json")]
+    if len(lines) > MAX_ANNOTATIONS:
+        more = len(lines) - MAX_ANNOTATIONS + 1
+        lines = [*lines[: MAX_ANNOTATIONS - 1], _command("notice", "more", f"{more} more, in results.json")]
     return "".join(lines)
 
 
@@ -88,11 +88,11 @@ def _blocks(model: RunModel) -> Iterator[str]:
                 "not healed" if fault.end_ns is None else span(fault.first_ok_after_heal_ns),
                 code(evidence_text(fault.evidence, 100), 110),
             )
-            for fault in model.faults[:FAULTS_AT_MOST]
+            for fault in model.faults[:MAX_FAULTS]
         ]
         yield table(("#", "kind", "targets", "begin", "took effect", "recovery", "evidence"), rows)
-        if len(model.faults) > FAULTS_AT_MOST:
-            yield f"{FAULTS_AT_MOST} of {count(len(model.faults), 'fault')}."
+        if len(model.faults) > MAX_FAULTS:
+            yield f"{MAX_FAULTS} of {count(len(model.faults), 'fault')}."
     if model.warnings:
         yield "### Warnings\n\n" + "\n".join(f"- {text(warning, 300)}" for warning in model.warnings[:20])
 
@@ -100,15 +100,15 @@ def _blocks(model: RunModel) -> Iterator[str]:
 def _check(model: RunModel, check: CheckResult) -> Iterator[str]:
     sign = VERDICT_SIGNS[str(check.verdict)]
     yield f"- {sign} **{text(check.name, 60)}** {check.verdict}: {text(check.summary, 400)}"
-    for violation in check.violations[:VIOLATIONS_AT_MOST]:
+    for violation in check.violations[:MAX_VIOLATIONS]:
         lines = [f"  - {code(violation.rule, 80)} {text(violation.sentence, 500)}"]
         if violation.time_ns:
             lines.append(f"    - at {instant(run_time(model, violation.time_ns))}")
         lines += [f"    - value {code(value, 120)}" for value in violation.values[:6]]
         lines += [f"    - {text(reason, 300)}" for reason in violation.because[:8]]
         yield "\n".join(lines)
-    if len(check.violations) > VIOLATIONS_AT_MOST:
-        yield f"  - and {len(check.violations) - VIOLATIONS_AT_MOST:,} more"
+    if len(check.violations) > MAX_VIOLATIONS:
+        yield f"  - and {len(check.violations) - MAX_VIOLATIONS:,} more"
 
 
 def text(value: object, limit: int) -> str:

@@ -13,9 +13,9 @@ from nemesis.faults.verify import VERIFY
 from reports.model import OUTCOMES, RunModel
 from reports.wording import count, joined, shown, span
 
-FAULTS_AT_MOST = 200
-FILES_AT_MOST = 200
-KEYS_AT_MOST = 60
+MAX_FAULTS = 200
+MAX_FILES = 200
+MAX_KEYS = 60
 PURPOSES = {
     "plan.json": "the plan, which reproduces the run",
     "env.json": "the machine and the versions",
@@ -57,12 +57,12 @@ class FaultRow:
 
 
 def fault_rows(model: RunModel) -> list[FaultRow]:
-    """One row per fault, in plan order. Beyond ``FAULTS_AT_MOST``, faults without effect or recovery are kept first."""
+    """One row per fault, in plan order. Beyond ``MAX_FAULTS``, faults without effect or recovery are kept first."""
     faults = sorted(model.faults, key=lambda one: (one.landed and one.first_ok_after_heal_ns is not None, one.index))
     done = np.sort(model.completions_ns("ok"))
     edges = np.concatenate(([0], done, [model.duration_ns]))
     rows = []
-    for fault in sorted(faults[:FAULTS_AT_MOST], key=lambda fault: fault.index):
+    for fault in sorted(faults[:MAX_FAULTS], key=lambda fault: fault.index):
         never = fault.first_ok_after_heal_ns is None
         recovered = "not healed" if fault.end_ns is None else "never" if never else "yes"
         outage = _longest_outage(edges, fault, model.duration_ns)
@@ -154,8 +154,8 @@ def coverage(model: RunModel) -> Coverage:
             for check in model.checks
         ),
         not_tested=_by_reason(results.not_tested) if results else (),
-        counts=tuple(_counts(results.counts))[:KEYS_AT_MOST] if results else (),
-        situations=tuple(shown(str(name), 40) for names in points for name in names[:KEYS_AT_MOST]),
+        counts=tuple(_counts(results.counts))[:MAX_KEYS] if results else (),
+        situations=tuple(shown(str(name), 40) for names in points for name in names[:MAX_KEYS]),
     )
 
 
@@ -189,7 +189,7 @@ def _counts(counts: dict[str, Any]) -> list[tuple[str, str]]:
 def environment_rows(model: RunModel) -> list[tuple[str, str]]:
     system = model.plan.get("system")
     settings = {"setting": system["settings"]} if isinstance(system, dict) and system.get("settings") else {}
-    return _flat(settings | model.environment)[:KEYS_AT_MOST]
+    return _flat(settings | model.environment)[:MAX_KEYS]
 
 
 def _flat(data: dict[str, Any], prefix: str = "") -> list[tuple[str, str]]:
@@ -221,7 +221,7 @@ def file_rows(model: RunModel) -> list[tuple[str, str, str]]:
             rows.append((name, _size(size) if size else "", purposes.get(name, "")))
     if not (model.directory / "report.html").exists():
         rows.append(("report.html", "", purposes["report.html"]))
-    return rows[:FILES_AT_MOST]
+    return rows[:MAX_FILES]
 
 
 PAGE_STYLE = "report.css"

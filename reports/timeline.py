@@ -3,7 +3,7 @@
 Rules
 -----
 * Every operation that did not succeed is kept, and every slow one; the rest are sampled evenly in time, and the page says "N of
-  M". Unsuccessful and slow operations are sampled too only if they alone exceed ``POINTS_AT_MOST``.
+  M". Unsuccessful and slow operations are sampled too only if they alone exceed ``MAX_POINTS``.
 * Columns are encoded as base64 of little-endian numbers: a third of the size of JSON, and no parsing of untrusted text.
 """
 
@@ -21,12 +21,12 @@ from reports.model import OUTCOMES, RunModel
 from reports.statistics import windowed_quantiles
 from reports.wording import joined, shown
 
-POINTS_AT_MOST = 24_000
-ORDINARY_AT_MOST = 8_000
+MAX_POINTS = 24_000
+MAX_ORDINARY_POINTS = 8_000
 """The most ordinary (successful and not slow) operations to show."""
 SLOW_QUANTILE = 0.99
 """A successful operation is slow if it took longer than this quantile of them all."""
-NAMES_AT_MOST = 400
+MAX_NAMES = 400
 """The most key names in the page. Further keys are shown as "another key"."""
 
 
@@ -49,13 +49,13 @@ def sample(model: RunModel) -> Sample:
     slow_ns = float(np.quantile(latency[ok], SLOW_QUANTILE, method="higher")) if ok.any() else float("inf")
     special = np.flatnonzero(~ok | (latency > slow_ns))
     ordinary = np.flatnonzero(ok & (latency <= slow_ns))
-    complete = len(special) <= POINTS_AT_MOST
-    special = _thinned(special, POINTS_AT_MOST)
-    ordinary = _thinned(ordinary, min(ORDINARY_AT_MOST, POINTS_AT_MOST - len(special)))
+    complete = len(special) <= MAX_POINTS
+    special = _downsample(special, MAX_POINTS)
+    ordinary = _downsample(ordinary, min(MAX_ORDINARY_POINTS, MAX_POINTS - len(special)))
     return Sample(np.sort(np.concatenate([special, ordinary])), len(table), slow_ns, complete)
 
 
-def _thinned(rows: npt.NDArray[np.int64], limit: int) -> npt.NDArray[np.int64]:
+def _downsample(rows: npt.NDArray[np.int64], limit: int) -> npt.NDArray[np.int64]:
     """At most ``limit`` rows, evenly spread."""
     if len(rows) <= limit:
         return rows
@@ -84,13 +84,13 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
             "unit_us": unit_ns // 1000,
             "count": len(part),
             "total": chosen.total,
-            "time": _packed(part["intended_ns"].to_numpy() // unit_ns, np.uint32),
-            "latency": _packed(part["latency_ns"].to_numpy() // unit_ns, np.uint32),
-            "outcome": _packed(outcome, np.uint8),
-            "f": _packed(np.minimum(function_ids, 255), np.uint8),
-            "key": _packed(key_ids, np.uint16),
-            "client": _packed(client_ids, np.uint16),
-            "seq": _packed(part["seq"].to_numpy(), np.uint32),
+            "time": _base64_column(part["intended_ns"].to_numpy() // unit_ns, np.uint32),
+            "latency": _base64_column(part["latency_ns"].to_numpy() // unit_ns, np.uint32),
+            "outcome": _base64_column(outcome, np.uint8),
+            "f": _base64_column(np.minimum(function_ids, 255), np.uint8),
+            "key": _base64_column(key_ids, np.uint16),
+            "client": _base64_column(client_ids, np.uint16),
+            "seq": _base64_column(part["seq"].to_numpy(), np.uint32),
             "functions": [shown(name, 16) for name in functions[:256]],
             "keys": keys,
             "clients": [client_name(process) for process in clients.tolist()],
@@ -122,7 +122,7 @@ def _bar_data(bar: Bar) -> dict[str, Any]:
     return {"fault": bar.fault, "begin": begin, "end": end, "landed": bar.landed, "targets": targets}
 
 
-def _packed(values: npt.NDArray[Any], kind: type[np.unsignedinteger[Any]]) -> str:
+def _base64_column(values: npt.NDArray[Any], kind: type[np.unsignedinteger[Any]]) -> str:
     top = np.iinfo(kind).max
     return base64.b64encode(np.clip(values, 0, top).astype(np.dtype(kind).newbyteorder("<")).tobytes()).decode()
 
@@ -130,7 +130,7 @@ def _packed(values: npt.NDArray[Any], kind: type[np.unsignedinteger[Any]]) -> st
 def _names(values: list[Any]) -> tuple[list[str], npt.NDArray[np.int64]]:
     index_of: dict[Any, int] = {}
     ids = [index_of.setdefault(value, len(index_of)) for value in values]
-    names = [shown(value, 24) for value in list(index_of)[:NAMES_AT_MOST]]
-    if len(index_of) > NAMES_AT_MOST:
+    names = [shown(value, 24) for value in list(index_of)[:MAX_NAMES]]
+    if len(index_of) > MAX_NAMES:
         names.append("another key")
-    return names, np.minimum(np.array(ids, dtype=np.int64), NAMES_AT_MOST)
+    return names, np.minimum(np.array(ids, dtype=np.int64), MAX_NAMES)

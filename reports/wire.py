@@ -16,15 +16,15 @@ from dataclasses import dataclass, replace
 import msgspec
 
 from harness.record.results import Violation
-from reports.log_view import mentions, weigh
+from reports.log_view import classify_lines, value_pattern
 from reports.model import RunModel
 from reports.operations import operation_rows
-from reports.spacetime import LETTER_WIDTH, MARK_RADIUS, ROW, STEPS_AT_MOST, Arrow, Diagram, Layout, Step
+from reports.spacetime import LETTER_WIDTH, MARK_RADIUS, MAX_STEPS, ROW, Arrow, Diagram, Layout, Step
 from reports.wording import count, shown, span
 
 FILE = "trace/wire.jsonl"
 CLIENTS = "clients"
-LAST_LABEL = 260
+RIGHT_MARGIN = 260
 """Room to the right of the last lane."""
 NEAR_NS = 50_000_000
 """Anything within this time before an event counts as near it."""
@@ -88,14 +88,14 @@ def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
         return any(focus.is_near(time_ns) for focus in foci)
 
     own += _log_events(model, min(item.time_ns for item in own), violation.time_ns, near)
-    others = [*_traffic(model, near, mentions(model, violation)), *_log_lines(model, violation, near)]
-    share = max(2, (STEPS_AT_MOST - len(own)) // len(foci))
+    others = [*_traffic(model, near, value_pattern(model, violation)), *_log_lines(model, violation, near)]
+    share = max(2, (MAX_STEPS - len(own)) // len(foci))
     chosen: dict[int, _Item] = {}
     for focus in foci:
         around = [item for item in others if focus.is_near(item.time_ns)]
         chosen |= {id(item): item for item in sorted(around, key=focus.rank)[:share]}
     items = sorted([*chosen.values(), *own], key=lambda item: item.time_ns)
-    return _laid_out(model, items, len(own) + len(others))
+    return _build_diagram(model, items, len(own) + len(others))
 
 
 def _violation_rows(model: RunModel, violation: Violation) -> tuple[list[_Item], list[_Focus]]:
@@ -152,8 +152,8 @@ def _message(row: _Message, zero_ns: int, notable: bool) -> _Item:
 
 def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool]) -> Iterator[_Item]:
     lines = [line for line in model.logs.lines if near(line.time_ns)]
-    mentioned = mentions(model, violation)
-    for line, weight in zip(lines, weigh(model, violation, lines), strict=True):
+    mentioned = value_pattern(model, violation)
+    for line, weight in zip(lines, classify_lines(model, violation, lines), strict=True):
         if weight != "evidence" and line.text.strip():
             notable = bool(mentioned.search(line.text))
             yield _Item(line.time_ns, line.node, "diamond", line.text, f"{line.source} logs: {line.text}", notable)
@@ -167,12 +167,12 @@ def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int
     return [_Item(one.time_ns, one.node, "diamond", one.text, f"{one.source} logs: {one.text}") for one in first]
 
 
-def _laid_out(model: RunModel, items: list[_Item], total: int) -> Diagram:
+def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
     items = [replace(item, lane=item.lane.partition(".")[0], target=item.target.partition(".")[0]) for item in items]
     names = {name for item in items for name in (item.lane, item.target) if name}
     lanes = sorted(names, key=lambda name: (name != CLIENTS, len(name), name))
-    layout = Layout(lanes, [item.time_ns for item in items], LAST_LABEL)
-    width = layout.xs[lanes[-1]] + LAST_LABEL
+    layout = Layout(lanes, [item.time_ns for item in items], RIGHT_MARGIN)
+    width = layout.xs[lanes[-1]] + RIGHT_MARGIN
     steps, arrows = [], []
     for row, item in enumerate(items):
         x, y = layout.xs[item.lane], layout.ys[row]

@@ -362,18 +362,21 @@ nemesis.port: World=FaultHost
 nemesis.scheduler:
     from harness._compat.conductors: Conductor
     from harness._compat.retired: STAYS_BROKEN
-nemesis.strategies.crash_at_each_write: TWO_LIVES_NS=PAIR_NS
+nemesis.strategies.crash_at_each_write: ALL_NS=CLUSTER_DOWN_NS ALONE_NS=NODE_DOWN_NS MOMENTS=EVENTS TWO_LIVES_NS=PAIR_NS
 nemesis.strategies.fixed_scenarios: BLOWS=SCENARIOS BLOWS_WITHOUT_LINKS=SCENARIOS_WITHOUT_LINKS Blow=Scenario
     LAGGARDS=LAGGING_NODES blackout=power_off_all islands=partition_with_crash laggards=lagging_nodes massacre=kill_all
     outcast=isolate_and_kill_leader poor=kill_on_bad_links torn=power_off_at_write usurper=pause_leader
 nemesis.strategies.frame: VALUES_A_PAGE=VALUES_PER_PAGE as_can_be_served=servable_load noise=network_noise
     room_for=sufficient_limits
+nemesis.strategies.lost_disks: APART_NS=SPACING_NS LAST_NS=FINAL_QUIET_NS
 nemesis.strategies.moves: in_flight=with_contended_slots patient=client_timing some_in_flight=with_few_open_slots
     unit=timeout_ns
     from harness.paxos.strategies.elections: ahead=jump_past_timeout encore=reelect_leader stands_first=campaign_first
     from harness._compat.retired: just_enough stand_up
 nemesis.strategies.permanent_faults: last_blow=permanent_fault
+nemesis.stutterer: LONGEST_STOP_S=MAX_STOP_S LOOK_S=POLL_S Over=Finished
 nemesis.triggers: FORESEEN=SIMULATOR_ONLY SEEN_FROM_OUTSIDE=BLACK_BOX_EVENTS
+nemesis.validation: HIGHEST_MESSAGE_BYTES=MAX_MESSAGE_BYTES HIGHEST_NODES=MAX_NODES
 paxos_impl.agent: Household=LocalRoles
 paxos_impl.epochs: ASKS_EPOCH=EPOCH_QUERY_SEQ is_open=needs_epoch
 paxos_impl.image: MOST_KEYS=MAX_KEYS
@@ -455,8 +458,26 @@ paxos_impl.proposer:
     from paxos_impl.promises: BEHIND_ALL
     from paxos_impl.proposing.collector: SAME_QUESTIONS=MAX_SAME_REQUESTS
 paxos_impl.sessions: KEPT_BYTES_A_SESSION=KEPT_BYTES_PER_SESSION
+reports.agreement: CELLS_AT_MOST=MAX_CELLS LEADERSHIPS_AT_MOST=MAX_LEADERSHIPS MISMATCHES_AT_MOST=MAX_MISMATCHES
+    SLOTS_AT_MOST=MAX_SLOTS
+reports.campaign: CLUSTERS_AT_MOST=MAX_CLUSTERS
+reports.index: Brief=RunSummary RUNS_AT_MOST=MAX_RUNS
+reports.junit: VIOLATIONS_AT_MOST=MAX_VIOLATIONS
+reports.lanes: LANES_AT_MOST=MAX_LANES
+reports.messages: MOST_SHOWN=MAX_MESSAGES data_of=page_data
 reports.model: READABLE=READ_ERRORS
-reports.nodes from harness._compat.retired: LONGEST_LOG
+reports.nodes: LINES_AT_MOST=MAX_LINES MOMENTS_AT_MOST=MAX_MOMENTS
+    from harness._compat.retired: LONGEST_LOG
+reports.operations: CONTEXT_AT_MOST=MAX_CONTEXT
+reports.page: DIAGRAMS_AT_MOST=MAX_DIAGRAMS OTHERS_AT_MOST=MAX_OTHERS RULES_AT_MOST=MAX_RULES
+reports.plots: RECOVERY_ROWS_AT_MOST=MAX_RECOVERY_ROWS
+reports.spacetime: LANE_HIGHEST=MAX_LANE_WIDTH LANE_LOWEST=MIN_LANE_WIDTH MESSAGES_AT_MOST=MAX_MESSAGES
+    SLOTS_AT_MOST=MAX_SLOTS STEPS_AT_MOST=MAX_STEPS
+reports.spacetime_plot: CONFLICTS_AT_MOST=MAX_CONFLICTS
+reports.summary: ANNOTATIONS_AT_MOST=MAX_ANNOTATIONS BYTES_AT_MOST=MAX_BYTES FAULTS_AT_MOST=MAX_FAULTS
+    VIOLATIONS_AT_MOST=MAX_VIOLATIONS
+reports.tables: FAULTS_AT_MOST=MAX_FAULTS FILES_AT_MOST=MAX_FILES KEYS_AT_MOST=MAX_KEYS
+reports.timeline: NAMES_AT_MOST=MAX_NAMES ORDINARY_AT_MOST=MAX_ORDINARY_POINTS POINTS_AT_MOST=MAX_POINTS
 """
 
 _MEMBERS = """
@@ -502,6 +523,7 @@ harness.paxos.oracles.leaderships.Snapshots: heard=are_reported
 harness.runs.progress.ServedDuringFaults: look=update
 harness.search.pool.Pool: give=submit take=collect
 harness.workloads.workload.Workload: whole=is_complete
+nemesis.faults.messages.OnMessages: shows=effect spares=no_effect_reason spent=limit_reached touch=count_effect
 nemesis.faults.messages.Tally from harness._compat.retired: evidence
 nemesis.scheduler.Scheduler: owes=needs_more_time world=backend
 nemesis.triggers.Triggers: begin_life=on_restart

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from harness.histories.events import FormatError
-from nemesis.nesting import MOST_DEPTH, Nesting
+from nemesis.nesting import MAX_DEPTH, Nesting
 
 MB = 1 << 20
 MAX_LINE_BYTES = 128 * MB
@@ -17,7 +17,7 @@ MAX_RATIO = 200
 """The largest accepted compression ratio. Real histories compress about 20 to 1."""
 RATIO_APPLIES_ABOVE_BYTES = 64 * MB
 VALUE_TOO_LARGE = f"a value is larger than the limit of {MAX_VALUE_BYTES // MB} MB; record a hash of it instead"
-TOO_DEEP = f"values are nested more deeply than the limit of {MOST_DEPTH} levels"
+TOO_DEEP = f"values are nested more deeply than the limit of {MAX_DEPTH} levels"
 _NOT_BLANK = re.compile(rb"\S")
 
 

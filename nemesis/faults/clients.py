@@ -31,7 +31,7 @@ def _host(nodes: Nodes) -> ClientHost:
     return nodes.backend
 
 
-class Act(Steps):
+class RunAction(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)
         for node in active.targets:
@@ -111,7 +111,7 @@ ACTION = Kind(
     "Calls one of the `actions` of the system file for the target. Its outcome is recorded when the fault ends.",
     "{name} {targets}",
     {"name": ParameterSpec("", about="one of the system's `actions`")},
-    steps=Act(),
+    steps=RunAction(),
 )
 CLIENT_PAUSE = Kind(
     "client_pause",

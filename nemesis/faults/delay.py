@@ -7,16 +7,16 @@ from nemesis.port import Parameter
 
 
 class Delay(OnMessages):
-    shows = "delayed"
+    effect = "delayed"
     stage = 4
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         self.delay_ns = int(params["delay_ns"])
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        if self.spent():
+        if self.limit_reached():
             return copies
-        self.touch()
+        self.count_effect()
         return [extra + self.delay_ns + int(self.draw() * self.jitter_ns) for extra in copies]
 
 

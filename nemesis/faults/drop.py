@@ -6,13 +6,13 @@ from nemesis.faults.steps import Active, Nodes
 
 
 class Drop(OnMessages):
-    shows = "dropped"
+    effect = "dropped"
     stage = 2
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        if (self.limit and self.spent()) or self.draw() >= self.probability:
+        if (self.limit and self.limit_reached()) or self.draw() >= self.probability:
             return copies
-        self.touch()
+        self.count_effect()
         return []
 
 

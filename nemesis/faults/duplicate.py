@@ -5,13 +5,13 @@ from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnMessa
 
 
 class Duplicate(OnMessages):
-    shows = "duplicated"
+    effect = "duplicated"
     stage = 3
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        if (self.limit and self.spent()) or self.draw() >= self.probability:
+        if (self.limit and self.limit_reached()) or self.draw() >= self.probability:
             return copies
-        self.touch()
+        self.count_effect()
         return [*copies, copies[0] + int(self.draw() * self.jitter_ns)]
 
 

@@ -15,7 +15,7 @@ NO_THREAD = (
 
 
 @runtime_checkable
-class Interferes(Protocol):
+class InterferenceHost(Protocol):
     def interfere(
         self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
     ) -> Evidence:
@@ -26,7 +26,7 @@ class Interferes(Protocol):
 
 class Interference(Steps):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        if not isinstance(nodes.backend, Interferes):
+        if not isinstance(nodes.backend, InterferenceHost):
             raise NotSupported(NEEDS_VIRTUAL_TIME)
         alive, evidence = nodes.running(active)
         kind, arguments = active.fault.kind, self.arguments(active)
@@ -36,7 +36,7 @@ class Interference(Steps):
         return active.params
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
-        return nodes.backend.stop_interfering(active.index) if isinstance(nodes.backend, Interferes) else {}
+        return nodes.backend.stop_interfering(active.index) if isinstance(nodes.backend, InterferenceHost) else {}
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         return any(name in evidence for name in targets)

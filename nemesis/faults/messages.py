@@ -44,13 +44,13 @@ WHICH_MESSAGES = {**WHICH_LINKS, "limit": LIMIT}
 class Tally:
     """Message counts for one link fault, summed over all its links."""
 
-    __slots__ = ("affected", "effects", "links", "met", "taken")
+    __slots__ = ("affected", "dropped_earlier", "effects", "links", "seen")
 
     def __init__(self) -> None:
         self.links = 0
-        self.met = 0
+        self.seen = 0
         """Messages sent on this fault's links while it was active, and not already dropped by another fault."""
-        self.taken: dict[int, int] = {}
+        self.dropped_earlier: dict[int, int] = {}
         """Index of another fault -> the number of messages that it dropped before they reached this fault."""
         self.affected = 0
         """Messages that this fault changed in any way."""
@@ -61,11 +61,11 @@ class Tally:
 class OnMessages:
     """One fault on one directed link. ``apply`` takes the extra delay of each copy of a message, and returns new delays."""
 
-    shows: ClassVar[str]
+    effect: ClassVar[str]
     """The name of the counter for the fault's intended effect, such as ``dropped``."""
     stage: ClassVar[int]
     """Several faults on one link act in the order of their stages."""
-    spares: ClassVar[str] = "by chance it affected none of the {count} messages on its links"
+    no_effect_reason: ClassVar[str] = "by chance it affected none of the {count} messages on its links"
     """The explanation if messages reached the fault but none was affected."""
 
     def __init__(self, rule: LinkRule, tally: Tally, key: str) -> None:
@@ -88,13 +88,13 @@ class OnMessages:
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         """Read the kind's other parameters, in which defaults are filled in. ``key`` names a random stream."""
 
-    def spent(self) -> bool:
+    def limit_reached(self) -> bool:
         """Whether the fault has affected as many messages as its limit allows."""
         return 0 < self.limit <= self.tally.affected
 
-    def touch(self) -> None:
+    def count_effect(self) -> None:
         self.tally.affected += 1
-        self.tally.effects[self.shows] += 1
+        self.tally.effects[self.effect] += 1
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         """Return the extra delay in ns of each remaining copy. An empty list means that the message is lost."""
@@ -144,7 +144,7 @@ class OnLinks(Steps):
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         """Whether the fault affected at least one message. A throttle may also drop messages."""
-        return bool(evidence.get(self._on_messages.shows) or evidence.get("dropped")) or NOBODY_TALKS in evidence
+        return bool(evidence.get(self._on_messages.effect) or evidence.get("dropped")) or NOBODY_TALKS in evidence
 
     def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
         """Retry the fault on all links, with a probability of at least 0.5."""

@@ -14,11 +14,11 @@ from nemesis.targets import majority_size, minority_size, voters
 
 
 class Cut(OnMessages):
-    shows = "dropped"
+    effect = "dropped"
     stage = 1
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        self.touch()
+        self.count_effect()
         return []
 
     @classmethod

@@ -6,13 +6,13 @@ from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnMessages
 
 
 class Reorder(OnMessages):
-    shows = "reordered"
+    effect = "reordered"
     stage = 5
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
-        if (self.limit and self.spent()) or self.draw() >= self.probability:
+        if (self.limit and self.limit_reached()) or self.draw() >= self.probability:
             return copies
-        self.touch()
+        self.count_effect()
         return [extra + 1 + int(self.draw() * self.jitter_ns) for extra in copies]
 
 

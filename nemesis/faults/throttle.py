@@ -11,9 +11,9 @@ from nemesis.port import Parameter
 
 
 class Throttle(OnMessages):
-    shows = "throttled"
+    effect = "throttled"
     stage = 6
-    spares = "the limit was never reached: its links carried {count} messages"
+    no_effect_reason = "the limit was never reached: its links carried {count} messages"
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         self.interval_ns = max(1, int(1_000_000_000 / float(params["per_second"])))
@@ -30,7 +30,7 @@ class Throttle(OnMessages):
             self.free_ns = now_ns + wait_ns + self.interval_ns
             passed.append(extra + wait_ns)
             if wait_ns:
-                self.tally.effects[self.shows] += 1
+                self.tally.effects[self.effect] += 1
         if not passed:
             self.tally.effects["dropped"] += 1
         if passed != copies:

@@ -17,9 +17,9 @@ from nemesis.strategies.fixed_scenarios import without_faults
 from nemesis.strategies.frame import Frame
 from nemesis.triggers import ordinal
 
-MOMENTS = ("appended", "synced")
-ALL_NS = 300 * MILLISECOND
-ALONE_NS = 2 * SECOND
+EVENTS = ("appended", "synced")
+CLUSTER_DOWN_NS = 300 * MILLISECOND
+NODE_DOWN_NS = 2 * SECOND
 """How long the counted node stays down when it alone loses power."""
 PAIR_NS = 5 * SECOND
 """The time allowed for each pair of power cuts."""
@@ -33,9 +33,9 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _cuts(node: str, boundaries: int, cluster_wide: int) -> Iterator[Fault]:
-    """``cluster_wide``: the index in ``MOMENTS`` at which all nodes lose power."""
+    """``cluster_wide``: the index in ``EVENTS`` at which all nodes lose power."""
     for number in range(1, boundaries + 1):
-        for index, moment in enumerate(MOMENTS):
-            target, lasts_ns = ("all", ALL_NS) if index == cluster_wide else ("it", ALONE_NS)
+        for index, moment in enumerate(EVENTS):
+            target, lasts_ns = ("all", CLUSTER_DOWN_NS) if index == cluster_wide else ("it", NODE_DOWN_NS)
             trigger = f"{ordinal(number)} agent {node} {moment} in a life"
             yield Fault("power", target, trigger=trigger, duration_ns=lasts_ns, params={"unsynced": "lost"})

@@ -14,7 +14,7 @@ from nemesis.faults import Fault
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Cluster, Disk, Limits, Network, Plan, Timing, Workload
 from nemesis.plan_data import Deployment, Heal, Reads
 from nemesis.strategies.names import released
-from nemesis.validation import HIGHEST_MESSAGE_BYTES
+from nemesis.validation import MAX_MESSAGE_BYTES
 
 STEP_NS = 100_000
 """Generated times are multiples of this."""
@@ -180,7 +180,7 @@ def sufficient_limits(workload: Workload, limits: Limits) -> Limits:
     return replace(
         limits,
         max_sessions=max(limits.max_sessions, workload.clients),
-        page_bytes=max(limits.page_bytes, min(VALUES_PER_PAGE * workload.value_bytes, HIGHEST_MESSAGE_BYTES)),
+        page_bytes=max(limits.page_bytes, min(VALUES_PER_PAGE * workload.value_bytes, MAX_MESSAGE_BYTES)),
     )
 
 

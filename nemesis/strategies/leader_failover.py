@@ -14,7 +14,7 @@ from nemesis.strategies.moves import timeout_ns, timeouts
 
 DURATION_NS = 3 * SECOND
 SETTLE_NS = 2 * SECOND
-_LAST = 8.0
+_FINAL_QUIET_TIMEOUTS = 8.0
 """No fault starts within this many election timeouts of the end, so that the last failover is over by the heal."""
 
 
@@ -25,7 +25,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/takeover")
     faults: list[Fault] = []
     at_ns = timeouts(plan, draw, 4.0, 6.0)
-    while at_ns < plan.duration_ns - _LAST * timeout_ns(plan):
+    while at_ns < plan.duration_ns - _FINAL_QUIET_TIMEOUTS * timeout_ns(plan):
         kind = choice(draw, ("kill", "power", "pause", "partition", "partition"))
         params: dict[str, Parameter] = {"shape": "isolate"} if kind == "partition" else {}
         faults.append(Fault(kind, "leader", at_ns=at_ns, duration_ns=timeouts(plan, draw, 3.5, 5.0), params=params))

@@ -12,8 +12,8 @@ from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.strategies.fixed_scenarios import WARM_UP_NS, without_faults
 from nemesis.strategies.frame import Frame
 
-APART_NS = 6 * SECOND
-LAST_NS = 4 * SECOND
+SPACING_NS = 6 * SECOND
+FINAL_QUIET_NS = 4 * SECOND
 """The least time between the last loss and the end of the load."""
 
 
@@ -21,8 +21,8 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = without_faults(seed, "lost_disks", frame)
     draw = stream(f"{seed}/lost_disks")
     first_ns = min(WARM_UP_NS, plan.duration_ns // 2)
-    latest_ns = max(plan.duration_ns - LAST_NS, first_ns)
-    targets, times = ("leader", "one"), range(first_ns, latest_ns + 1, APART_NS)
+    latest_ns = max(plan.duration_ns - FINAL_QUIET_NS, first_ns)
+    targets, times = ("leader", "one"), range(first_ns, latest_ns + 1, SPACING_NS)
     faults = [
         Fault("wipe", targets[number % 2], at_ns=at_ns, duration_ns=between(draw, 100, 1500) * MILLISECOND)
         for number, at_ns in enumerate(times, seed)

@@ -6,8 +6,8 @@ from nemesis.draws import stream
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.strategies.frame import Frame, framed
 
-_EAGER_NS = 400 * MILLISECOND
-_EAGER_SETTLE_NS = 1200 * MILLISECOND
+_CLOSED_LOOP_NS = 400 * MILLISECOND
+_CLOSED_LOOP_SETTLE_NS = 1200 * MILLISECOND
 """Runs without think time are short: they soon reach every limit, and a longer one would cost as much as twenty other plans."""
 
 
@@ -17,4 +17,6 @@ def generate(seed: int, frame: Frame) -> Plan:
     if frame.workload is not None or stream(f"{seed}/calm")() < 0.7:
         return plan
     plan = frame.with_load(plan, clients=8, rate=0.0, keys=1)
-    return replace(plan, duration_ns=frame.duration_ns or _EAGER_NS, settle_ns=frame.settle_ns or _EAGER_SETTLE_NS)
+    return replace(
+        plan, duration_ns=frame.duration_ns or _CLOSED_LOOP_NS, settle_ns=frame.settle_ns or _CLOSED_LOOP_SETTLE_NS
+    )

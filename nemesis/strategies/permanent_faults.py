@@ -7,11 +7,11 @@ from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, members, playing
 from nemesis.strategies.moves import DOWN_NS, agents, before_end, hops, timeout_ns, timeouts
 
-_ONLY_A_LINK = 0.12
+_LINK_SHARE = 0.12
 """The share of these plans in which only a link stays broken."""
-_CANDIDATE = 0.3
+_CANDIDATE_SHARE = 0.3
 """The share of these plans in which the node that stays broken is a candidate for leadership."""
-_RESTART = 0.4
+_RESTART_SHARE = 0.4
 """The share of the plans with a broken candidate in which the other nodes then restart."""
 
 
@@ -19,7 +19,7 @@ def permanent_fault(plan: Plan, draw: Draw) -> list[Fault]:
     """Break a node, or sometimes a link, for good. Returns no faults if the plan heals everything."""
     if plan.heal == "all":
         return []
-    if draw() < _CANDIDATE and len(members(plan.cluster)) > 1:
+    if draw() < _CANDIDATE_SHARE and len(members(plan.cluster)) > 1:
         return _last_candidate(plan, draw)
     at_ns = plan.duration_ns - timeouts(plan, draw, 0.1, 3.0)
     roles = ("role:proposer", "role:learner") if plan.cluster.deployment == "classic" else ("one", "minority")
@@ -29,7 +29,7 @@ def permanent_fault(plan: Plan, draw: Draw) -> list[Fault]:
     params: dict[str, Parameter] = {"shape": shape} if kind == "partition" else {}
     if shape == "one_way" and kind == "partition":
         params["direction"] = choice(draw, ("deaf", "mute"))
-    if draw() < _ONLY_A_LINK:
+    if draw() < _LINK_SHARE:
         kind, (target, peer) = "drop", _link_of_a_leader(plan, draw)
         params = {"probability": 1.0, "peer": peer, "way": choice(draw, ("both", "in", "out"))}
     return [Fault(kind, target, at_ns=max(0, at_ns), duration_ns=-1, params=params)]
@@ -47,7 +47,7 @@ def _last_candidate(plan: Plan, draw: Draw) -> list[Fault]:
         for who, ahead_ns in ((others, timeout_ns(plan)), (target, 5 * timeout_ns(plan)))
     ]
     faults.append(Fault(choice(draw, ("kill", "kill", "pause", "partition")), target, at_ns=gone_ns, duration_ns=-1))
-    if draw() < _RESTART:
+    if draw() < _RESTART_SHARE:
         restart_ns = gone_ns + hops(plan, draw, 0.5, 4.0)
         faults.append(Fault(choice(draw, ("kill", "power")), others, at_ns=restart_ns, duration_ns=DOWN_NS))
     return [replace(fault, at_ns=before_end(plan, fault.at_ns or 0)) for fault in faults]

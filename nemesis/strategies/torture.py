@@ -28,15 +28,15 @@ _EPISODE_NS = 4_500 * MILLISECOND
 _SHORTEST_NS, _LONGEST_NS = 300 * MILLISECOND, 3 * SECOND
 _SHORTEST_LINK_NS = 600 * MILLISECOND
 """The shortest link fault: two election timeouts, so that some message is sent during it even without a leader."""
-_APART_NS = 200 * MILLISECOND
+_SPACING_NS = 200 * MILLISECOND
 """The gap between fault starts in an episode: a few heartbeats, so that each fault affects a message before the next begins."""
-_QUIET = 0.35
+_QUIET_SHARE = 0.35
 """Share of an episode without faults, at its end."""
-_TAKE_DOWN = ("kill", "power")
-_WIDE = ("majority", "others", "all")
-_MAYBE_IDLE = ("one", "role:proposer")
+_CRASH_KINDS = ("kill", "power")
+_WIDE_TARGETS = ("majority", "others", "all")
+_IDLE_TARGETS = ("one", "role:proposer")
 """Targets that may be an idle proposer, whose links carry only a few heartbeats per second."""
-_LEAST_PROBABILITY = 0.3
+_MIN_PROBABILITY = 0.3
 _Item = tuple[str, str, dict[str, Parameter]]
 
 
@@ -72,17 +72,17 @@ def _episodes(plan: Plan, draw: Draw) -> list[Fault]:
     faults: list[Fault] = []
     for number in range(episodes):
         begin_ns = stepped(warm_ns + number * length_ns)
-        faults += _episode(draw, begin_ns, int(length_ns * (1 - _QUIET)), items[number::episodes])
+        faults += _episode(draw, begin_ns, int(length_ns * (1 - _QUIET_SHARE)), items[number::episodes])
     return faults
 
 
 def _episode(draw: Draw, begin_ns: int, faulty_ns: int, items: list[_Item]) -> list[Fault]:
     """Overlapping faults, ordered so that each can take effect: link faults, cluster-wide partitions, slowdowns and pauses,
     crashes of few nodes, crashes of many."""
-    wide = [item for item in items if item[0] in _TAKE_DOWN and item[1] in _WIDE]
+    wide = [item for item in items if item[0] in _CRASH_KINDS and item[1] in _WIDE_TARGETS]
     items = [(kind, "one", params) if (kind, target, params) in wide[1:] else (kind, target, params)
              for kind, target, params in items]  # fmt: skip
-    apart_ns = min(_APART_NS, faulty_ns // (2 * len(items))) if items else 0
+    apart_ns = min(_SPACING_NS, faulty_ns // (2 * len(items))) if items else 0
     slack_ns = max(0, faulty_ns - apart_ns * len(items) - _SHORTEST_LINK_NS)
     starts = sorted(stepped(int(draw() * slack_ns)) for _ in items)
     faults: list[Fault] = []
@@ -96,8 +96,8 @@ def _episode(draw: Draw, begin_ns: int, faulty_ns: int, items: list[_Item]) -> l
 
 def _order_in_episode(item: _Item) -> int:
     kind, target, params = item
-    if kind in _TAKE_DOWN:
-        return 5 if target in _WIDE else 4
+    if kind in _CRASH_KINDS:
+        return 5 if target in _WIDE_TARGETS else 4
     if kind == "partition":
         return 1 if params["shape"] in ("isolate", "one_way") else 2
     return 0 if KINDS[kind].device == "link" else 3
@@ -109,11 +109,11 @@ def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
     roles = [f"role:{role}" for role in (("proposer", "acceptor", "learner") if classic else ("replica",))]
     narrow = sample(draw, ["one", "leader", "minority", *roles], 9)
     gentle = [kind.name for kind in KINDS.values() if kind.device in ("process", "link")]
-    gentle = [kind for kind in gentle if kind not in (*_TAKE_DOWN, "partition")]
-    targets = sample(draw, [*narrow[len(_TAKE_DOWN) :], *_WIDE], 9)
+    gentle = [kind for kind in gentle if kind not in (*_CRASH_KINDS, "partition")]
+    targets = sample(draw, [*narrow[len(_CRASH_KINDS) :], *_WIDE_TARGETS], 9)
     while len(targets) < len(gentle):
-        targets.append(choice(draw, (*narrow, *_WIDE)))
-    pairs = [*zip(_TAKE_DOWN, narrow, strict=False), *zip(gentle, targets, strict=False)]
+        targets.append(choice(draw, (*narrow, *_WIDE_TARGETS)))
+    pairs = [*zip(_CRASH_KINDS, narrow, strict=False), *zip(gentle, targets, strict=False)]
     once = [(kind, target, _params(plan, draw, kind, target)) for kind, target in pairs]
     shapes: list[_Item] = [
         ("partition", choice(draw, ("one", "leader", "minority")), {"shape": shape})
@@ -124,8 +124,8 @@ def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
     wanted = max(len(first), episodes * 2 + between(draw, 0, episodes))
     rest = sample(draw, shapes[1:], wanted - len(first))
     while len(first) + len(rest) < wanted:
-        kind = choice(draw, (*_TAKE_DOWN, "pause", *_TAKE_DOWN, "pause", *gentle))
-        target = choice(draw, (*narrow, *_WIDE))
+        kind = choice(draw, (*_CRASH_KINDS, "pause", *_CRASH_KINDS, "pause", *gentle))
+        target = choice(draw, (*narrow, *_WIDE_TARGETS))
         rest.append((kind, target, _params(plan, draw, kind, target)))
     return [*first, *rest]
 
@@ -133,9 +133,9 @@ def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
 def _params(plan: Plan, draw: Draw, kind: str, target: str) -> dict[str, Parameter]:
     """Parameters with which the fault affects some message even where only heartbeats are sent."""
     params = random_params(plan, draw, kind)
-    if target in _MAYBE_IDLE:
+    if target in _IDLE_TARGETS:
         if kind == "throttle":
             params["per_second"] = min(int(params["per_second"]), fewer_than_heartbeats(plan.timing.heartbeat_ns))
         elif "probability" in params:
-            params["probability"] = max(float(params["probability"]), _LEAST_PROBABILITY)
+            params["probability"] = max(float(params["probability"]), _MIN_PROBABILITY)
     return params

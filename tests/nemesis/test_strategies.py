@@ -32,7 +32,7 @@ from nemesis.strategies import STRATEGIES, UnknownStrategy, generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, timeout_ns
 from nemesis.triggers import parse_trigger
-from nemesis.validation import HIGHEST_MESSAGE_BYTES
+from nemesis.validation import MAX_MESSAGE_BYTES
 
 SHORT = ("coup", "legacy", "gaps", "schism", "hangover", "heir", "twins")
 """Strategies with runs of their own length."""
@@ -525,7 +525,7 @@ def test_catch_up_page_size_fits_at_least_four_values(strategy: str) -> None:
     """With one value a page, a learner that misses forty slots needs forty round trips, and clients give up
     meanwhile."""
     plans = [generate(strategy, seed) for seed in range(60)]
-    assert all(plan.limits.page_bytes >= min(4 * plan.workload.value_bytes, HIGHEST_MESSAGE_BYTES) for plan in plans)
+    assert all(plan.limits.page_bytes >= min(4 * plan.workload.value_bytes, MAX_MESSAGE_BYTES) for plan in plans)
 
 
 def test_most_portfolio_plans_start_with_a_fault_at_the_first_leader() -> None:

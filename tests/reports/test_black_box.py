@@ -8,9 +8,9 @@ from click.testing import CliRunner
 
 from harness.commands import events
 from harness.record.results import Violation
-from reports.agreement import logged
+from reports.agreement import log_grids
 from reports.lanes import event_lanes
-from reports.log_view import LINES_AT_MOST, log_view
+from reports.log_view import MAX_LINES, log_view
 from reports.model import RunModel, load
 from reports.operations import time_ticks
 from reports.wire import FILE, wire_diagram
@@ -39,7 +39,7 @@ def test_log_line_has_the_same_timestamp_in_log_file_events_command_and_report(m
 def test_truncated_log_view_still_shows_the_notable_lines(model: RunModel) -> None:
     view = log_view(model, first(model))
     assert view is not None
-    assert view.lines == LINES_AT_MOST < view.total
+    assert view.lines == MAX_LINES < view.total
     assert [entry.node for entry in view.entries if entry.weight == "notable"] == ["n3", "n1"]
 
 
@@ -66,7 +66,7 @@ def test_the_diagram_has_the_messages_syncs_and_lines_around_the_violation(model
 
 def test_agreement_grid_shows_mismatches_between_values_logged_by_nodes(tmp_path: Path) -> None:
     model = load(failures.divergence(tmp_path))
-    (grid,) = logged(model)
+    (grid,) = log_grids(model)
     assert [(one.slot, one.values) for one in grid.mismatches] == [("17", (("n1 and n2", "same"), ("n3", "other")))]
     assert not (tmp_path / FILE).exists() and wire_diagram(model, first(model)) is None
 

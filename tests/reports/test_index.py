@@ -32,7 +32,7 @@ def test_index_lists_runs_newest_first_and_skips_symlinks(make_run: MakeRun) -> 
 def test_index_limits_the_number_of_runs_and_says_so(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:
     runs = [make_run("pass", operations=40, seed=seed) for seed in range(3)]
     store = runs[0].parent.parent
-    monkeypatch.setattr(index, "RUNS_AT_MOST", 2)
+    monkeypatch.setattr(index, "MAX_RUNS", 2)
     html = write_index(store).read_text(encoding="utf-8")
     assert html.count("<tr data-verdict=") == 2 and "3 runs" in html and "the newest 2 are listed" in html
 

@@ -14,7 +14,7 @@ from harness.record.results import Verdict, read_results, write_results
 from reports.junit import junit_xml
 from reports.model import load
 from reports.schema import TARGET, results_schema
-from reports.summary import BYTES_AT_MOST, code, github_annotations, markdown, text
+from reports.summary import MAX_BYTES, code, github_annotations, markdown, text
 
 MakeRun = Callable[..., Path]
 COUNTS = {"pass": (0, 0), "agreement": (1, 0), "linearizability": (1, 0), "inconclusive": (0, 1), "interrupted": (0, 1),
@@ -81,7 +81,7 @@ def test_summary_size_is_limited(make_run: MakeRun) -> None:
     )
     write_results(run, msgspec.structs.replace(results, checks=checks))
     words = markdown(load(run))
-    assert len(words.encode()) <= BYTES_AT_MOST
+    assert len(words.encode()) <= MAX_BYTES
     assert words.rstrip().endswith("*Shortened: the rest is in report.html.*")
 
 

@@ -13,7 +13,7 @@ from reports.explain import Reader, Remark
 from reports.model import ProtocolEvent, RunModel, load
 from reports.operations import operation_diagram, operation_text
 from reports.page import violations
-from reports.spacetime import STEPS_AT_MOST, Arrow, Durable, _clear_of_notes, diagram, run_time
+from reports.spacetime import MAX_STEPS, Arrow, Durable, _clear_of_notes, diagram, run_time
 
 MakeRun = Callable[..., Path]
 A = (Command(0, 0, 0, "write", "k", "a"),)
@@ -151,7 +151,7 @@ def test_diagram_size_is_limited(make_run: MakeRun) -> None:
     crowded = RunModel(**{**vars(model), "protocol": (*model.protocol, *more)})
     found = diagram(crowded, _violation(model))
     assert found is not None
-    assert len(found.steps) == STEPS_AT_MOST < found.total
+    assert len(found.steps) == MAX_STEPS < found.total
 
 
 def _read(*steps: tuple[str, str, Ballot | None, tuple[Command, ...] | None]) -> list[Remark]:

@@ -14,7 +14,7 @@ from harness.record.results import FaultResult
 from harness.record.rows import FaultEvent, RowWriter
 from reports import timeline
 from reports.agreement import leaders, slots
-from reports.lanes import LANES_AT_MOST, fault_lanes, shaded
+from reports.lanes import MAX_LANES, fault_lanes, shaded
 from reports.model import load
 from reports.timeline import sample, timeline_data
 
@@ -28,7 +28,7 @@ def test_small_run_is_shown_without_sampling(make_run: MakeRun) -> None:
 
 
 def test_sampling_keeps_all_slow_and_failed_operations(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(timeline, "ORDINARY_AT_MOST", 50)
+    monkeypatch.setattr(timeline, "MAX_ORDINARY_POINTS", 50)
     model = load(make_run("pass", operations=2_000))
     chosen = sample(model)
     table = model.operations
@@ -41,7 +41,7 @@ def test_sampling_keeps_all_slow_and_failed_operations(make_run: MakeRun, monkey
 def test_page_notes_when_slow_or_failed_operations_are_sampled(
     make_run: MakeRun, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(timeline, "POINTS_AT_MOST", 10)
+    monkeypatch.setattr(timeline, "MAX_POINTS", 10)
     chosen = sample(load(make_run("pass", operations=600)))
     assert not chosen.complete and len(chosen.rows) == 10
 
@@ -117,7 +117,7 @@ def test_overlapping_faults_of_a_kind_get_rows_of_their_own() -> None:
 def test_number_of_fault_lanes_is_limited() -> None:
     many = [_fault(index, "drop", 0, 100) for index in range(500)] + [_fault(500, "kill", 0, 1)]
     lanes = fault_lanes(many, 100)
-    assert len(lanes) == LANES_AT_MOST
+    assert len(lanes) == MAX_LANES
     assert sum(len(lane.bars) for lane in lanes) == 501
 
 

@@ -18,8 +18,8 @@ from harness.commands.control_characters import escaped_output
 from harness.histories import limits
 from harness.histories.files import check_file
 from harness.record.results import Verdict
-from nemesis.nesting import MOST_DEPTH, Nesting
-from nemesis.plan import MOST_FAULTS, MOST_PROBLEMS, PlanError, decode_plan
+from nemesis.nesting import MAX_DEPTH, Nesting
+from nemesis.plan import MAX_FAULTS, MAX_PROBLEMS, PlanError, decode_plan
 
 DEEP = "[" * 5000 + "]" * 5000
 RECORD = '{"op": "write", "value": %s, "start": 1, "end": 2}\n'
@@ -41,7 +41,7 @@ def exit_code(*words: object) -> object:
 def test_deep_nesting_is_refused(tmp_path: Path, kind: str, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "h").write_text(TEXTS[kind] % DEEP)
     assert exit_code("check", tmp_path / "h") == 2
-    assert str(MOST_DEPTH) in capsys.readouterr().err
+    assert str(MAX_DEPTH) in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("kind", TEXTS)
@@ -53,12 +53,12 @@ def test_many_leading_blank_lines_are_handled(tmp_path: Path, kind: str) -> None
 def test_nesting_limit_does_not_depend_on_chunk_boundaries() -> None:
     draw = random.Random(1)
     for _ in range(200):
-        depth = draw.choice([MOST_DEPTH - 1, MOST_DEPTH])
+        depth = draw.choice([MAX_DEPTH - 1, MAX_DEPTH])
         noise = json.dumps("".join(draw.choices('[{"\\;]', k=20)))
         text = ("[" * depth + f"{noise},[{noise}]" + "]" * depth).encode() * 2
         nesting, size = Nesting(), draw.randrange(1, 400)
         too_deep = any(nesting.too_deep_at(text[at : at + size]) is not None for at in range(0, len(text), size))
-        assert too_deep is (depth == MOST_DEPTH), (text, size)
+        assert too_deep is (depth == MAX_DEPTH), (text, size)
 
 
 @pytest.mark.parametrize("limit", ["MAX_LINE_BYTES", "MAX_VALUE_BYTES"])
@@ -93,10 +93,10 @@ def test_plan_files_have_size_and_nesting_limits() -> None:
     with pytest.raises(PlanError, match="nested"):
         decode_plan(b'{"faults": %b}' % DEEP.encode())
     with pytest.raises(PlanError, match="limit"):
-        decode_plan(json.dumps({"faults": [{}] * (MOST_FAULTS + 1)}).encode())
+        decode_plan(json.dumps({"faults": [{}] * (MAX_FAULTS + 1)}).encode())
     with pytest.raises(PlanError) as refusal:
         decode_plan(json.dumps({"faults": [{"kind": "nonsense", "at_ns": 1}] * 1000}).encode())
-    assert len(str(refusal.value).splitlines()) == MOST_PROBLEMS + 2
+    assert len(str(refusal.value).splitlines()) == MAX_PROBLEMS + 2
 
 
 def test_value_cannot_inject_terminal_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -14,7 +14,7 @@ from harness.cli import torture
 from harness.commands.maelstrom import WORKLOADS
 from harness.record.rows import RecordedRun
 from nemesis.plan import load_plan
-from reports.messages import data_of
+from reports.messages import page_data
 
 NODE = str(Path(__file__).parent / "nodes" / "node.py")
 
@@ -49,7 +49,7 @@ def test_echo_node_passes(tmp_path: Path) -> None:
     assert (said["verdict"], said["mistakes"]) == ("PASS", []), said
     assert said["counts"]["by_f"]["echo"] > 5
     run = Path(said["run_directory"])
-    drawn = data_of(Case(RecordedRun(run), load_plan(run / "plan.json")), None)
+    drawn = page_data(Case(RecordedRun(run), load_plan(run / "plan.json")), None)
     assert drawn["lanes"] == ["clients", "n0", "n1", "n2"]
     asked, answered = (sum(one[4].startswith(word) for one in drawn["messages"]) for word in ("echo v", "echo_ok"))
     assert asked == answered == said["counts"]["by_type"]["ok"]
