@@ -209,8 +209,8 @@ def load(directory: Path) -> RunModel:
         for row, agent, incarnation in sorted(events, key=lambda item: item[0].time_ns)
     )
     edges = [msgspec.structs.replace(row, time_ns=row.time_ns - started) for row in faults]
-    times = [row.time_ns - started for row in (*history, *faults)] + [item.time_ns for item in protocol[-1:]]
-    duration = max(1_000_000, results.duration_ns if results else 0, *times)
+    times = [row.time_ns - started for row in history] + [row.time_ns for row in edges]
+    duration = max(1_000_000, results.duration_ns if results else 0, *times, *(last.time_ns for last in protocol[-1:]))
     operations = _operations_table(history, started, duration, warnings)
     learned, values = _learned_table(protocol)
     snapshots = sorted((item.agent, item.event.slot) for item in protocol if item.event.kind == "installed")
