@@ -3,6 +3,9 @@
 Every message says what happened, where, and what to do next.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 
 class UserError(Exception):
     """A usage error or an invalid file. Exit code 2."""
@@ -20,3 +23,12 @@ def is_users_mistake(error: BaseException) -> bool:
     """Whether this exception is a user error from a package that cannot import ``UserError``."""
     names = {"PlanError", "TriggerError", "UnknownStrategy", "MutantError", "HistoryError"}
     return any(base.__name__ in names for base in type(error).__mro__)
+
+
+@contextmanager
+def writing_to(path: object, option: str = "--store") -> Iterator[None]:
+    """Convert an OSError to a UserError. ``option`` is the command-line option that chooses ``path``."""
+    try:
+        yield
+    except OSError as error:
+        raise UserError(f"cannot write to {path}: {error.strerror}; choose another path with {option}") from error

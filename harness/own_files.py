@@ -19,13 +19,17 @@ Base = TypeVar("Base")
 
 def is_own_file(name: str) -> bool:
     """Whether a name on the command line refers to a file rather than to something built in."""
-    return name.partition(".py:")[0] != name or name.endswith(".py")
+    return ".py:" in name or name.endswith(".py")
+
+
+def file_of(name: str) -> Path:
+    """The file of ``FILE.py`` or ``FILE.py:Class``."""
+    return Path(name.partition(".py:")[0].removesuffix(".py") + ".py")
 
 
 def load_class(name: str, base: type[Base], what: str) -> type[Base]:
     """Load a subclass of ``base``. Raises UserError. ``what`` describes the class in error messages, as in "a model"."""
-    file, _, wanted = name.partition(".py:")
-    path = Path(file if file.endswith(".py") else f"{file}.py")
+    path, wanted = file_of(name), name.partition(".py:")[2]
     module = _load(path)
     found = {
         key: value
@@ -71,7 +75,7 @@ def _load(path: Path) -> ModuleType:
 @contextmanager
 def errors_of(name: str) -> Iterator[None]:
     """Convert an exception raised in the user's file ``name`` to a UserError that gives the line."""
-    path = Path(name.partition(".py:")[0].removesuffix(".py") + ".py")
+    path = file_of(name)
     try:
         yield
     except Exception as error:

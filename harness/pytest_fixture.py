@@ -35,11 +35,7 @@ PASSES_TO_FORGET = 3
 FAULTS_SHOWN = 6
 NUMERIC_OPTIONS = {"nodes": int, "clients": int, "keys": int, "value_bytes": int, "seed": int, "rate": float}
 """These options may also be given as text, as on the command line."""
-VERDICT_PREFIXES = {
-    "FAIL": "",
-    "INCONCLUSIVE": "the run is inconclusive: ",
-    "ERROR": "the harness failed: ",
-}
+VERDICT_PREFIXES = {"FAIL": "", "INCONCLUSIVE": "the run is inconclusive: ", "ERROR": "the harness failed: "}
 
 
 @contextmanager
@@ -72,7 +68,7 @@ class Torture:
         self._node = request.node
         self._config = request.config
         marker = request.node.get_closest_marker("torture")
-        self._marked: dict[str, Any] = {} if marker is None else dict(marker.kwargs)
+        self._marker_options: dict[str, Any] = {} if marker is None else dict(marker.kwargs)
         if marker is not None and (marker.args or marker.kwargs.keys() - {"seeds", "seed", "duration"}):
             _fail("the marker torture takes seeds=, seed= and duration= only; give the rest to the fixture: torture(…)")
         self._cache: pytest.Cache | None = getattr(request.config, "cache", None)
@@ -100,9 +96,9 @@ class Torture:
         key = self._key(given)
         self._run_remembered(key, given)
         first = given.pop("seed")
-        for number in range(max(1, seeds or self._marked.get("seeds", 1))):
+        for number in range(max(1, seeds or self._marker_options.get("seeds", 1))):
             result = _call_or_fail(run, **given, seed=None if first is None else first + number)
-            self._must_pass(key, result)
+            self._assert_passed(key, result)
         return result.results
 
     @_own_reports_package()
@@ -110,14 +106,14 @@ class Torture:
         """Run a campaign in virtual time. The arguments are those of ``harness.simulate``."""
         from harness.api.running import simulate
 
-        given = self._arguments(system, {"runs": self._marked.get("seeds"), **options})
+        given = self._arguments(system, {"runs": self._marker_options.get("seeds"), **options})
         key = self._key(given | {"simulated": True})
         if time_limit := self._config.getoption("--torture-for"):
             given |= {"runs": None, "time_limit": time_limit}
         self._run_remembered(key, given)
         campaign = _call_or_fail(simulate, **given)
         for failed in campaign.failed_runs[:1]:
-            self._must_pass(key, failed, f"{campaign.sentence}; see {campaign.report}\n")
+            self._assert_passed(key, failed, f"{campaign.sentence}; see {campaign.report}\n")
         self._node.user_properties.append(("torture_report", str(campaign.report)))
         if campaign.verdict != "PASS":
             _fail(f"{campaign.verdict}: {campaign.sentence}\n\nreport   {campaign.report}")
@@ -127,7 +123,7 @@ class Torture:
         """The command line overrides the call, and the call overrides the marker."""
         given = {"store": self._config.rootpath / "store", **options, "system": system}
         for name in ("seed", "duration"):
-            choices = (self._config.getoption(f"--torture-{name}"), options.get(name), self._marked.get(name))
+            choices = (self._config.getoption(f"--torture-{name}"), options.get(name), self._marker_options.get(name))
             given[name] = next((value for value in choices if value is not None), None)
         if "set" in given:
             given["settings"] = given.pop("set")
@@ -168,10 +164,10 @@ class Torture:
             same = {name: given.get(name) for name in ("system", "settings", "mutant", "store")}
             result = _call_or_fail(run, plan=plan, backend=facts.get("backend") or facts.get("world"), **same)
             if result.verdict != "INCONCLUSIVE":  # a fixed system may never reach the plan's triggers
-                self._must_pass(key, result, f"the plan that failed last time ({plan}) fails again\n")
+                self._assert_passed(key, result, f"the plan that failed last time ({plan}) fails again\n")
         self._cache.set(key, [plan, passes + 1] if exists and passes + 1 < PASSES_TO_FORGET else None)
 
-    def _must_pass(self, key: str, result: RunResult, before: str = "") -> None:
+    def _assert_passed(self, key: str, result: RunResult, before: str = "") -> None:
         self._node.user_properties.append(("torture_report", str(result.directory / "report.html")))
         if result.verdict == "FAIL" and self._cache is not None:
             self._cache.set(key, [str(result.directory / "plan.json"), 0])
@@ -198,11 +194,9 @@ def _fail(text: str) -> NoReturn:
 def failure(results: Results, directory: Path) -> str:
     """The failure message: the verdict, the operations that prove it, the faults, the command and the report."""
     lines = [f"{results.verdict}: {VERDICT_PREFIXES[results.verdict]}{results.sentence}"]
-    violations = [one for check in results.checks for one in check.violations]
-    if violations:
+    if violations := results.violations:
         lines += ["", f"rule     {violations[0].rule}", *_counterexample(violations[0], results.started_ns)]
-    effective = [fault.describe for fault in results.faults if fault.landed]
-    if effective:
+    if effective := [fault.describe for fault in results.faults if fault.landed]:
         more = len(effective) - FAULTS_SHOWN
         lines += ["", "faults   " + "\n         ".join(effective[:FAULTS_SHOWN])]
         lines += [f"         and {more} more"] if more > 0 else []

@@ -28,7 +28,7 @@ class SystemRun(Run):
 
     def carry_out(self) -> None:
         """Raises UserError if the system could not be set up."""
-        super().carry_out()
+        self.execute()
         if self.refusal is not None:
             raise self.refusal
 

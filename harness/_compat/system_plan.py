@@ -4,7 +4,7 @@ from typing import Any
 
 from harness.api.listener import Listener
 from harness.api.planning import PAXOS_ONLY, task_maker
-from harness.api.running import note_limits
+from harness.api.running import warn_of_limits
 from harness.search.backend_choice import named_backend
 from nemesis.plan import Plan
 
@@ -21,4 +21,4 @@ def system_plan(options: dict[str, Any]) -> Plan:
 
 def note_unsupported(plan: Plan) -> None:
     """Print which of the plan's faults this machine cannot inject."""
-    note_limits(plan, named_backend(plan, None), Listener())
+    warn_of_limits(plan, named_backend(plan, None), Listener())

@@ -111,8 +111,8 @@ harness._compat.pytest_plugin from harness.pytest_fixture: QUIET=PASSES_TO_FORGE
     FAULTS_SHOWN Torture failure
 harness._compat.shrink_by_trying:
     from harness.search.tactics: FEW=FEW_FAULTS
-    from harness.search.blackbox_tactics: AFTERWARDS_NS GAP_NS WARM_UP_NS earlier
-    from harness.search.recorded_runner: DATA KINDS NO_DATA NO_RECOVERY
+    from harness.search.blackbox_tactics: AFTERWARDS_NS=COOL_DOWN_NS GAP_NS WARM_UP_NS earlier
+    from harness.search.recorded_runner: DATA KINDS NO_DATA=UNUSABLE_DISK_RULES NO_RECOVERY
     from msgspec.structs: replace
 harness.backends.boxes.backend: BoxedWorld=BoxesBackend ServedWorld=BoxesBackend SAID_LINES=EXIT_OUTPUT_LINES
     from harness._compat.backends: GONE_S
@@ -193,7 +193,7 @@ harness.commands.ascii_fallback: NAME=HANDLER_NAME PLAIN=REPLACEMENTS plain=repl
     write_plain_signs=install_ascii_fallback
 harness.commands.gate from harness.regression.gate: BASELINE HERE PLANS
 harness.commands.gate_output from harness.commands.output: MARKS
-harness.commands.maelstrom: LIKE=LIKE_MAELSTROM SAFE_SO_FAR=CHECKABLE_EARLY
+harness.commands.maelstrom: LIKE=LIKE_MAELSTROM SAFE_SO_FAR=CHECKABLE_EARLY FIRST_ANSWERS=REPLIES_FOR_EARLY_CHECK
 harness.commands.maelstrom_plan: ALONE=LOCAL_WORKLOADS ALONE_S=LOCAL_SETTLE_S NEARLY_NEVER=SINGLE_REQUEST_RATE
 harness.commands.make_summary: words=summary_lines worse=worst_exit_code
 harness.commands.matrix from harness.commands.matrix_output: FEW PLAIN_EVERY_S SLIPS
@@ -201,7 +201,7 @@ harness.commands.matrix_output: FEW=FEW_TRIALS SLIPS=TYPO_ERRORS Watch=ProgressP
     short=short_name slips_in=suspected_typos
     from harness.devtools.kill_matrix.power: power_document=document
     from harness.commands.output: verdict=verdict_of
-harness.commands.options:
+harness.commands.options: asked_for=given_flags
     from harness._compat.retired: deployment_for note_changes
     from harness.commands.output: emit
     from harness.search.time_limit: LOAD_S loading
@@ -210,8 +210,8 @@ harness.commands.run:
     from harness.commands.progress: PLAIN_EVERY_S
     from harness.paxos.planning: LARGE_STATE_BYTES SEEDS_TRIED
 harness.commands.simulate:
-    from harness.api.running: REPORTS_AT_MOST
-    from harness.commands.campaign_output: SITUATIONS_AT_MOST
+    from harness.api.running: REPORTS_AT_MOST=MAX_REPORTS
+    from harness.commands.campaign_output: SITUATIONS_AT_MOST=MAX_POINTS_SHOWN
     from harness.commands.progress: PLAIN_EVERY_S
 harness.devtools.calibration: Figured=Slowdown SLOWER=REAL_SLOWDOWNS
 harness.devtools.compare: RUN_ENDS_S=RUN_TIMEOUT_S VIRTUAL_ENDS_S=VIRTUAL_TIMEOUT_S
@@ -306,19 +306,20 @@ harness.record.merged: Say=Formatter
 harness.record.own_commit: ANSWER_S=GIT_TIMEOUT_S outside_hooks=git_environment
 harness.record.rows from nemesis.evidence: NOT_LANDED landed=took_effect
 harness.regression.decision: TO_SEE=MUST_DETECT VirtualMetric=Metric WallMetric=Metric
+    NEVER_AT_LEAST=MIN_NEVER_RECOVERED
 harness.regression.gate: HERE=FOLDER KEPT_AT_MOST=MAX_KEPT_RUNS SALTS_APART=SALT_SEED_STEP draw_plans=generate_plans
 harness.regression.plot: PAIRS_AT_MOST=MAX_DOTS VERDICT_WORDS_OF_A_GATE=HEADLINES
 harness.regression.text: BROKEN_AT_MOST=MAX_VIOLATIONS
-harness.runs.black_box: LOOK_AGAIN_NS=REREAD_PAUSE_NS
+harness.runs.black_box: LOOK_AGAIN_NS=REREAD_PAUSE_NS LONGEST_READ_BACK=FINAL_READS_FACTOR SILENCE=SILENCE_FACTOR
     from harness._compat.runs: SystemRun
 harness.runs.checking: judge_run=check_run
 harness.runs.maelstrom: MOST_TOLD=MISTAKES_SHOWN
-harness.runs.run:
+harness.runs.run: PATIENCE_NS=MAX_OVERTIME_NS
     from harness._compat.runs: run_real
     from harness.backends.real_time: STEP_S STOPPED_NS
     from harness.backends.registry: BOXED
     from harness.paxos.backends.real.backend: CLIENTS_PER_PROCESS CLIENT_PROCESSES_MAX client_processes
-    from harness.runs.progress: REPORTED_NS
+    from harness.runs.progress: REPORTED_NS=REPORT_DELAY_NS
 harness.runs.system_plan: Asked=PlanOptions
 harness.search.campaign:
     from harness.paxos.runners: first_difference must_be_steady=must_be_deterministic notes_of=digest_entries

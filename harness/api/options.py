@@ -71,8 +71,7 @@ def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
     for name in ("duration", "settle"):
         if name in given:
             given[f"{name}_ns"] = nanoseconds(name, given.pop(name))
-    for name in ("nodes", "clients", "keys", "value_bytes"):
-        must_be_count(name, given.get(name))
+    check_positive(**{name: given.get(name) for name in ("nodes", "clients", "keys", "value_bytes")})
     if not isinstance(given.get("seed", 0), int):
         raise UserError(f"seed: {given['seed']!r} is not an integer")
     if "strategy" in given:
@@ -101,9 +100,10 @@ def nanoseconds(name: str, value: Duration) -> int:
         raise UserError(f"{name}: {error}") from None
 
 
-def must_be_count(name: str, value: object) -> None:
-    if value is not None and (not isinstance(value, int) or value < 1):
-        raise UserError(f"{name}: {value!r} is not a positive integer")
+def check_positive(**counts: object) -> None:
+    for name, value in counts.items():
+        if value is not None and (not isinstance(value, int) or value < 1):
+            raise UserError(f"{name}: {value!r} is not a positive integer")
 
 
 def fault_kinds(names: str | Sequence[str]) -> tuple[str, ...]:

@@ -16,7 +16,7 @@ from harness.api.options import SystemLike, flags
 from harness.backends.registry import BACKENDS
 from harness.errors import UserError
 from harness.plugins.registry import plugin_for, plugin_named
-from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note
+from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
 from harness.runs.system_plan import PlanOptions, plan_for, system_used
 from harness.search.tasks import Task
 from harness.search.time_limit import loading
@@ -41,7 +41,7 @@ def task_maker(
     simulated: bool = False,
 ) -> TaskMaker:
     """``given`` holds the normalized options. A system file is read once, so editing it does not affect a running campaign."""
-    named = _named(system)
+    named = _system_spec(system)
     if "plan" in given or "faults" in given:
         plan = given_plan(system, given, listener)
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
@@ -65,7 +65,7 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
 
 def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) -> Plan:
     """Return the plan that the option ``plan`` or ``faults`` gives, completed from the system and the other options."""
-    named, source = _named(system), given.get("plan")
+    named, source = _system_spec(system), given.get("plan")
     decided = ("strategy", "kinds", "settle_ns", *(() if source is None else ("faults",)))
     refuse(given, decided, SET_BY_PLAN)
     asked = _plan_options(named, given)
@@ -98,18 +98,10 @@ def _plan_of_faults(given: dict[str, Any], named: object) -> dict[str, Any]:
 def _explicit_fields(plan: Plan, named: object) -> dict[str, Any]:
     """Return the plan's fields. If only the caller names a system, omit default values, so that the system's defaults apply."""
     fields: dict[str, Any] = msgspec.to_builtins(plan)
-    return _without(fields, msgspec.to_builtins(Plan())) if named and not fields.get("system") else fields
+    return without_defaults(fields, msgspec.to_builtins(Plan())) if named and not fields.get("system") else fields
 
 
-def _without(fields: dict[str, Any], defaults: dict[str, Any]) -> dict[str, Any]:
-    changed = {name: value for name, value in fields.items() if value != defaults.get(name)}
-    return {
-        name: _without(value, defaults[name]) if isinstance(defaults.get(name), dict) and name != "mix" else value
-        for name, value in changed.items()
-    }
-
-
-def _named(system: SystemLike) -> str | SystemUsed:
+def _system_spec(system: SystemLike) -> str | SystemUsed:
     """Return the system in the form that ``PlanOptions`` takes; "" for the built-in Paxos."""
     if isinstance(system, System) or (isinstance(system, type) and issubclass(system, System)):
         return stored(system)

@@ -11,13 +11,13 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.api.listener import Interrupted, Listener
-from harness.api.options import Duration, PathLike, SystemLike, must_be_count, nanoseconds, normalized
+from harness.api.options import Duration, PathLike, SystemLike, check_positive, nanoseconds, normalized
 from harness.api.planning import given_plan
 from harness.api.running import usable_cores
 from harness.backends.registry import find_backend, recorded_backend
 from harness.errors import HarnessFault, UserError
 from harness.record.results import SHRUNK_RUN, Verdict, read_results
-from harness.record.store import find_run, read_environment
+from harness.record.store import ensure_writable, find_run, read_environment
 from harness.runs.checking import render
 from harness.search.backend_choice import named_backend, search_backend
 from harness.search.interrupt import interruptible
@@ -105,12 +105,12 @@ def shrink(
     on all cores, and the result is then tried ``confirm`` times in real time (default 3).
     """
     listener = listener or Listener()
-    for name, count in (("budget", budget), ("jobs", jobs)):
-        must_be_count(name, count)
+    check_positive(budget=budget, jobs=jobs)
     plan, run, record = _resolve(target, system, {"mutant": mutant}, listener)
     runner = runner_for(search_backend(plan, record, backend))
     _must_be_runnable(plan, run, runner)
-    directory = _output_directory(Path(out) if out is not None else record or Path())
+    directory = Path(out) if out is not None else record or Path()
+    ensure_writable(directory, "--out")
     virtual = runner.deterministic and not runner.in_memory
     seconds = None if time_limit is None else nanoseconds("time_limit", time_limit) / 1e9
     if virtual and budget is None:
@@ -167,17 +167,6 @@ def _must_be_runnable(plan: Plan, run: Path | None, runner: Runner) -> None:
         must_be_runnable(tried.rule, tried.sentence)
 
 
-def _output_directory(directory: Path) -> Path:
-    try:
-        directory.mkdir(parents=True, exist_ok=True)
-        tempfile.TemporaryFile(dir=directory).close()
-    except OSError as error:
-        raise UserError(
-            f"cannot create files in {directory}: {error.strerror}; choose another directory with --out"
-        ) from error
-    return directory
-
-
 def _recorded(run: Path | None, runner: Runner, other_backend: bool) -> Attempt | None:
     """Return the recorded run as the starting point for shrinking in real time, where a failure may be hard to reproduce."""
     if run is None or other_backend or runner.deterministic or not isinstance(runner, RecordedRunner):
@@ -195,9 +184,8 @@ def _save(result: ShrinkResult, last: Attempt, directory: Path) -> ShrinkResult:
 def _confirm(result: ShrinkResult, runs: int, run: Path, listener: Listener) -> ShrinkResult:
     """Try the shrunk plan in real time. The outcome is reported, but does not change the result."""
     real = runner_for(named_backend(result.plan, None))
-    missing = find_backend(result.plan, real.backend).unsupported_kinds().keys() & {
-        one.kind for one in result.plan.faults
-    }
+    unsupported = find_backend(result.plan, real.backend).unsupported_kinds()
+    missing = {fault.kind for fault in result.plan.faults if fault.kind in unsupported}
     failed = done = 0
     problem = f"it cannot inject {', '.join(sorted(missing))}" if missing else ""
     try:

@@ -3,14 +3,14 @@
 import itertools
 import os
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Unpack, overload
 
 import msgspec
 
 from harness.api.listener import Interrupted, Listener
-from harness.api.options import Duration, Options, PathLike, SystemLike, must_be_count, nanoseconds, normalized
+from harness.api.options import Duration, Options, PathLike, SystemLike, check_positive, nanoseconds, normalized
 from harness.api.planning import TaskMaker, task_maker
 from harness.backends.registry import find_backend
 from harness.errors import UserError
@@ -32,7 +32,7 @@ from nemesis.plan import Plan, scaled
 
 RUNS, IN_MEMORY_RUNS = 100, 1000
 """The default number of runs in a simulated campaign: for real programs, and for the in-memory simulator."""
-REPORTS_AT_MOST = 10
+MAX_REPORTS = 10
 """A campaign writes reports for at most this many of its saved runs. `torture report` writes the others on demand."""
 
 
@@ -134,21 +134,8 @@ def simulate(
     if runs is None and time_limit is None:
         runs = IN_MEMORY_RUNS if in_memory else RUNS
     hang_s = HANG_S if hang is None else nanoseconds("hang", hang) / 1e9
-    return _campaign(
-        make,
-        seed,
-        backend,
-        Path(store),
-        listener,
-        runs,
-        time_limit,
-        jobs,
-        cluster,
-        memory,
-        hang_s,
-        repeat_all,
-        fail_fast,
-    )
+    more = {"hang_s": hang_s, "repeat_all": repeat_all, "fail_fast": fail_fast}
+    return _campaign(make, seed, backend, Path(store), listener, runs, time_limit, jobs, cluster, memory, **more)
 
 
 def _with_memory(
@@ -175,7 +162,7 @@ def _with_memory(
 def _single(task: Task, backend: str | None, store: Path, listener: Listener) -> RunResult:
     plan = task.make_plan()
     backend = named_backend(plan, backend)
-    note_limits(plan, backend, listener)
+    warn_of_limits(plan, backend, listener)
     listener.run_started(plan)
     done = execute(
         plan,
@@ -209,46 +196,39 @@ def _campaign(
     jobs: int | None,
     cluster: str | None,
     memory: CampaignMemory,
-    hang_s: float = HANG_S,
-    repeat_all: bool = False,
-    fail_fast: bool = False,
+    **more: Any,
 ) -> CampaignResult:
-    must_be_count("runs", runs)
-    must_be_count("jobs", jobs)
+    """Run a campaign and write its reports. ``more`` is passed on to ``run_campaign``."""
+    check_positive(runs=runs, jobs=jobs)
     runner, first = runner_for(backend), make(seed).make_plan()
     system = plugin_for(first).system(first)
     name = Path(system.name).name
     if memory.search.name not in ("", name):
         raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name}")
     memory.search.name = name
-    note_limits(first, backend, listener)
+    warn_of_limits(first, backend, listener)
     if jobs is None:
         jobs = cluster_threads(cluster) if cluster is not None else usable_cores() if runner.deterministic else 1
-    tasks: Iterator[Task] = map(make, itertools.islice(itertools.count(seed), runs))
     with interruptible():
         result = run_campaign(
-            tasks,
+            map(make, itertools.islice(itertools.count(seed), runs)),
             store=store,
             seed=seed,
             jobs=min(jobs, runs or jobs),
             seconds=None if time_limit is None else nanoseconds("time_limit", time_limit) / 1e9,
-            hang_s=hang_s,
             make_executor=None if cluster is None else lambda: DaskExecutor(cluster),
             progress=listener.campaign_progress,
             runner=runner,
             system=" ".join((system.name, *system.arguments)),
-            repeat_all=repeat_all,
-            fail_fast=fail_fast,
             memory=memory,
+            **more,
         )
         if not result.interrupted:
             explain_first_failure(runner, result, listener.step)
+        for file in result.unwritten:
+            listener.warning(f"could not write {file}; free some disk space, or choose another directory with --store")
         kept = [Path(one.directory) for one in (*result.clusters, *result.undecided)]
-        warnings = [
-            f"could not write {one}; free some disk space, or choose another directory with --store"
-            for one in result.unwritten
-        ]
-        warnings += render_campaign(Path(result.directory), [] if result.interrupted else kept[:REPORTS_AT_MOST])
+        warnings = render_campaign(Path(result.directory), [] if result.interrupted else kept[:MAX_REPORTS])
         for warning in (*warnings, *index_store(store)):
             listener.warning(warning)
     if result.interrupted:
@@ -260,7 +240,7 @@ def usable_cores() -> int:
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
-def note_limits(plan: Plan, backend: str, listener: Listener) -> None:
+def warn_of_limits(plan: Plan, backend: str, listener: Listener) -> None:
     """Warn of misspelt hooks, of faults that cannot be injected here, and of a settle time that has to be raised."""
     entry = find_backend(plan, backend)
     for remark in plugin_for(plan).warnings(plan):

@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from harness.commands.output import LONGEST_SENTENCE, print_headline, print_warnings
+from harness.commands.output import MAX_SENTENCE, print_headline, print_warnings
 from harness.commands.progress import pace
 from harness.search.tally import CampaignResult
 from nemesis.strategies.names import descriptive
@@ -14,8 +14,8 @@ from reports.line_coverage import summary_line
 from reports.sites import reached
 from reports.wording import count, shown
 
-RULES_AT_MOST = 10
-SITUATIONS_AT_MOST = 5
+MAX_RULES_SHOWN = 10
+MAX_POINTS_SHOWN = 5
 """The most coverage points ("situations") to list on one output line. The report lists all of them."""
 
 
@@ -53,23 +53,23 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
         f" ({result.processor_s / max(1, result.runs + result.reruns):.2f} s a run)"
     )
     untested = (f"not tested: {one}" for one in result.untested)
-    for line in (*_determinism(result), *_coverage(result), *reach_lines(Path(result.directory)), *untested):
-        click.echo(f"  {shown(line, LONGEST_SENTENCE)}")
-    for one in (*result.clusters[:RULES_AT_MOST], *result.undecided):
+    for line in (*_determinism(result), *_coverage(result), *coverage_lines(Path(result.directory)), *untested):
+        click.echo(f"  {shown(line, MAX_SENTENCE)}")
+    for one in (*result.clusters[:MAX_RULES_SHOWN], *result.undecided):
         verb = "report" if one in result.undecided else "replay" if one.rule.startswith("harness/") else "shrink"
         click.echo(f"  {one.count:5} × {one.rule}")
-        sentence = shown(one.first.sentence, LONGEST_SENTENCE)
+        sentence = shown(one.first.sentence, MAX_SENTENCE)
         click.echo(f"          first: seed {one.first.seed}, {descriptive(one.first.strategy)}: {sentence}")
         click.echo(f"          torture {verb} {shlex.quote(one.directory)}")
-    if len(result.clusters) > RULES_AT_MOST:
-        click.echo(f"  … and {count(len(result.clusters) - RULES_AT_MOST, 'more rule')} in the report")
+    if len(result.clusters) > MAX_RULES_SHOWN:
+        click.echo(f"  … and {count(len(result.clusters) - MAX_RULES_SHOWN, 'more rule')} in the report")
     if result.trouble:
         click.echo(f"  ended early: {result.trouble}")
     click.echo(f"run        {result.directory}")
     click.echo(f"report     {result.report}")
 
 
-def reach_lines(directory: Path) -> list[str]:
+def coverage_lines(directory: Path) -> list[str]:
     """Return output lines that summarize how much of the tested program's code a run or a campaign has reached."""
     search, lines = reached(directory), summary_line(directory)
     return [*([f"search: {search.sentence}"] if search else []), *([f"line coverage: {lines}"] if lines else [])]
@@ -93,8 +93,8 @@ def _coverage(result: CampaignResult) -> list[str]:
     if result.coverage_points:
         lines = [f"reached {len(seen)} of {len(result.situations)} coverage points"]
     else:
-        lines = [f"reached (in how many runs): {_abbreviated(seen, 2 * SITUATIONS_AT_MOST)}"] if seen else []
-    return lines + ([f"never reached: {_abbreviated(never, SITUATIONS_AT_MOST)}"] if never else [])
+        lines = [f"reached (in how many runs): {_abbreviated(seen, 2 * MAX_POINTS_SHOWN)}"] if seen else []
+    return lines + ([f"never reached: {_abbreviated(never, MAX_POINTS_SHOWN)}"] if never else [])
 
 
 def _abbreviated(names: list[str], limit: int) -> str:

@@ -10,8 +10,8 @@ import click
 from harness.commands.gate_output import finish
 from harness.commands.options import (
     Duration,
-    asked_for,
     comparisons_option,
+    given_flags,
     jobs_option,
     json_option,
     mutant_option,
@@ -109,7 +109,7 @@ def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path
     only_with("--system", own, "settings", "workload", "nodes", "duration")
     if not own:
         return None, options["plans"] or PLANS, options["baseline"] or BASELINE
-    if refused := asked_for("mutant", "calibrate"):
+    if refused := given_flags("mutant", "calibrate"):
         raise click.UsageError(
             f"{', '.join(refused)}: only for the built-in Paxos; it cannot be combined with --system"
         )

@@ -32,7 +32,7 @@ WORKLOADS = (
 )
 CHECKABLE_EARLY = ("echo", "unique-ids", "lin-kv")
 """Workloads whose history can be checked while the run is still going."""
-FIRST_ANSWERS = 2
+REPLIES_FOR_EARLY_CHECK = 2
 LIKE_MAELSTROM = "--like-maelstrom"
 
 
@@ -331,7 +331,7 @@ class _Progress:
 
     def show(self, status: Status) -> None:
         self._counts.run_progress(status)
-        if not self._checked and status.operations.get("ok", 0) >= FIRST_ANSWERS:
+        if not self._checked and status.operations.get("ok", 0) >= REPLIES_FOR_EARLY_CHECK:
             self._checked = True
             self._first_verdict(status.directory)
         self._directory = status.directory

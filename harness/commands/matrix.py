@@ -10,7 +10,7 @@ import click
 import msgspec
 
 from harness.commands.matrix_output import ProgressPrinter, print_gate, print_matrix, print_power, state_line, summary
-from harness.commands.options import Duration, Name, StrategyName, asked_for, jobs_option, json_option, only_with
+from harness.commands.options import Duration, Name, StrategyName, given_flags, jobs_option, json_option, only_with
 from harness.commands.output import emit, emit_result
 from harness.search.time_limit import loading
 
@@ -44,7 +44,7 @@ class Options(msgspec.Struct, frozen=True):
         """Raises UsageError for options that do not go together."""
         if sum((self.as_gate, self.power, self.confirm)) > 1:
             raise click.UsageError("use only one of --gate, --power and --confirm")
-        refused = asked_for("mutants", "strategies", "budget", "trials", "state", "write") if self.as_gate else []
+        refused = given_flags("mutants", "strategies", "budget", "trials", "state", "write") if self.as_gate else []
         if refused:
             raise click.UsageError(
                 f"{', '.join(refused)} cannot be combined with --gate, which takes its settings from the recorded matrix"
@@ -177,16 +177,16 @@ def _systems(
 ) -> int:
     from harness.commands.matrix_systems import matrix_systems
 
-    if refused := asked_for(*others.keys() - {"jobs", "time_limit", "again", "no_shrink"}):
+    if refused := given_flags(*others.keys() - {"jobs", "time_limit", "again", "no_shrink"}):
         raise click.UsageError(
             f"{', '.join(refused)} cannot be combined with --systems, because each known bug has its own settings"
         )
-    if as_gate and (refused := asked_for("trials", "state", "write", "time_limit", "again", "no_shrink")):
+    if as_gate and (refused := given_flags("trials", "state", "write", "time_limit", "again", "no_shrink")):
         raise click.UsageError(
             f"{', '.join(refused)} cannot be combined with --systems --gate, which writes no results"
         )
     only_with("--ids", ids is not None, "again")
-    jobs, file = others["jobs"] if asked_for("jobs") else 1, state if asked_for("state") else None
+    jobs, file = others["jobs"] if given_flags("jobs") else 1, state if given_flags("state") else None
     seconds = (others["time_limit"] or math.inf) / 1e9
     return matrix_systems(
         ids, trials, file, as_gate, write, as_json, jobs, seconds, others["again"], shrink=not others["no_shrink"]

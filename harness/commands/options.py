@@ -200,7 +200,7 @@ def jobs_option(default: int | None, default_text: str = "", note: str = "") -> 
     )
 
 
-def asked_for(*names: str) -> list[str]:
+def given_flags(*names: str) -> list[str]:
     """Return the flags, such as "--budget", of those parameters in ``names`` that were given on the command line."""
     context = click.get_current_context()
     given = [
@@ -213,7 +213,7 @@ def asked_for(*names: str) -> list[str]:
 
 def only_with(option: str, given: bool, *names: str) -> None:
     """The parameters ``names`` require ``option``. Raise a usage error if any of them was used and ``given`` is false."""
-    misplaced = [] if given else asked_for(*names)
+    misplaced = [] if given else given_flags(*names)
     if misplaced:
         raise click.UsageError(f"{', '.join(misplaced)}: only with {option}")
 

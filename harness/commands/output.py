@@ -12,7 +12,7 @@ import click
 import msgspec
 
 MARKS = {"PASS": ("✔", "cyan"), "FAIL": ("✘", "magenta"), "INCONCLUSIVE": ("?", "yellow"), "ERROR": ("!", "yellow")}
-LONGEST_SENTENCE = 4000
+MAX_SENTENCE = 4000
 PLAIN_EVERY_S = 5.0
 """The interval between progress lines."""
 

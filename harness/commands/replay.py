@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from harness.commands.options import Duration, api_options, backend_option, json_option, mutant_option, settings_option
-from harness.commands.output import LONGEST_SENTENCE, emit_result
+from harness.commands.output import MAX_SENTENCE, emit_result
 from harness.commands.progress import Terminal
 
 if TYPE_CHECKING:
@@ -80,7 +80,7 @@ def _print(result: ReplayResult) -> None:
 
     for number, one in enumerate(result.tries, 1):
         what = ": ".join(filter(None, (one.rule or "no rule broken", one.sentence)))
-        click.echo(f"try {number}: {shown(what, LONGEST_SENTENCE)}" + (f"  [{one.digest}]" if one.digest else ""))
+        click.echo(f"try {number}: {shown(what, MAX_SENTENCE)}" + (f"  [{one.digest}]" if one.digest else ""))
     if not result.deterministic:
         click.echo(f"the digests differ: {result.mismatch}")
     if result.recorded_rule is None:

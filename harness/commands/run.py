@@ -26,7 +26,7 @@ from harness.commands.options import (
     strategy_option,
     system_option,
 )
-from harness.commands.output import LONGEST_SENTENCE, MARKS, emit, print_headline
+from harness.commands.output import MARKS, MAX_SENTENCE, emit, print_headline
 from harness.commands.progress import Terminal
 
 if TYPE_CHECKING:
@@ -170,11 +170,11 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
 
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
     """Print the verdict, the events that led to it, each check, and the paths and commands for the next step."""
-    from harness.commands.campaign_output import reach_lines
+    from harness.commands.campaign_output import coverage_lines
     from harness.record.results import leading_violation
     from reports.wording import count, instant, shown
 
-    print_headline(results.verdict, shown(results.sentence, LONGEST_SENTENCE))
+    print_headline(results.verdict, shown(results.sentence, MAX_SENTENCE))
     explained = leading_violation(results.checks)
     for event in explained.events if explained else ():
         click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
@@ -183,14 +183,14 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
         click.secho(f"  {mark} {check.name:24}", fg=colour, nl=False)
         repeated = bool(check.violations) and check.summary == check.violations[0].sentence
         total = check.stats.get("violations", len(check.violations))
-        click.echo(f" {count(total, 'violation') if repeated else shown(check.summary, LONGEST_SENTENCE)}")
+        click.echo(f" {count(total, 'violation') if repeated else shown(check.summary, MAX_SENTENCE)}")
         listed = list({one.rule: one for one in reversed(check.violations)}.values())[::-1][:3]
         for violation in listed:
-            click.echo(f"      {violation.rule}: {shown(violation.sentence, LONGEST_SENTENCE)}")
+            click.echo(f"      {violation.rule}: {shown(violation.sentence, MAX_SENTENCE)}")
             if weaker := violation.details.get("weaker_levels"):
                 click.echo(f"      weaker levels: {weaker}")
-    for line in reach_lines(directory):
-        click.echo(f"  {shown(line, LONGEST_SENTENCE)}")
+    for line in coverage_lines(directory):
+        click.echo(f"  {shown(line, MAX_SENTENCE)}")
     for warning in warnings:
         click.echo(f"  warning: {warning}")
     click.echo(f"run        {directory}")

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from harness.commands.options import Duration, api_options, backend_option, jobs_option, json_option, mutant_option
-from harness.commands.output import LONGEST_SENTENCE, emit, print_warnings
+from harness.commands.output import MAX_SENTENCE, emit, print_warnings
 from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
 from reports.wording import count
@@ -89,13 +89,13 @@ def _print(result: ShrinkResult, warnings: list[str]) -> None:
     from harness.search.runner import runner_for
     from reports.wording import shown
 
-    click.secho(shown(f"{result.rule}: {result.sentence}", LONGEST_SENTENCE), bold=True)
+    click.secho(shown(f"{result.rule}: {result.sentence}", MAX_SENTENCE), bold=True)
     if result.summary:
-        click.echo(shown(result.summary, LONGEST_SENTENCE))
+        click.echo(shown(result.summary, MAX_SENTENCE))
     effort = f"{count(result.replays, 'run')}, {result.wall_s:.1f} s"
     click.echo(f"from {result.faults_before} to {result.faults_after} faults in {effort}")
     for sentence in result.sentences or ["no fault is needed during the load"]:
-        click.echo(f"  {shown(sentence, LONGEST_SENTENCE)}")
+        click.echo(f"  {shown(sentence, MAX_SENTENCE)}")
     if result.plan.final_power_cut:
         click.echo("  at the end: all nodes lose power")
     if result.share_runs:

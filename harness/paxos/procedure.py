@@ -26,10 +26,10 @@ class PaxosProcedure:
         self._backend.watch(self._run.scheduler.watched_kinds)
         self._backend.start()
 
-    def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+    def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         return kind != "load"  # no load marker: reports measure time from the first recorded row
 
-    def gives_up(self) -> bool:
+    def should_end_early(self) -> bool:
         return False
 
     def verify(self) -> bool:
@@ -41,11 +41,11 @@ class PaxosProcedure:
             return spent or max(self._backend.applied().values(), default=0) > before
 
         writes = any(share for function, share in run.plan.workload.mix.items() if function not in READS)
-        if writes and not run.until(decided, run.plan.settle_ns):
+        if writes and not run.wait_until(decided, run.plan.settle_ns):
             run.note("nothing_decided", (), {})
         return True
 
-    def under_load(self) -> None:
+    def before_load_stops(self) -> None:
         """Do nothing: the power is cut only after the replicas have converged."""
 
     def converged(self) -> bool:
@@ -60,9 +60,9 @@ class PaxosProcedure:
         reached = max(backend.applied().values(), default=0)
         run.record("begin", -1, "power", run.names, backend.power_cut(everyone, "lost", run.plan.seed))
         evidence = backend.restart(everyone)
-        back = run.until(lambda: min(backend.applied().values(), default=0) >= reached, run.plan.settle_ns)
+        back = run.wait_until(lambda: min(backend.applied().values(), default=0) >= reached, run.plan.settle_ns)
         backend.send_to_clients("read_back")
-        read = run.until(run.nothing_in_flight, run.plan.settle_ns)
+        read = run.wait_until(run.nothing_in_flight, run.plan.settle_ns)
         run.record(
             "end", -1, "power", run.names, evidence | {"reached_slot": reached, "all_back": back, "read_back": read}
         )

@@ -29,10 +29,8 @@ NOTHING = Figures(0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 
 
 def pooled(many: Sequence[Figures]) -> Figures:
-    if not many:
-        return NOTHING
-    columns = zip(*(msgspec.structs.astuple(figures) for figures in many), strict=True)
-    return Figures(*(sum(column) for column in columns))
+    columns = zip(*map(msgspec.structs.astuple, (NOTHING, *many)), strict=True)
+    return Figures(*map(sum, columns))
 
 
 class WallFigures(msgspec.Struct, frozen=True):

@@ -137,6 +137,10 @@ class Results(msgspec.Struct, frozen=True):
     verifications: tuple[FaultResult, ...] = ()
     """The plan's `verify` steps. The evidence of each has its `outcome`: passed, failed or skipped."""
 
+    @property
+    def violations(self) -> list[Violation]:
+        return [one for check in self.checks for one in check.violations]
+
 
 RERUNS = "reruns.json"
 

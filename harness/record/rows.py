@@ -15,15 +15,17 @@ Run directory::
     plan.json  env.json  results.json  report.html  *.png
     history/<writer>.rows      Operation    clients: every invocation and completion
     faults/<writer>.rows       FaultEvent   the nemesis: begin and end of every fault, with evidence
-    decided/<agent>.<inc>.rows AgentEvent   kinds in DECIDED_KINDS: complete, no size limit trace/<agent>.<inc>.rows
-    AgentEvent   all other kinds: size-limited, and marks where it was truncated logs/<agent>.<inc>.log     what a process
-    printed data/<agent>/              the write-ahead logs (kept on failure)
+    decided/<agent>.<inc>.rows AgentEvent   the kinds in DECIDED_KINDS: complete, no size limit
+    trace/<agent>.<inc>.rows   AgentEvent   all other kinds: size-limited, and marks where it was truncated
+    logs/<agent>.<inc>.log                  what a process printed
+    data/<agent>/                           the write-ahead logs (kept on failure)
 """
 
 import os
 import struct
 import zlib
 from collections.abc import Iterable, Sequence
+from functools import reduce
 from operator import attrgetter
 from pathlib import Path
 from typing import Any, Literal, TypeVar
@@ -187,10 +189,7 @@ class FaultEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 def joint_evidence(events: Iterable[FaultEvent]) -> dict[str, Any]:
     """Merge the evidence of all events of one fault. If a value changes, the later one is stored as ``<name>_at_end``."""
-    joint: dict[str, Any] = {}
-    for event in events:
-        joint = _joined(joint, event.evidence)
-    return joint
+    return reduce(_joined, (event.evidence for event in events), {})
 
 
 def _joined(first: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
@@ -214,8 +213,6 @@ def last_tries(events: Iterable[FaultEvent]) -> list[FaultEvent]:
 Row = TypeVar("Row", bound=msgspec.Struct)
 _HEAD = struct.Struct("<II")
 _encode = msgspec.msgpack.Encoder().encode
-
-
 WRITE_OUT_BYTES = 1 << 20
 
 
@@ -241,13 +238,9 @@ class RowWriter:
         while written < len(block):
             written += os.write(self._fd, block[written:])
         self._size += written
-        if self._size - self._written_out >= WRITE_OUT_BYTES:
-            self._write_out()
-
-    def _write_out(self) -> None:
-        if hasattr(os, "posix_fadvise"):
-            os.posix_fadvise(self._fd, self._written_out, self._size - self._written_out, os.POSIX_FADV_DONTNEED)
-        self._written_out = self._size
+        if (dirty := self._size - self._written_out) >= WRITE_OUT_BYTES and hasattr(os, "posix_fadvise"):
+            os.posix_fadvise(self._fd, self._written_out, dirty, os.POSIX_FADV_DONTNEED)
+            self._written_out = self._size
 
     def close(self) -> None:
         if self._fd >= 0:

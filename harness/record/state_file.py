@@ -6,16 +6,14 @@ from typing import Any
 
 import msgspec
 
-from harness.errors import UserError
+from harness.errors import UserError, writing_to
 
 
 def create(state: Path) -> None:
     """Create the file if it is missing. Raises UserError if it is not writable, before any work is wasted."""
-    try:
+    with writing_to(state, "--state"):
         state.parent.mkdir(parents=True, exist_ok=True)
         state.open("ab").close()
-    except OSError as error:
-        raise UserError(f"cannot write {state}: {error.strerror}; choose another file with --state") from error
 
 
 def append(state: Path, row: Any) -> None:

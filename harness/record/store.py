@@ -5,6 +5,7 @@ import os
 import platform
 import sys
 import tempfile
+from contextlib import closing, suppress
 from functools import cache
 from importlib import metadata
 from pathlib import Path
@@ -12,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from harness.errors import UserError
+from harness.errors import UserError, writing_to
 from harness.record.own_commit import own_commit
 from harness.record.rows import DECIDED_KINDS, AgentEvent, FaultEvent, Operation, RowWriter
 from nemesis.plan import Plan, encode_plan, load_plan
@@ -28,32 +29,22 @@ def new_run_directory(store: Path, name: str, seed: int) -> Path:
     """A fresh directory for one run; raises UserError if the store cannot be written."""
     stamp = datetime.datetime.now(datetime.UTC).strftime("%Y%m%dT%H%M%S")
     parent = store / name
-    try:
+    with writing_to(store):
         parent.mkdir(parents=True, exist_ok=True)
         for attempt in range(1000):
             directory = parent / (f"{stamp}-{seed}" + (f".{attempt}" if attempt else ""))
-            try:
+            with suppress(FileExistsError):
                 directory.mkdir()
-            except FileExistsError:
-                continue
-            return directory
-    except OSError as error:
-        raise UserError(
-            f"cannot create a run directory in {store}: {error.strerror}; choose another directory with --store DIR"
-        ) from error
+                return directory
     raise UserError(f"{parent} already holds 1000 runs of this second and seed")
 
 
-def ensure_writable(directory: Path) -> None:
-    """Check that the store is writable before starting long work. Raises UserError if it is not."""
-    try:
+def ensure_writable(directory: Path, option: str = "--store") -> None:
+    """Check that the directory is writable before starting long work. Raises UserError, which names ``option``, if not."""
+    with writing_to(directory, option):
         directory.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryFile(dir=directory) as file:
             file.write(b"x")
-    except OSError as error:
-        raise UserError(
-            f"cannot write to {directory}: {error.strerror}; choose another directory with --store DIR"
-        ) from error
 
 
 def link_latest(store: Path, directory: Path) -> None:
@@ -154,12 +145,9 @@ def add_faults(directory: Path, faults: list[FaultEvent]) -> None:
 
 
 def _write_file(path: Path, rows: list[Any]) -> None:
-    writer = RowWriter(path)
-    try:
+    with closing(RowWriter(path)) as writer:
         for start in range(0, len(rows), BLOCK_ROWS):
             writer.write(rows[start : start + BLOCK_ROWS])
-    finally:
-        writer.close()
 
 
 def _version(package: str) -> str:

@@ -118,15 +118,13 @@ class GateResult(msgspec.Struct, frozen=True):
         """The result in one sentence, the most important reason first."""
         if self.broken:
             return f"{self.broken[0].rule} is broken in {count(len(self.broken), 'run')}: {self.broken[0].sentence}"
-        worse = self._names("worse", hard=True)
-        if worse:
+        if worse := self._names("worse", hard=True):
             return f"Worse than {self.base} in {', '.join(worse)}."
         if self.interrupted:
             return "Interrupted before everything was compared."
         if self.unknown or self._undecided:
             return f"Cannot tell: {self.unknown[0] if self.unknown else 'too noisy in ' + ', '.join(self._undecided)}."
-        advice = self._names("worse", hard=False)
-        if advice:
+        if advice := self._names("worse", hard=False):
             return f"No hard regression; it looks worse than {self.base} in {', '.join(advice)} (advisory)."
         return f"Not worse than {self.base}."
 
@@ -179,7 +177,7 @@ VIRTUAL: tuple[Metric, ...] = (
     ),
 )
 LOST_FLOOR = 0.05
-NEVER_AT_LEAST = 3
+MIN_NEVER_RECOVERED = 3
 """A regression needs this many more plans that never recover; fewer cannot be significant."""
 
 
@@ -223,11 +221,8 @@ def _ratio_of_plans(
 def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
     """Compare failure rates, because the ratio of two success rates near 1 hides even a large change."""
     base_values, head_values = ([(one.wanted - one.succeeded, one.wanted) for one in side] for side in (base, head))
-    if (
-        len(base_values) < PAIRS_AT_LEAST
-        or not sum(whole for _, whole in base_values)
-        or not sum(whole for _, whole in head_values)
-    ):
+    totals = [sum(wanted for _, wanted in side) for side in (base_values, head_values)]
+    if len(base_values) < PAIRS_AT_LEAST or not all(totals):
         return _too_few(LOST, len(base_values), "plan")
     interval = pooled_ratio(base_values, head_values, floor=LOST_FLOOR, confidence=confidence, resamples=resamples)
     shares = [sum(part for part, _ in side) / sum(whole for _, whole in side) for side in (base_values, head_values)]
@@ -248,7 +243,7 @@ def _never_recovered_p_value(base: Sequence[Figures], head: Sequence[Figures]) -
     """The p-value of a paired test on how many runs of each plan never recover."""
     more = sum(after.never_recovered > before.never_recovered for before, after in zip(base, head, strict=True))
     less = sum(after.never_recovered < before.never_recovered for before, after in zip(base, head, strict=True))
-    return sign_test(less, more) if more - less >= NEVER_AT_LEAST else 1.0
+    return sign_test(less, more) if more - less >= MIN_NEVER_RECOVERED else 1.0
 
 
 # -- wall clock -------------------------------------------------------------------------------------------------------
@@ -291,7 +286,7 @@ def _base_against_base(values: Sequence[float], floor: float, resamples: int) ->
     """Estimate the noise by comparing each run of base with the next, in alternating order."""
     if len(values) <= PAIRS_AT_LEAST:
         return None
-    ordered = [(one, other) if place % 2 else (other, one) for place, (one, other) in enumerate(pairwise(values))]
+    ordered = [(one, other) if index % 2 else (other, one) for index, (one, other) in enumerate(pairwise(values))]
     return paired_ratio([one for one, _ in ordered], [other for _, other in ordered], floor=floor, resamples=resamples)
 
 

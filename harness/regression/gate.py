@@ -14,7 +14,6 @@ import hashlib
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
@@ -22,10 +21,10 @@ from harness.errors import HarnessFault, UserError
 from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
-from harness.regression.decision import Broken, Comparison, GateResult, compare_virtual
+from harness.regression.decision import Broken, GateResult, compare_virtual
 from harness.regression.measure import Measured, measure
 from harness.runs.execute import execute
-from harness.runs.plan_file import complete_plan
+from harness.runs.plan_file import complete_plan, without_defaults
 from harness.runs.system_plan import PlanOptions
 from harness.search.backend_choice import deterministic_backend
 from harness.search.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
@@ -82,19 +81,9 @@ def generate_plans() -> list[Plan]:
 def write_plans(plans: Sequence[Plan], path: Path) -> None:
     """One plan per line, omitting defaults."""
     default = msgspec.to_builtins(Plan())
-    lines = [msgspec.json.encode(_non_default(default, msgspec.to_builtins(plan))) for plan in plans]
+    lines = [msgspec.json.encode(without_defaults(msgspec.to_builtins(plan), default)) for plan in plans]
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(b"\n".join(lines) + b"\n")
-
-
-def _non_default(default: dict[str, Any], given: dict[str, Any]) -> dict[str, Any]:
-    """The fields that differ from the default, recursively."""
-    kept = {}
-    for name, value in given.items():
-        if name not in default or value != default[name]:
-            nested = isinstance(value, dict) and isinstance(default.get(name), dict) and name != "mix"
-            kept[name] = _non_default(default[name], value) if nested else value
-    return kept
 
 
 def read_plans(path: Path, asked: PlanOptions | None = None) -> list[Plan]:
@@ -226,17 +215,11 @@ def gate(
     plans = planted(read_plans(plans_path, asked), mutant)
     baseline = read_baseline(baseline_path)
     measured = measure_all(plans, range(baseline.salts), jobs=jobs, progress=progress)
-    schedules = sum(len(runs) for runs in measured.runs)
-    names = "the baseline", "this code"
     broken = broken_runs(plans, measured, store)
-    unknown: tuple[str, ...] = ()
-    comparisons: tuple[Comparison, ...] = ()
+    result = partial(GateResult, "the baseline", "this code", sum(map(len, measured.runs)), broken)
     if measured.interrupted:
-        return GateResult(*names, schedules, broken, (), (), True)
+        return result((), interrupted=True)
     if baseline.plans_hash != hash_of_plans(plans_path) or len(baseline.figures) != len(plans):
-        unknown = (
-            f"{baseline_path} was measured with other plans than those in {plans_path}; renew it with --write-baseline",
-        )
-    else:
-        comparisons = (compare_virtual(baseline.figures, measured.figures),)
-    return GateResult(*names, schedules, broken, comparisons, unknown)
+        why = f"{baseline_path} was measured with other plans than those in {plans_path}"
+        return result((), unknown=(f"{why}; renew it with --write-baseline",))
+    return result((compare_virtual(baseline.figures, measured.figures),))

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from harness.errors import HarnessFault
 from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures
-from harness.record.results import Verdict
+from harness.record.results import Verdict, Violation
 from harness.record.rows import FaultEvent, Operation, RecordedRun
 from harness.runs.execute import execute
 from harness.search.backend_choice import deterministic_backend
@@ -54,8 +54,8 @@ def measure_recorded(plan: Plan) -> Measured:
     if results.verdict is Verdict.ERROR:
         raise HarnessFault(f"seed {plan.seed}: {results.sentence}")
     figures = figures_of(plan, history, faults, results.healed_ns or plan.duration_ns)
-    first = next((one for check in results.checks for one in check.violations), None)
-    return Measured(figures, first.rule if first else "", first.sentence if first else "")
+    first = next(iter(results.violations), Violation("", ""))
+    return Measured(figures, first.rule, first.sentence)
 
 
 def figures_of(plan: Plan, history: Sequence[Operation], faults: Sequence[FaultEvent], healed_ns: int) -> Figures:

@@ -67,9 +67,8 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
     panel.set_xscale("log")
     low, high = _axis_limits(rows)
     panel.set_xlim(low, high)
-    panel.xaxis.set_major_locator(
-        FixedLocator([tick for tick in (FAR_TICKS if high / low > 1.8 else TICKS) if low <= tick <= high])
-    )
+    ticks = FAR_TICKS if high / low > 1.8 else TICKS
+    panel.xaxis.set_major_locator(FixedLocator([tick for tick in ticks if low <= tick <= high]))
     panel.xaxis.set_minor_locator(NullLocator())
     panel.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{100 * (value - 1):+.0f} %"))
     panel.set_xlabel("head against base: more is worse")
@@ -94,9 +93,8 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
 def _axis_limits(rows: tuple[Finding, ...]) -> tuple[float, float]:
     """A range that contains every interval, and at least 0.8 to 1.35."""
     ends = [end for row in rows for part in (row.interval, row.noise) if part for end in (part.low, part.high)]
-    return max(LOWEST, min([0.8, *(end * 0.95 for end in ends)])), min(
-        HIGHEST, max([1.35, *(end * 1.05 for end in ends)])
-    )
+    low, high = min(ends, default=1.0) * 0.95, max(ends, default=1.0) * 1.05
+    return max(LOWEST, min(0.8, low)), min(HIGHEST, max(1.35, high))
 
 
 def _draw_row(panel: Axes, index: int, row: Finding, low: float, high: float) -> None:

@@ -25,13 +25,12 @@ def default_files(system: str) -> tuple[Path, Path]:
     return folder / "plans.jsonl", folder / "metrics.json"
 
 
-def write_system_plans(path: Path, nodes: int, duration_ns: int = DURATION_NS) -> int:
-    """Write the gate's plans to ``path``, one per line, and return how many there are."""
+def write_system_plans(path: Path, nodes: int, duration_ns: int = DURATION_NS) -> None:
+    """Write the gate's plans to ``path``, one per line."""
     kinds = [kind for kind in KINDS if nodes > 1 or kind != "partition"]
     lines = [msgspec.json.encode(_plan(seed, kinds[seed % len(kinds)], duration_ns)) for seed in range(PLANS)]
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(b"\n".join(lines) + b"\n")
-    return len(lines)
 
 
 def _plan(seed: int, kind: str, duration_ns: int) -> dict[str, Any]:

@@ -73,18 +73,10 @@ def junit_xml(result: GateResult) -> str:
     cases = [_safety(result)]
     cases += [_case(comparison, one) for comparison in result.comparisons for one in comparison.findings]
     cases += [_unknown(number, why) for number, why in enumerate(result.unknown, 1)]
-    failures = sum(case.find("failure") is not None for case in cases)
-    errors = sum(case.find("error") is not None for case in cases)
-    root = ET.Element("testsuites", tests=str(len(cases)), failures=str(failures), errors=str(errors))
-    suite = ET.SubElement(
-        root,
-        "testsuite",
-        name="torture gate",
-        tests=str(len(cases)),
-        failures=str(failures),
-        errors=str(errors),
-        skipped="0",
-    )
+    failures, errors = (str(sum(case.find(tag) is not None for case in cases)) for tag in ("failure", "error"))
+    totals = {"tests": str(len(cases)), "failures": failures, "errors": errors}
+    root = ET.Element("testsuites", totals)
+    suite = ET.SubElement(root, "testsuite", {"name": "torture gate", **totals}, skipped="0")
     suite.extend(cases)
     ET.indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ET.tostring(root, encoding="unicode") + "\n"

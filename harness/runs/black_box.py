@@ -16,7 +16,7 @@ from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
 from harness.runs.run import Run
-from harness.runs.scheduling import must_know_targets, unavailable_kinds
+from harness.runs.scheduling import check_targets, unavailable_kinds
 from harness.systems import declared
 from harness.systems.container import image_digests
 from harness.systems.hooks import has_hook, undoing_actions
@@ -31,12 +31,12 @@ from nemesis.suggest import did_you_mean
 
 CLIENTS_START_NS = 30 * SECOND
 LISTEN_NS = 10 * SECOND
-SILENCE = 2
+SILENCE_FACTOR = 2
 """A system that completes no operation for this multiple of its recovery time is considered dead. The margin is for busy
 machines, where even a healthy system recovers more slowly while faults are being injected."""
 FIRST_SUCCESS_NS = 4 * SECOND
 """Without faults, an operation must succeed within this time plus one operation timeout."""
-LONGEST_READ_BACK = 10
+FINAL_READS_FACTOR = 10
 """The final reads may take this multiple of the recovery time, as long as answers keep coming."""
 REREAD_PAUSE_NS = SECOND // 2
 """The first pause between rounds of final reads, for a system that is still converging."""
@@ -81,18 +81,16 @@ class BlackBoxProcedure:
                     f"faults[{index}]: the system has no action {name!r}{did_you_mean(name, actions)}; {known}"
                 )
 
-    def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+    def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         if self._run.phase == "start" and kind in ("exit", "background"):
             self._set_up.record_exit(kind, names[0], evidence)
-        return not (
-            kind == "background" and self._run.phase == "stop"
-        )  # at shutdown, a node's processes exit in any order
+        return kind != "background" or self._run.phase != "stop"  # at shutdown, a node's processes exit in any order
 
     def start(self) -> None:
         """Start the nodes and clients. Triggers are not armed yet, so they ignore events during start-up."""
         self._run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(self._system)))
         plan = self._run.plan
-        must_know_targets(plan, self._system, self._backend.cluster)
+        check_targets(plan, self._system, self._backend.cluster)
         if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
             self._run.note(NOT_TESTED, (), missing)
         try:
@@ -101,12 +99,12 @@ class BlackBoxProcedure:
             raise self._set_up.not_started(error) from error
         hooks = (has_hook(self._system, name) for name in ("setup", "client_command"))
         if any(hooks) and self._backend.nodes_listen:  # so that the first call is likely to work
-            self._run.until(self._set_up.all_listen, LISTEN_NS)
+            self._run.wait_until(self._set_up.all_listen, LISTEN_NS)
         self._backend.start_probe()
-        self._run.until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
+        self._run.wait_until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
         self._set_up.must_be_ready()
         self._backend.start_clients(self._workload())
-        if not self._run.until(self._backend.clients.has_reported, CLIENTS_START_NS):
+        if not self._run.wait_until(self._backend.clients.has_reported, CLIENTS_START_NS):
             raise BackendError(
                 f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; check that the system "
                 "file loads quickly, and that the machine is not overloaded"
@@ -121,15 +119,8 @@ class BlackBoxProcedure:
         mix = ",".join(f"{function}={share}" for function, share in load.mix.items() if load.mix != DEFAULT_MIX)
         requested = with_options(requested, None if load.keys == Workload().keys else load.keys, mix)
         declarations = declared.declared_by(system)
-        checks_itself = any(
-            (
-                declarations.agreement,
-                declarations.never_decreases,
-                declarations.never_decreases_until_restart,
-                declarations.digest,
-                system.checkers,
-            )
-        )
+        invariants = (declarations.agreement, declarations.never_decreases, declarations.never_decreases_until_restart)
+        checks_itself = any((*invariants, declarations.digest, system.checkers))
         name = choose_workload(requested, offered, system.name or type(system).__name__, checks_itself)
         workload = find_workload(name)
         level = level_of(workload.model, workload.level, system.consistency)
@@ -146,29 +137,27 @@ class BlackBoxProcedure:
         self._run.note("workload", (), facts)
         return name
 
-    def gives_up(self) -> bool:
+    def should_end_early(self) -> bool:
         """Whether no operation has succeeded for too long. That ends a generated plan early, but never a user's plan."""
-        if self._nothing_works():
+        if self._nothing_succeeds():
             self._run.abandoned = True
             return True
-        limit_s = SILENCE * self._system.recovery_s
+        limit_s = SILENCE_FACTOR * self._system.recovery_s
         if self._run.plan.storm is not None and self._run.scheduler.active():
             self._silence = Silence()  # a storm's faults last until the system reacts, so restart the timer
-        if (
-            self._silence.lasts_ns(self._succeeded(), self._backend.now_ns()) <= limit_s * SECOND
-            or not self._run.adaptive
-        ):
+        silent_ns = self._silence.lasts_ns(self._succeeded(), self._backend.now_ns())
+        if silent_ns <= limit_s * SECOND or not self._run.adaptive:
             return False
         self._run.note("nobody_served", self._run.names, {"for_s": limit_s})
         return True
 
-    def _nothing_works(self) -> bool:
+    def _nothing_succeeds(self) -> bool:
         """Whether no operation has succeeded in time in a run without faults, which means that its set-up is wrong."""
         plan, now_ns = self._run.plan, self._backend.now_ns()
         limit_ns = FIRST_SUCCESS_NS + plan.timing.operation_timeout_ns
         if plan.faults or plan.storm is not None or now_ns < min(limit_ns, plan.duration_ns):
             return False
-        if not self._run.until(lambda: bool(self._client_report().get("ok")), limit_ns - now_ns):
+        if not self._run.wait_until(lambda: bool(self._client_report().get("ok")), limit_ns - now_ns):
             return bool(self._client_report().get("invoke"))
         return False
 
@@ -189,11 +178,11 @@ class BlackBoxProcedure:
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
             verification.start(range(len(run.names)))
             while (evidence := verification.poll()) is None:
-                run.until(lambda: False, GRID_NS)
+                run.sleep(GRID_NS)
             run.note(VERIFY, run.names, evidence)
         return not verification.failed
 
-    def under_load(self) -> None:
+    def before_load_stops(self) -> None:
         """Cut the power while the load is still running, so that the cut closely follows an acknowledged write. Without disks
         that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
         """
@@ -229,7 +218,7 @@ class BlackBoxProcedure:
         run, backend = self._run, self._backend
         quiet_ends_ns, pause_ns = backend.now_ns() + int(self._quiet_s * SECOND), REREAD_PAUSE_NS
         if self._system.final_reads_once:
-            run.until(lambda: False, int(self._system.quiet_s * SECOND))
+            run.sleep(int(self._system.quiet_s * SECOND))
         while True:
             late = self._system.final_reads_once or backend.now_ns() >= quiet_ends_ns
             run.note("last_questions", run.names, {})
@@ -237,14 +226,14 @@ class BlackBoxProcedure:
             answered, starvation = self._until_all_answered()
             if late or backend.clients.nothing_is_missing():
                 return {"read_back": answered, "last_reads": backend.clients.final_reads()} | starvation
-            run.until(lambda: False, min(pause_ns, max(0, quiet_ends_ns - backend.now_ns())))
+            run.sleep(min(pause_ns, max(0, quiet_ends_ns - backend.now_ns())))
             pause_ns += pause_ns // 2
 
     def _until_all_answered(self) -> tuple[bool, Evidence]:
         """Wait for the final reads while answers keep coming. Draining a long queue, say, can outlast the recovery time."""
-        for _ in range(LONGEST_READ_BACK):
+        for _ in range(FINAL_READS_FACTOR):
             before = self._succeeded()
-            answered, starvation = self._run.until_recovered(self._all_answered, self._run.plan.settle_ns)
+            answered, starvation = self._run.wait_for_recovery(self._all_answered, self._run.plan.settle_ns)
             if answered or self._succeeded() <= before:
                 break
         return answered, starvation

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-import msgspec
+from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
 from harness.checkers.verdict import assemble
@@ -55,18 +55,13 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
 def _without_failures(results: Results, why: str) -> Results:
     """Make the verdict INCONCLUSIVE: an aborted run may lack rows and did not follow its plan, so its violations are void."""
     checks = tuple(
-        msgspec.structs.replace(
-            check,
-            verdict=Verdict.INCONCLUSIVE,
-            summary=f"not counted, because {why}: {check.summary}",
-            violations=(),
-        )
-        if check.verdict is Verdict.FAIL
-        else check
-        for check in results.checks
+        replace(one, verdict=Verdict.INCONCLUSIVE, summary=f"not counted, because {why}: {one.summary}", violations=())
+        if one.verdict is Verdict.FAIL
+        else one
+        for one in results.checks
     )
     exit_code = EXIT_INTERRUPTED if results.interrupted else EXIT_CODES[Verdict.INCONCLUSIVE]
-    return msgspec.structs.replace(
+    return replace(
         results, checks=checks, verdict=Verdict.INCONCLUSIVE, exit_code=exit_code, sentence=f"No verdict: {why}."
     )
 
@@ -75,22 +70,13 @@ def with_harness_errors(results: Results, errors: list[str]) -> Results:
     """If the harness failed, the verdict is ERROR, unless a violation was found anyway."""
     if not errors:
         return results
-    check = CheckResult(
-        "harness",
-        Verdict.ERROR,
-        "; ".join(errors),
-        about="The harness itself ran without errors.",
-        stats={"errors": errors},
-    )
-    results = msgspec.structs.replace(results, checks=(*results.checks, check))
+    about = "The harness itself ran without errors."
+    check = CheckResult("harness", Verdict.ERROR, "; ".join(errors), about=about, stats={"errors": errors})
+    results = replace(results, checks=(*results.checks, check))
     if RANK[results.verdict] >= RANK[Verdict.ERROR]:
         return results
-    return msgspec.structs.replace(
-        results,
-        verdict=Verdict.ERROR,
-        exit_code=EXIT_CODES[Verdict.ERROR],
-        sentence=f"The harness failed: {errors[0]}",
-    )
+    sentence = f"The harness failed: {errors[0]}"
+    return replace(results, verdict=Verdict.ERROR, exit_code=EXIT_CODES[Verdict.ERROR], sentence=sentence)
 
 
 def render(directory: Path, baseline: Path | None = None, *, pictures: bool = True) -> list[str]:
@@ -105,10 +91,7 @@ def render(directory: Path, baseline: Path | None = None, *, pictures: bool = Tr
 
 def render_campaign(directory: Path, failures: list[Path]) -> list[str]:
     """Write the page of a campaign and the reports of the failures that it kept; returns warnings."""
-    warnings = []
-    for failure in failures:
-        if (failure / "results.json").is_file():
-            warnings += render(failure)
+    warnings = [warning for run in failures if (run / "results.json").is_file() for warning in render(run)]
     try:
         from reports.campaign import write_campaign_page
 

@@ -29,7 +29,7 @@ from harness.checkers.transactions.levels import READ_UNCOMMITTED
 from harness.checkers.transactions.uncommitted import violation
 from harness.maelstrom.messages import BAD_LINES
 from harness.maelstrom.setting import read_setting
-from harness.record.results import CheckResult, Results, Verdict
+from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.systems.resolve import system_used
 from nemesis.plan import load_plan
@@ -60,18 +60,13 @@ def as_maelstrom(directory: Path, results: Results, available: bool) -> Maelstro
         return MaelstromVerdict(
             INVALID, f"Maelstrom would stop reading from {bad_line.targets[0]}: {bad_line.evidence['text']}"
         )
-    if never := _never_succeeded(results):
+    protocol = next((one.stats for one in results.checks if one.name == "protocol"), {})
+    if never := protocol.get("never_succeeded"):
         return MaelstromVerdict(INVALID, f"no {never[0]} ever succeeded")
     outcome = _workload(case, setting.workload, results, setting.one_mistake)
     if outcome.exit_code != INVALID and not available:
         return MaelstromVerdict(INVALID, "too few operations succeeded")
     return outcome
-
-
-def _never_succeeded(results: Results) -> list[str]:
-    """Return the functions that were requested but never succeeded."""
-    found: CheckResult | None = next((one for one in results.checks if one.name == "protocol"), None)
-    return list(found.stats.get("never_succeeded", [])) if found is not None else []
 
 
 def _workload(case: Case, workload: str, results: Results, read_once: bool) -> MaelstromVerdict:

@@ -9,9 +9,9 @@ from harness.record.results import Results
 from harness.record.rows import FaultEvent, RecordedRun
 
 NOTE = -1
+"""The fault index of rows that are notes of the harness."""
 MISTAKES_SHOWN = 10
 """How many of the nodes' protocol mistakes are printed."""
-_WORKLOAD_CHECKS = ("linearizability",)
 
 
 class Figures(msgspec.Struct, frozen=True):
@@ -38,8 +38,7 @@ class Figures(msgspec.Struct, frozen=True):
             named = {"0.5": "median", "0.95": "95 %", "0.99": "99 %", "1": "maximum"}
             latencies = ", ".join(f"{name} {self.stable_latency_ms[key]:g} ms" for key, name in named.items())
             lines.append(f"stable     {latencies} after the acknowledgement")
-        delay = self.own_delay_ms
-        if delay:
+        if delay := self.own_delay_ms:
             lines.append(
                 f"host       delayed 99 % of messages by less than {delay['p99']:g} ms (load average {self.load:g})"
             )
@@ -51,12 +50,12 @@ def notes(run: RecordedRun, kind: str) -> list[FaultEvent]:
 
 
 def figures_of(directory: Path, results: Results) -> Figures:
-    network = [row.evidence for row in notes(RecordedRun(directory), "network")]
-    counts = network[-1].get("messages", {}) if network else {}
+    network = next((row.evidence for row in reversed(notes(RecordedRun(directory), "network"))), {})
+    counts = network.get("messages", {})
     by_type = results.counts.get("by_type", {})
     operations = sum(by_type.get(kind, 0) for kind in ("ok", "fail", "info"))
     messages = counts.get("between_nodes", 0) + counts.get("with_services", 0)
-    stats = next((check.stats for check in results.checks if check.name in _WORKLOAD_CHECKS), {})
+    stats = next((check.stats for check in results.checks if check.name == "linearizability"), {})
     return Figures(
         operations=operations,
         succeeded=round(by_type.get("ok", 0) / max(1, operations), 5),
@@ -64,7 +63,7 @@ def figures_of(directory: Path, results: Results) -> Figures:
         messages=messages,
         client_messages=counts.get("with_clients", 0),
         stable_latency_ms=stats.get("stable_latency_ms", {}),
-        own_delay_ms=network[-1].get("own_delay_ms", {}) if network else {},
+        own_delay_ms=network.get("own_delay_ms", {}),
         load=round(os.getloadavg()[0], 1),
     )
 

@@ -6,7 +6,6 @@ This makes the backend deterministic. It works for backends without disks or nam
 import pickle
 import queue
 from pathlib import Path
-from pkgutil import resolve_name
 from tempfile import TemporaryDirectory
 from typing import Any
 
@@ -22,12 +21,12 @@ from harness.plugins.registry import plugin_for
 from harness.record import assertions
 from harness.record.rows import RowWriter
 from harness.record.store import write_plan
+from harness.runs.run import Run
 from harness.systems.programs import search_path
 from harness.systems.resolve import system_used
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
 
 PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host")
-RUN_CLASS = "harness.runs.run:Run"
 
 
 def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
@@ -51,7 +50,7 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
     tracer = Tracer((*PRELOADED, BACKENDS[backend].load().__module__))
     try:
         tracer.begin(Setup(plan.seed, str(directory), str(Path.cwd()), (), {}, environment, ()))
-        call = pickle.dumps((_carry_out, (encode_plan(plan), backend, str(directory), adaptive)))
+        call = pickle.dumps((_run_traced, (encode_plan(plan), backend, str(directory), adaptive)))
         tracer.simulation.start_helper("harness", call, Descriptor(far.fileno()))
         while not any(ended.first for ended in tracer.reply.ended):
             tracer.simulation.run(tracer.reply.now_ns + SECOND, frozenset())
@@ -69,13 +68,11 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
     return errors, facts | {"programs": programs, "virtual_s": round((tracer.reply.now_ns - BOOT_NS) / 1e9, 3)}
 
 
-def _carry_out(connection: SeqQueue, plan_text: bytes, backend: str, place: str, adaptive: bool) -> None:
-    plan, directory = decode_plan(plan_text), Path(place)
+def _run_traced(connection: SeqQueue, plan_text: bytes, backend: str, path: str, adaptive: bool) -> None:
+    plan, directory = decode_plan(plan_text), Path(path)
     faults = RowWriter(directory / "faults" / "nemesis.rows")
     procedure = plugin_for(plan).procedure()
-    run = resolve_name(RUN_CLASS)(
-        plan, BACKENDS[backend], procedure, directory, directory / "data", faults, None, adaptive
-    )
-    run.carry_out()
+    run = Run(plan, BACKENDS[backend], procedure, directory, directory / "data", faults, None, adaptive)
+    run.execute()
     faults.close()
     connection.put(pickle.dumps((tuple(run.errors), run.refusal)))

@@ -15,11 +15,12 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.own_files import file_of
 from harness.runs.system_plan import PlanOptions, base_plan, system_used
 from harness.systems.find import named
 from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan, read_plan_bytes
 
-Written = dict[str, Any]
+PlanJson = dict[str, Any]
 AFTER_LAST_FAULT_NS = 5 * SECOND
 """If a plan has no duration, the load continues this long after its last fault."""
 WITH_TRIGGERS_NS = 30 * SECOND
@@ -48,7 +49,17 @@ def complete_plan(data: bytes, where: str, asked: PlanOptions | None = None, fol
     return decode_plan(data, where, partial(_completed, asked=asked or PlanOptions(""), folder=folder, where=where))
 
 
-def _completed(written: Written, *, asked: PlanOptions, folder: Path, where: str) -> Written:
+def without_defaults(fields: PlanJson, defaults: PlanJson) -> PlanJson:
+    """The fields of a plan that differ from ``defaults``, recursively. The operation mix counts as one value."""
+    kept = {}
+    for name, value in fields.items():
+        if name not in defaults or value != defaults[name]:
+            nested = isinstance(value, dict) and isinstance(defaults.get(name), dict) and name != "mix"
+            kept[name] = without_defaults(value, defaults[name]) if nested else value
+    return kept
+
+
+def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: str) -> PlanJson:
     stored = written.get("system")
     if stored is None and not asked.system:
         return written
@@ -67,7 +78,7 @@ def _completed(written: Written, *, asked: PlanOptions, folder: Path, where: str
         used = _system(stored, asked, folder)
     except msgspec.ValidationError:
         return written  # the type check reports it, with its place in the file
-    base: Written = msgspec.to_builtins(base_plan(replace(asked, system=used, settings=())))
+    base: PlanJson = msgspec.to_builtins(base_plan(replace(asked, system=used, settings=())))
     base |= {"seed": asked.seed or 0, "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"))}
     if used.name == "maelstrom":
         base["cluster"]["deployment"] = "maelstrom"
@@ -79,7 +90,7 @@ def _completed(written: Written, *, asked: PlanOptions, folder: Path, where: str
     return base | merged
 
 
-def _has(written: Written, section: str, field: str) -> bool:
+def _has(written: PlanJson, section: str, field: str) -> bool:
     part = written.get(section) if section else written
     return isinstance(part, dict) and field in part
 
@@ -88,28 +99,24 @@ def _system(stored: Any, asked: PlanOptions, folder: Path) -> SystemUsed:
     """The requested system, or else the plan's. The plan's workload is kept, and so are its settings for the same system."""
     if stored is None:
         return system_used(asked)
-    old = named(_found(stored, folder)) if isinstance(stored, str) else msgspec.convert(stored, SystemUsed)
+    old = named(_located(stored, folder)) if isinstance(stored, str) else msgspec.convert(stored, SystemUsed)
     if asked.system:
         new = system_used(asked)
         same = Path(new.name).name == Path(old.name).name
         return replace(new, workload=old.workload, settings=(old.settings if same else {}) | new.settings)
     if old.text is None and ".py" in old.name:
-        file = named(_found(shlex.quote(old.name), folder))
+        file = named(_located(shlex.quote(old.name), folder))
         old = replace(old, name=file.name, text=file.text)
     return system_used(replace(asked, system=old))
 
 
-def _found(system: str, folder: Path) -> str:
+def _located(system: str, folder: Path) -> str:
     """Prefix the system's file name with ``folder``, if the file is there."""
     try:
         name, *arguments = shlex.split(system)
     except ValueError:
         return system
-    return shlex.join([str(folder / name), *arguments]) if _file_of(str(folder / name)).is_file() else system
-
-
-def _file_of(name: str) -> Path:
-    return Path(name.partition(".py:")[0].removesuffix(".py") + ".py")
+    return shlex.join([str(folder / name), *arguments]) if file_of(str(folder / name)).is_file() else system
 
 
 def _duration_ns(faults: Any) -> int:
@@ -128,7 +135,7 @@ def stale_copy_note(plan: Plan) -> str:
     used = plan.system
     if used is None or used.text is None:
         return ""
-    file = _file_of(used.name)
+    file = file_of(used.name)
     try:
         if file.read_text("utf-8-sig") == used.text:
             return ""

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import msgspec
 
-REPORTED_NS = 300_000_000
+REPORT_DELAY_NS = 300_000_000
 """Clients report ten times a second, so after this delay their totals include all earlier operations."""
 
 
@@ -31,7 +31,7 @@ Progress = Callable[[Status], None]
 
 class ServedDuringFaults:
     """Detects whether an operation has succeeded while a fault was active. Client reports lag, so a success counts only after
-    the same fault has been active for ``REPORTED_NS``."""
+    the same fault has been active for ``REPORT_DELAY_NS``."""
 
     def __init__(self) -> None:
         self.seen = False
@@ -46,7 +46,7 @@ class ServedDuringFaults:
         self._active &= frozenset(active)
         if not self._active:
             self._active, self._since_ns, self._ok_before = frozenset(active), now_ns, None
-        if totals is None or now_ns - self._since_ns < REPORTED_NS:
+        if totals is None or now_ns - self._since_ns < REPORT_DELAY_NS:
             return
         if self._ok_before is None:
             self._ok_before = totals.get("ok", 0)

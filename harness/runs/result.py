@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.record.results import Results, Verdict, Violation, read_results
-from nemesis.plan import Plan, load_plan
+from harness.record.rows import RecordedRun, client_name
+from nemesis.plan import Plan, load_plan, members
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -18,44 +19,44 @@ COLUMNS = ("client", "node", "f", "key", "value", "type", "result", "error", "st
 class RunResult:
     """The outcome of one run."""
 
+    directory: Path
+    """The run directory."""
+    results: Results
+    """Everything in results.json: checks, faults, counts and metrics."""
+
     def __init__(self, directory: Path, results: Results | None = None) -> None:
-        self._directory = directory
-        self._results = results or read_results(directory)
+        self.directory = directory
+        self.results = results or read_results(directory)
 
     def __repr__(self) -> str:
         return f"<RunResult {self.verdict} in {self.directory}: {self.sentence}>"
 
     def __fspath__(self) -> str:
-        return str(self._directory)
+        return str(self.directory)
 
     @property
     def verdict(self) -> Verdict:
         """PASS, FAIL, INCONCLUSIVE or ERROR. It compares equal to that string."""
-        return self._results.verdict
+        return self.results.verdict
 
     @property
     def sentence(self) -> str:
         """The verdict in one sentence."""
-        return self._results.sentence
+        return self.results.sentence
 
     @property
     def violations(self) -> list[Violation]:
         """Every violation. Each has a ``rule``, a ``sentence``, and the ``operations`` that prove it."""
-        return [one for check in self._results.checks for one in check.violations]
-
-    @property
-    def directory(self) -> Path:
-        """The run directory."""
-        return self._directory
+        return self.results.violations
 
     @property
     def report(self) -> Path:
         """The HTML report. It is written now if it does not exist yet."""
         from harness.runs.checking import render
 
-        path = self._directory / "report.html"
+        path = self.directory / "report.html"
         if not path.exists():
-            render(self._directory)
+            render(self.directory)
         return path
 
     @cached_property
@@ -65,18 +66,16 @@ class RunResult:
         import pandas as pd
 
         from harness.checkers.case import Case
-        from harness.record.rows import RecordedRun, client_name
-        from nemesis.plan import members
 
         names = dict(enumerate(name for name, _ in members(self.plan.cluster)))
-        zero_ns = self._results.started_ns
+        zero_ns = self.results.started_ns
         rows = [
             (
                 *(client_name(call.process), names.get(call.node), call.f, call.key, call.value),
                 *(call.type, call.result, call.error, (call.call_ns - zero_ns) / 1e9),
                 float("nan") if call.ret_ns is None else (call.ret_ns - zero_ns) / 1e9,
             )
-            for call in Case(RecordedRun(self._directory), self.plan).calls
+            for call in Case(RecordedRun(self.directory), self.plan).calls
         ]
         frame = pd.DataFrame(rows, columns=list(COLUMNS), dtype=object)  # or integer values would become floats
         return frame.astype({"start_s": float, "end_s": float})
@@ -84,13 +83,8 @@ class RunResult:
     @cached_property
     def plan(self) -> Plan:
         """The plan as it was run."""
-        return load_plan(self._directory / "plan.json")
-
-    @property
-    def results(self) -> Results:
-        """Everything in results.json: checks, faults, counts and metrics."""
-        return self._results
+        return load_plan(self.directory / "plan.json")
 
     @property
     def exit_code(self) -> int:
-        return self._results.exit_code
+        return self.results.exit_code

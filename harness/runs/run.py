@@ -14,7 +14,7 @@ from __future__ import annotations
 import shutil
 import traceback
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import nullcontext
 from pathlib import Path
 from pkgutil import resolve_name
 from typing import Protocol
@@ -26,12 +26,12 @@ from harness.backends.entry import BackendEntry
 from harness.backends.linux import must_be_linux
 from harness.backends.memory import memory_directory
 from harness.backends.registry import find_backend
-from harness.errors import HarnessFault, UserError
+from harness.errors import HarnessFault, UserError, writing_to
 from harness.plugins.registry import plugin_for
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.runs.progress import Progress, ServedDuringFaults, Status
-from harness.runs.scheduling import must_be_possible, scheduler_for
+from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.watchdog import Aborted, Watchdog
 from nemesis.deadline import Deadline
 from nemesis.faults.verify import VERIFY
@@ -40,7 +40,7 @@ from nemesis.port import Evidence
 from nemesis.scheduler import Edge
 
 PROGRESS_NS = 100 * MILLISECOND
-PATIENCE_NS = 60 * SECOND
+MAX_OVERTIME_NS = 60 * SECOND
 """How long a run may continue after its planned end, until the faults of a generated plan have taken effect."""
 OVERTIME_STEP_NS = 50 * MILLISECOND
 INTERRUPTED_WAIT_NS = 400 * MILLISECOND
@@ -69,16 +69,16 @@ class Procedure(Protocol):
     def start(self) -> None:
         """Start the nodes and the clients. Raises UserError if the system does not come up as described."""
 
-    def keeps(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+    def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         """Called for every note. Returns whether to record it."""
 
-    def gives_up(self) -> bool:
+    def should_end_early(self) -> bool:
         """Called after each step of fault injection. Returns True to end that phase, if more faults would reveal nothing."""
 
     def verify(self) -> bool:
         """Wait until the healed system works again. Returns False if it has failed to."""
 
-    def under_load(self) -> None:
+    def before_load_stops(self) -> None:
         """Act while the load is still running. Called just before it stops, when every client has had time to make progress."""
 
     def converged(self) -> bool:
@@ -101,7 +101,7 @@ def record_run(
     adaptive: bool = False,
     prepare: Callable[[Path], None] | None = None,
 ) -> RunOutcome:
-    """Carry out ``plan`` and record it in ``directory``, or else in a new directory of ``store``.
+    """Execute ``plan`` and record it in ``directory``, or else in a new directory of ``store``.
 
     ``adaptive``: the plan was generated, so it may be changed until every fault takes effect. ``prepare`` gets the directory of
     the nodes' disks before they start. Raises PlanError, MutantError or UserError if the plan cannot be run or
@@ -111,7 +111,7 @@ def record_run(
     entry = find_backend(plan, backend)
     procedure = plugin_for(plan).procedure()
     procedure.validate(plan)
-    must_be_possible(plan, entry.unsupported_kinds())
+    check_supported(plan, entry.unsupported_kinds())
     if not entry.own_loop:
         must_be_linux()
         plan = with_time_to_settle(plan)
@@ -119,15 +119,11 @@ def record_run(
         directory = new_run_directory(store, plan.name, plan.seed)
         link_latest(store, directory)
     facts = environment() | {"world": entry.world, "backend": entry.name}
-    try:
+    with writing_to(directory):
         directory.mkdir(parents=True, exist_ok=True)
         write_plan(directory, plan)
         write_environment(directory, facts)
         faults = None if entry.own_loop or entry.wraps else RowWriter(directory / "faults" / "nemesis.rows")
-    except OSError as error:
-        raise UserError(
-            f"cannot record in {directory}: {error.strerror}; choose another directory with --store"
-        ) from error
     if entry.wraps:
         errors, more = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
         write_environment(directory, facts | more)
@@ -137,13 +133,13 @@ def record_run(
         return RunOutcome(directory, False, ())
     assert faults is not None
     try:
-        with _data_directory(plan, directory) as data:
+        with nullcontext(directory / "data") if plan.disk.kind == "disk" else memory_directory() as data:
             if prepare is not None:
                 prepare(data)
             run = Run(plan, entry, procedure, directory, data, faults, progress, adaptive)
-            run.carry_out()
+            run.execute()
             if plan.disk.kind == "memory":
-                run.keep(data)
+                run.save_disks(data)
     finally:
         faults.close()
     if more := run.backend.facts():
@@ -160,17 +156,12 @@ def with_time_to_settle(plan: Plan) -> Plan:
     return msgspec.structs.replace(plan, settle_ns=max(plan.settle_ns, least_ns))
 
 
-def _data_directory(plan: Plan, directory: Path) -> AbstractContextManager[Path]:
-    """Return the directory of the nodes' disks: in the run directory, or in memory until the run ends."""
-    return nullcontext(directory / "data") if plan.disk.kind == "disk" else memory_directory()
-
-
 class _Interrupted(Exception):
     """The user asked to stop: leave the current phase."""
 
 
 class Run:
-    """One run, phase by phase. Its procedure uses ``until``, ``record`` and ``note``."""
+    """One run, phase by phase. Its procedure uses ``wait_until``, ``sleep``, ``record`` and ``note``."""
 
     def __init__(
         self,
@@ -211,23 +202,23 @@ class Run:
         return self.watchdog.interrupts > 0
 
     @property
-    def complete(self) -> bool:
-        """The run did everything that was planned."""
+    def on_track(self) -> bool:
+        """Whether the run has had no error and no interrupt so far."""
         return not self.errors and not self.interrupted
 
-    def carry_out(self) -> None:
+    def execute(self) -> None:
         """Run all phases. Failures go into ``errors`` and the record, and all resources are released."""
         with self.watchdog:
             try:
-                self._attempt(self._procedure.start)
-                if self.complete:
-                    self._attempt(self._inject_faults)
-                    self._attempt(self._heal)
+                self._run_phase(self._procedure.start)
+                if self.on_track:
+                    self._run_phase(self._inject_faults)
+                    self._run_phase(self._heal)
                     if not self.errors and not self.abandoned:
-                        self._attempt(self._settle)
+                        self._run_phase(self._settle)
                     if self._broken:
-                        self._attempt(self._heal_rest)
-                    self._attempt(self._stop)
+                        self._run_phase(self._heal_rest)
+                    self._run_phase(self._stop)
             finally:
                 self._close()
         self._note_interrupt()
@@ -237,14 +228,14 @@ class Run:
             for error in self.scheduler.errors:
                 self._fail(error)
 
-    def keep(self, data: Path) -> None:
+    def save_disks(self, data: Path) -> None:
         """Copy disks that lived in memory into the run directory."""
         try:
             shutil.copytree(data, self.directory / "data", dirs_exist_ok=True)
         except (OSError, shutil.Error) as error:
             self._fail(f"the nodes' disks could not be kept: {error}")
 
-    def _attempt(self, phase: Callable[[], None]) -> None:
+    def _run_phase(self, phase: Callable[[], None]) -> None:
         if isinstance(self.refusal, CannotRun):
             return
         try:
@@ -307,13 +298,13 @@ class Run:
         scheduler.start()
         try:
             while (now_ns := backend.now_ns()) < (planned_ns := scheduler.plan.duration_ns) or (
-                (scheduler.needs_more_time() or self._is_behind()) and now_ns < planned_ns + PATIENCE_NS
+                (scheduler.needs_more_time() or self._is_behind()) and now_ns < planned_ns + MAX_OVERTIME_NS
             ):
                 next_ns = scheduler.next_time_ns()
                 until_ns = planned_ns if now_ns < planned_ns else now_ns + OVERTIME_STEP_NS
                 self._step((until_ns if next_ns is None else min(until_ns, next_ns)) - now_ns)
                 self._observe()
-                if self._procedure.gives_up():
+                if self._procedure.should_end_early():
                     break
                 scheduler.advance(backend.now_ns())
                 if scheduler.verification.failed:
@@ -321,7 +312,7 @@ class Run:
                 backend.watch(scheduler.watched_kinds)
                 self._served.update(self._active_faults(), backend.client_totals(), backend.now_ns())
         finally:
-            self._keep_plan()
+            self._save_executed_plan()
 
     def _active_faults(self) -> list[int]:
         return [index for index in self.scheduler.active() if self.scheduler.plan.faults[index].kind != VERIFY]
@@ -331,7 +322,7 @@ class Run:
         next_ns = self.scheduler.next_time_ns()
         return next_ns is not None and next_ns < self.scheduler.plan.duration_ns
 
-    def _keep_plan(self) -> None:
+    def _save_executed_plan(self) -> None:
         """Replace the stored plan with what really ran, if that differs."""
         plan = self.scheduler.plan
         if plan is self.plan:
@@ -355,13 +346,13 @@ class Run:
     def _heal(self) -> None:
         """Heal everything, or only a majority: the rest stays broken until the clients have made progress."""
         self.phase = "heal"
-        if self.plan.heal == "majority" and self.complete:
+        if self.plan.heal == "majority" and self.on_track:
             self._broken = self.scheduler.minority()
         self.scheduler.heal_all(self._broken)
         evidence = self.backend.heal_everything(self._broken, self.scheduler.active())
         if self._broken:
             evidence["left_broken"] = [self.names[agent] for agent in sorted(self._broken)]
-        if self.complete:
+        if self.on_track:
             self.record("end", -1, "heal", self.names, evidence)
 
     def _heal_rest(self) -> None:
@@ -374,21 +365,21 @@ class Run:
         """Wait for every client to make progress, then for convergence, then read the final state. After an interrupt, wait
         only for convergence, so that acknowledged writes do not appear lost."""
         self.phase = "settle"
-        if self.complete:
+        if self.on_track:
             works = self._procedure.verify()
             self.backend.send_to_clients("mark")
             bound_ns = self.plan.settle_ns if works else 2 * self.plan.timing.operation_timeout_ns
-            progressed, starvation = self.until_recovered(self._all_clients_progressed, bound_ns)
+            progressed, starvation = self.wait_for_recovery(self._all_clients_progressed, bound_ns)
             if works:
                 self.note("settled", (), {"every_client_progressed": progressed} | starvation)
-            self._procedure.under_load()
+            self._procedure.before_load_stops()
         self.backend.send_to_clients("stop")
-        self.until(self.nothing_in_flight, self.plan.timing.operation_timeout_ns + SECOND)
+        self.wait_until(self.nothing_in_flight, self.plan.timing.operation_timeout_ns + SECOND)
         if self._broken:
             self._heal_rest()
             self.phase = "settle"
-        converged = self.until(self._procedure.converged, self.plan.settle_ns)
-        if self.complete:
+        converged = self.wait_until(self._procedure.converged, self.plan.settle_ns)
+        if self.on_track:
             if not converged:
                 self.note("not_converged", (), {})
             self._procedure.read_back()
@@ -403,7 +394,7 @@ class Run:
 
     # -- waiting ------------------------------------------------------------------------------------------------------
 
-    def until(self, done: Callable[[], bool], bound_ns: int) -> bool:
+    def wait_until(self, done: Callable[[], bool], bound_ns: int) -> bool:
         """Let time pass until ``done()``, for at most ``bound_ns``. Returns whether ``done()`` became true."""
         until_ns = self.backend.now_ns() + (min(bound_ns, INTERRUPTED_WAIT_NS) if self._interrupt_seen else bound_ns)
         while not done():
@@ -413,14 +404,17 @@ class Run:
             self._step(left_ns)
         return True
 
-    def until_recovered(self, done: Callable[[], bool], limit_ns: int) -> tuple[bool, Evidence]:
-        """Like ``until``, but wait longer while the nodes are starved. Also returns ``Deadline.starvation`` at a timeout."""
+    def wait_for_recovery(self, done: Callable[[], bool], limit_ns: int) -> tuple[bool, Evidence]:
+        """Like ``wait_until``, but wait longer while nodes are starved. Also returns ``Deadline.starvation`` at a timeout."""
         deadline = Deadline(self.backend, limit_ns)
         while not done():
             if (left_ns := deadline.left_ns()) <= 0:
                 return False, deadline.starvation()
             self._step(left_ns)
         return True, {}
+
+    def sleep(self, duration_ns: int) -> None:
+        self.wait_until(lambda: False, duration_ns)
 
     def _step(self, longest_ns: int) -> None:
         self.backend.step(max(0, longest_ns))
@@ -452,8 +446,8 @@ class Run:
         totals = self.backend.client_totals()
         if totals is None:
             return False
-        spent = self.plan.workload.operations and totals["in_flight"] == 0
-        return totals["progressed"] >= totals["clients"] or bool(spent)
+        exhausted = self.plan.workload.operations and totals["in_flight"] == 0
+        return totals["progressed"] >= totals["clients"] or bool(exhausted)
 
     def nothing_in_flight(self) -> bool:
         totals = self.backend.client_totals()
@@ -471,7 +465,7 @@ class Run:
 
     def note(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> None:
         """Record an event that is not a fault of the plan. A full disk must not prevent the run from stopping."""
-        if not self._procedure.keeps(kind, names, evidence):
+        if not self._procedure.should_record(kind, names, evidence):
             return
         try:
             self.record("note", -1, kind, names, evidence)

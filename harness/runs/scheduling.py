@@ -29,17 +29,17 @@ from nemesis.storm.scheduler import ONLY_ON_REQUEST, StormScheduler
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import ROLES, event_of
 
-_KNOWN: ContextVar[Memory | None] = ContextVar("known_sites", default=None)
+_KNOWN_SITES: ContextVar[Memory | None] = ContextVar("known_sites", default=None)
 
 
 @contextmanager
 def known_sites(memory: Memory | None) -> Iterator[None]:
     """Within this block, the default strategy starts from these known fault injection sites, and adds those that it finds."""
-    token = _KNOWN.set(memory)
+    token = _KNOWN_SITES.set(memory)
     try:
         yield
     finally:
-        _KNOWN.reset(token)
+        _KNOWN_SITES.reset(token)
 
 
 def scheduler_for(
@@ -48,13 +48,13 @@ def scheduler_for(
     """``served`` returns whether an operation has succeeded during a fault."""
     if plan.storm is not None:
         keep = partial(write_json, directory / SITES)
-        return StormScheduler(plan, backend, record, _offer(plan, backend), served, _KNOWN.get(), keep)
+        return StormScheduler(plan, backend, record, _offer(plan, backend), served, _KNOWN_SITES.get(), keep)
     if adaptive:
         return AdaptiveScheduler(plan, backend, record, served)
     return ChainedScheduler(plan, backend, record)
 
 
-def must_be_possible(plan: Plan, unsupported: Mapping[str, str]) -> None:
+def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
     """Raise UserError if the backend cannot see one of the plan's triggers, or supports none of the requested fault kinds."""
     for index, fault in enumerate(plan.faults):
         for kind in (event_of(fault.trigger), event_of(fault.until)):
@@ -69,7 +69,7 @@ def must_be_possible(plan: Plan, unsupported: Mapping[str, str]) -> None:
         raise UserError("; ".join(f"--faults {kind}: {impossible[kind]}" for kind in plan.storm.kinds))
 
 
-def must_know_targets(plan: Plan, system: System, cluster: Cluster) -> None:
+def check_targets(plan: Plan, system: System, cluster: Cluster) -> None:
     """Raises UserError if a fault names a process or a role that the system does not have."""
     for index, fault in enumerate(plan.faults):
         role = fault.target.removeprefix("role:")

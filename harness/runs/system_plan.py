@@ -27,7 +27,7 @@ DEFAULT_STRATEGY = "storm"
 RATE = 200.0
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
-LEAST_SCENARIOS, VIRTUAL_EPISODES = 6, 12
+REAL_TIME_EPISODES, VIRTUAL_EPISODES = 6, 12
 """Without ``--duration``, a run is extended until this many fault scenarios are over (in real time, in virtual time)."""
 SET_UP_NS = 5 * SECOND
 """The duration of a run without faults, which checks the system file."""
@@ -115,11 +115,7 @@ def _virtual(plan: Plan, system: System) -> Virtual:
     """The simulated machines and network, which vary with the seed."""
     counts: object = system.processors
     counts = (counts,) if isinstance(counts, int) else counts
-    if (
-        not isinstance(counts, tuple | list)
-        or not counts
-        or not all(type(one) is int and 0 < one <= 64 for one in counts)
-    ):
+    if not (isinstance(counts, tuple | list) and counts and all(type(one) is int and 0 < one <= 64 for one in counts)):
         raise UserError(f"{system.name}: processors must be numbers from 1 to 64, such as (1, 4), not {counts!r}")
     virtual = replace(plan.virtual, processors=choice(stream(f"{plan.seed}/virtual/processors"), counts))
     if not system.whole_messages:
@@ -165,7 +161,7 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
         storm=replace(
             plan.storm or Storm(),
             kinds=tuple(dict.fromkeys(asked.kinds or ())),
-            scenarios=1 if asked.duration_ns else VIRTUAL_EPISODES if asked.virtual else LEAST_SCENARIOS,
+            scenarios=1 if asked.duration_ns else VIRTUAL_EPISODES if asked.virtual else REAL_TIME_EPISODES,
             without=without,
         ),
         workload=load,

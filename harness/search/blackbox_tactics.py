@@ -26,7 +26,7 @@ from nemesis.plan import MILLISECOND, SECOND, Plan
 TRIES = 5
 WARM_UP_NS = SECOND
 """How long the load runs before the first fault."""
-AFTERWARDS_NS = SECOND
+COOL_DOWN_NS = SECOND
 GAP_NS = 2 * SECOND
 """Longest pause between faults that did not overlap."""
 SEEDS = 3
@@ -60,12 +60,12 @@ class BlackBoxTactics:
         plan, suspects = best.plan, self.suspects(best)
         episodes = _episodes(best, suspects)
         if plan.faults:
-            yield "none", _early(best, ())
+            yield "none", _moved_to_start(best, ())
         count = len(suspects)
         likely = [1 + max(map(suspects.index, episode)) for episode in episodes[:2]]
         yield from self._prefixes(best, [*sorted(likely), count])
         for name, kept, step in self._episode_subsets(best, episodes) if len(episodes) > 1 else ():
-            yield f"{name}/{step}", replace(_early(best, kept), seed=plan.seed + step)
+            yield f"{name}/{step}", replace(_moved_to_start(best, kept), seed=plan.seed + step)
         yield from self._prefixes(best, [count - (count >> shift) for shift in range(1, count.bit_length())])
 
     def _episode_subsets(self, best: Best, episodes: list[list[int]]) -> Iterator[tuple[str, list[int], int]]:
@@ -79,10 +79,10 @@ class BlackBoxTactics:
         if not self._deterministic:
             return
         in_time = sorted(episodes)
-        place = in_time.index(episodes[0])
+        nearest = in_time.index(episodes[0])
         for length in (2, 4):
             if length < len(episodes):
-                recent = in_time[max(0, place + 1 - length) : place + 1]
+                recent = in_time[max(0, nearest + 1 - length) : nearest + 1]
                 yield f"last {length}", [index for episode in recent for index in episode], 0
         yield from ((f"only {name(episode)}", episode, 0) for episode in episodes[2:EPISODES_TRIED])
         for episode in in_time[:EPISODES_TRIED] if len(episodes) > 2 else ():
@@ -92,7 +92,7 @@ class BlackBoxTactics:
         suspects = self.suspects(best)
         for keep in lengths if self._deterministic else ():
             if 0 < keep < len(best.plan.faults):
-                yield f"first {keep}", _in_place(best, sorted(suspects[:keep]))
+                yield f"first {keep}", _at_original_times(best, sorted(suspects[:keep]))
 
     def suspects(self, best: Best) -> list[int]:
         last = best.last
@@ -100,11 +100,11 @@ class BlackBoxTactics:
 
     def with_only(self, best: Best, kept: Sequence[int], *, persist: bool) -> Iterator[Plan]:
         plan = best.plan
-        early = _early(best, kept)
+        early = _moved_to_start(best, kept)
         if not self._deterministic:
             yield early
             return
-        yield from (_in_place(best, kept), early)
+        yield from (_at_original_times(best, kept), early)
         if persist or len(kept) <= FEW_FAULTS:
             yield from (replace(early, seed=plan.seed + step) for step in range(1, SEEDS))
 
@@ -115,7 +115,7 @@ class BlackBoxTactics:
         count = between(draw, min(2, len(latest) - 1), min(FEW_FAULTS, len(latest) - 1))
         start = below(draw, len(latest) - count + 1)
         chosen = latest[start : start + count] if draw() < 0.5 else sample(draw, latest, count)
-        return replace(_early(best, sorted(chosen)), seed=best.plan.seed + 1 + below(draw, 1_000_000))
+        return replace(_moved_to_start(best, sorted(chosen)), seed=best.plan.seed + 1 + below(draw, 1_000_000))
 
     def simplifications(self) -> Sequence[Moves]:
         if not self._deterministic:
@@ -145,7 +145,7 @@ def _end_ns(best: Best, index: int) -> int:
     return min(planned_ns, begun.end_ns or planned_ns)
 
 
-def _in_place(best: Best, kept: Sequence[int]) -> Plan:
+def _at_original_times(best: Best, kept: Sequence[int]) -> Plan:
     """The plan with only these faults, at their original times. If later ones were dropped, the load ends soon after."""
     plan, begun = best.plan, [index for index in kept if index in best.last.begun]
     faults = tuple(plan.faults[index] for index in begun)
@@ -155,7 +155,7 @@ def _in_place(best: Best, kept: Sequence[int]) -> Plan:
     return replace(plan, faults=faults, duration_ns=min(plan.duration_ns, _rounded_up(end_ns + GAP_NS)))
 
 
-def _early(best: Best, kept: Sequence[int]) -> Plan:
+def _moved_to_start(best: Best, kept: Sequence[int]) -> Plan:
     """The plan with only these faults, moved to the start."""
     begun = best.last.begun
     spans = [(_timed(best.plan.faults[index], begun[index]), _end_ns(best, index)) for index in kept if index in begun]
@@ -190,7 +190,7 @@ def _compacted(plan: Plan, spans: list[tuple[Fault, int]]) -> Plan:
             name: time_ns - shift_ns for name in ("at_ns", "from_ns") if (time_ns := getattr(fault, name)) is not None
         }
         faults.append(replace(fault, **times))
-    duration_ns = min(plan.duration_ns, _rounded_up(busy_until_ns + AFTERWARDS_NS + WARM_UP_NS))
+    duration_ns = min(plan.duration_ns, _rounded_up(busy_until_ns + COOL_DOWN_NS + WARM_UP_NS))
     return replace(plan, faults=tuple(faults), duration_ns=duration_ns)
 
 
@@ -209,7 +209,7 @@ def _without_final_power_cut(best: Best) -> Iterator[Move]:
 
 def _smaller_run(best: Best) -> Iterator[Move]:
     plan = best.plan
-    yield "earlier", _early(best, range(len(plan.faults)))
+    yield "earlier", _moved_to_start(best, range(len(plan.faults)))
     for clients in (1, 2, 4):
         if clients < plan.workload.clients:
             yield f"clients {clients}", replace(plan, workload=replace(plan.workload, clients=clients))

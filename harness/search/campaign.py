@@ -23,11 +23,11 @@ from msgspec.structs import replace
 from harness.errors import HarnessFault, UserError
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
-from harness.search.campaign_store import CampaignStore, discard
+from harness.search.campaign_store import CampaignStore
 from harness.search.interrupt import deferred_interrupts
 from harness.search.memory import CampaignMemory
 from harness.search.pool import WORKER_BYTES, Pool, local_executor
-from harness.search.runner import HANG_S, Runner, runner_for
+from harness.search.runner import HANG_S, Runner, discard_record, runner_for
 from harness.search.tally import CampaignResult, CampaignState, FailureCluster
 from harness.search.tasks import RunRow, Task, code_hash, run_alone, run_batch
 from nemesis.plan import Plan
@@ -37,7 +37,7 @@ BATCH = 2
 RERUN_ONE_IN = 100
 RERUN_PROGRAMS_ONE_IN = 25
 """Runs of real programs are repeated more often, because they can leak nondeterminism and their campaigns are shorter."""
-ERRORS_IN_A_ROW = 3
+MAX_CONSECUTIVE_ERRORS = 3
 """The campaign stops after this many consecutive runs with the verdict ERROR."""
 STOPPED_S = 2.0
 """A wait that overruns by this much means that the process was stopped, for instance by Ctrl-Z."""
@@ -110,7 +110,7 @@ class _Campaign:
 
     _tasks: Iterator[Task]
     _store: CampaignStore
-    _make: Callable[[], Executor]
+    _make_executor: Callable[[], Executor]
     _work: _Work
     _jobs: int
     _seconds: float | None
@@ -124,10 +124,10 @@ class _Campaign:
         self.interrupted = self._exhausted = False
         self.error: HarnessFault | UserError | None = None
         # A queued run starts even after the time limit, so slow runs are not queued.
-        self._batch, self._depth = (BATCH, 2 * self._jobs) if self._runner.in_memory else (1, self._jobs)
+        self._batch_size, self._max_pending = (BATCH, 2 * self._jobs) if self._runner.in_memory else (1, self._jobs)
         self._errors = 0
         self._mismatches: list[tuple[Task, str]] = []
-        self._pool: Pool[_Batch] = Pool(self._make)
+        self._pool: Pool[_Batch] = Pool(self._make_executor)
 
     def run(self, progress: Progress | None) -> None:
         try:
@@ -183,11 +183,9 @@ class _Campaign:
         lines = [line for _, line in self._mismatches]
         if lines and not self.interrupted:
             task = self._mismatches[0][0]
-            record = next(self._store.directory.glob(f"*-{task.seed}/plan.json"), None)
+            record = next((path.parent for path in self._store.directory.glob(f"*-{task.seed}/plan.json")), None)
             try:
-                lines[0] += (
-                    f": {self._runner.explain_mismatch(task.make_plan(), None if record is None else record.parent)}"
-                )
+                lines[0] += f": {self._runner.explain_mismatch(task.make_plan(), record)}"
             except (HarnessFault, UserError, KeyboardInterrupt) as error:
                 lines[0] += f"; the search for the cause ended: {str(error) or 'interrupted'}"
         return tuple(lines)
@@ -196,9 +194,9 @@ class _Campaign:
         """Keep every worker busy. Returns whether any task is in progress."""
         over = self._seconds is not None and self.state.wall_s >= self._seconds
         over |= self._fail_fast and self.state.failures > 0
-        while not self._exhausted and not over and len(self._pool) < self._depth:
-            batch = list(itertools.islice(self._tasks, self._batch))
-            self._exhausted = len(batch) < self._batch
+        while not self._exhausted and not over and len(self._pool) < self._max_pending:
+            batch = list(itertools.islice(self._tasks, self._batch_size))
+            self._exhausted = len(batch) < self._batch_size
             if not self._runner.in_memory:
                 batch = [replace(task, memory=self._memory.packed()) for task in batch]
             if batch:
@@ -206,9 +204,9 @@ class _Campaign:
         return len(self._pool) > 0
 
     def _collect(self, timeout_s: float) -> None:
-        asked_s = time.monotonic()
+        began_s = time.monotonic()
         done = self._pool.collect(timeout_s)
-        waited_s = time.monotonic() - asked_s
+        waited_s = time.monotonic() - began_s
         if waited_s > timeout_s + STOPPED_S:
             self.state.started_s += waited_s
         first_error: HarnessFault | UserError | None = None
@@ -219,7 +217,7 @@ class _Campaign:
                 first_error = first_error or error
         if first_error is not None:
             raise first_error
-        if self._errors >= ERRORS_IN_A_ROW:
+        if self._errors >= MAX_CONSECUTIVE_ERRORS:
             first = self.state.first[Verdict.ERROR][1]
             raise HarnessFault(f"{self._errors} runs in a row ended in an error; the first error: {first.sentence}")
 
@@ -231,9 +229,9 @@ class _Campaign:
         except (Exception, SystemExit):  # one of the tasks raised it, or the worker died: run each alone
             if not batch.digest:
                 for task in batch.tasks:
-                    self._add_all([task], [run_alone(task, *self._work, make=self._make)])
+                    self._add_all([task], [run_alone(task, *self._work, make=self._make_executor)])
                 return
-            rows = [run_alone(batch.tasks[0], *self._work, make=self._make)]
+            rows = [run_alone(batch.tasks[0], *self._work, make=self._make_executor)]
         if batch.digest:
             self._compare(batch.tasks[0], batch.digest, rows[0])
         else:
@@ -264,7 +262,7 @@ class _Campaign:
         return bool(row.rule) or self.state.runs % RERUN_PROGRAMS_ONE_IN == first
 
     def _compare(self, task: Task, digest: str, row: RunRow) -> None:
-        discard(row)
+        discard_record(row.directory)
         self.state.reruns += 1
         self.state.processor_s += row.processor_s
         which = f"strategy {task.strategy} seed {task.seed}"

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import msgspec
 
-from harness.errors import UserError
+from harness.errors import writing_to
 from harness.record.store import environment, link_latest, new_run_directory, write_environment
 from harness.search.interrupt import deferred_interrupts
 from harness.search.memory import CampaignMemory
-from harness.search.runner import Attempt, Runner
+from harness.search.runner import Attempt, Runner, discard_record
 from harness.search.tally import CampaignResult
 from harness.search.tasks import RunRow, Task, unpack
 
@@ -36,14 +36,10 @@ class CampaignStore:
         self._counts: Counter[str] = Counter()
         self._pending: list[tuple[Task, RunRow, Path]] = []
         self._rows_failed = False
-        try:
+        with writing_to(self.directory):
             write_environment(self.directory, environment())
             self.scratch.mkdir()
             self._rows = (self.directory / "rows.jsonl").open("wb", buffering=0)
-        except OSError as error:
-            raise UserError(
-                f"cannot write to {self.directory}: {error.strerror}; choose another place with --store"
-            ) from error
         link_latest(store / name, self.directory)
 
     def add(self, task: Task, row: RunRow) -> None:
@@ -53,7 +49,7 @@ class CampaignStore:
             return
         self._counts[group] += 1
         if self._counts[group] > (KEPT_IN_REAL_TIME if row.rule and not self._runner.deterministic else 1):
-            discard(row)
+            discard_record(row.directory)
             return
         label = "failure-" + re.sub(r"[^\w.-]", "-", row.rule)[:120] if row.rule else group.lower()
         kept = self.directory / f"{label}-{row.seed}"
@@ -103,8 +99,3 @@ class CampaignStore:
             (self.directory / "campaign.json").write_bytes(msgspec.json.format(msgspec.json.encode(result), indent=2))
         except OSError as error:
             result.unwritten += (f"campaign.json: {error.strerror}",)
-
-
-def discard(row: RunRow) -> None:
-    if row.directory:
-        shutil.rmtree(row.directory, ignore_errors=True)

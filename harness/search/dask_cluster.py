@@ -61,13 +61,13 @@ class DaskExecutor(Executor):
         remote = self._executor.submit(fn, *args, **kwargs)
         local: Future[Result] = Future()
         self._calls.add(local)
-        remote.add_done_callback(lambda _: self._pass_on(remote, local))
+        remote.add_done_callback(lambda _: self._copy_outcome(remote, local))
         local.add_done_callback(lambda _: remote.cancel() if local.cancelled() else None)
         if self._lost:
-            self._give_up(local)
+            self._fail_without_workers(local)
         return local
 
-    def _pass_on(self, remote: Future[Result], local: Future[Result]) -> None:
+    def _copy_outcome(self, remote: Future[Result], local: Future[Result]) -> None:
         self._calls.discard(local)
         with suppress(InvalidStateError):  # it was cancelled or has failed meanwhile
             if remote.cancelled():
@@ -90,10 +90,10 @@ class DaskExecutor(Executor):
             elif time.monotonic() - seen_s >= NO_WORKERS_S:
                 self._lost = True
                 for call in list(self._calls):
-                    self._give_up(call)
+                    self._fail_without_workers(call)
                 return
 
-    def _give_up(self, call: Future[Any]) -> None:
+    def _fail_without_workers(self, call: Future[Any]) -> None:
         with suppress(InvalidStateError):  # it has ended meanwhile
             call.set_exception(
                 HarnessFault(f"the Dask cluster at {self.address} has had no workers for {NO_WORKERS_S:g} s")

@@ -22,6 +22,7 @@ from multiprocessing.context import BaseContext, ForkContext, ForkProcess
 from typing import Any, Generic, Self, TypeVar
 
 from harness.errors import HarnessFault
+from harness.ipc.children import die_with_parent
 from harness.search.interrupt import deferred_interrupts, stop_workers, unblock_interrupts
 
 WORKER_BYTES = 4 << 30
@@ -86,10 +87,8 @@ def local_executor(jobs: int, worker_bytes: int | None = WORKER_BYTES) -> LocalE
     return LocalExecutor(jobs, initializer=_init_worker, initargs=(os.getpid(), worker_bytes))
 
 
-def _init_worker(parent: int, most_bytes: int | None) -> None:
+def _init_worker(parent: int, max_bytes: int | None) -> None:
     """Make the worker die with its parent, ignore Ctrl-C, and exit on SIGTERM as the executor expects. Limit its memory."""
-    from harness.ipc.children import die_with_parent
-
     try:
         die_with_parent(parent)
     except OSError:
@@ -97,10 +96,10 @@ def _init_worker(parent: int, most_bytes: int | None) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     unblock_interrupts()
-    if most_bytes is None:
+    if max_bytes is None:
         return
     soft, hard = resource.getrlimit(resource.RLIMIT_AS)
-    allowed = [limit for limit in (most_bytes, soft, hard) if limit != resource.RLIM_INFINITY]
+    allowed = [limit for limit in (max_bytes, soft, hard) if limit != resource.RLIM_INFINITY]
     with suppress(OSError, ValueError):  # macOS knows the limit and refuses to set it
         resource.setrlimit(resource.RLIMIT_AS, (min(allowed), hard))
 

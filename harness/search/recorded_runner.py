@@ -21,7 +21,7 @@ MISMATCH_TRIES = 3
 DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
 KINDS = {"durability": (DATA,), "linearizability": (DATA,), "consistency": (DATA,), "recovery": (NO_RECOVERY,)}
 """First part of a rule -> kind of failure. One bug shows as different rules from run to run, but as one kind."""
-NO_DATA = ("recovery/node-lost", "recovery/node-ended")
+UNUSABLE_DISK_RULES = ("recovery/node-lost", "recovery/node-ended")
 """Rules broken when a node cannot use its disk after a power cut. A missing sync may show as these or as lost writes."""
 
 
@@ -53,14 +53,12 @@ class RecordedRunner:
         return None
 
     def read(self, results: Results, directory: Path) -> Attempt:
-        found = [one for check in results.checks for one in check.violations]
-        if self._wanted is not None:
-            found = list(self._wanted(results, directory))
-        evident: dict[str, int] = {}
+        found = results.violations if self._wanted is None else self._wanted(results, directory)
+        detectable_ns: dict[str, int] = {}
         for one in found:
             time_ns = max([one.time_ns, *_ends_ns(one, results.started_ns)])
-            evident[one.rule] = min(time_ns, evident.get(one.rule, time_ns))
-        violations = tuple(replace(one, time_ns=evident[one.rule]) for one in first_of_each_rule(found))
+            detectable_ns[one.rule] = min(time_ns, detectable_ns.get(one.rule, time_ns))
+        violations = tuple(replace(one, time_ns=detectable_ns[one.rule]) for one in first_of_each_rule(found))
         first = violations[0] if violations else Violation("", results.sentence)
         return Attempt(
             first.rule,
@@ -113,7 +111,7 @@ def kinds_of_rules(rules: Iterable[str]) -> frozenset[str]:
     kinds: set[str] = set()
     for rule in rules:
         family = rule.partition("/")[0]
-        kinds.update(KINDS.get(family, (family,)), (DATA,) if rule in NO_DATA else ())
+        kinds.update(KINDS.get(family, (family,)), (DATA,) if rule in UNUSABLE_DISK_RULES else ())
     return frozenset(kinds)
 
 

@@ -15,10 +15,10 @@ from harness.backends.registry import find_backend
 from harness.errors import HarnessFault, UserError
 from harness.record.results import Verdict, Violation, read_results
 from harness.record.store import load_plan_or_run, read_environment
-from harness.search import runner as runners
 from harness.search.backend_choice import search_backend
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.runner import Attempt, runner_for
+from harness.search.runner import Runner as BackendRunner
 from nemesis.plan import Plan
 
 REPLAY = "replay"
@@ -106,8 +106,8 @@ def replay_plan(
     results: list[Try] = []
     changed: tuple[str, ...] = ()
     reproduced, kept, mismatch = 0, "", ""
-    keeps = run is not None and not backend.in_memory and os.access(run, os.W_OK)
-    with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keeps else None) as scratch:
+    keep_record = run is not None and not backend.in_memory and os.access(run, os.W_OK)
+    with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keep_record else None) as scratch:
         for _ in range(tries):
             attempt = _attempt(backend, plan, Path(scratch), rule)
             results.append(_try(attempt))
@@ -118,7 +118,7 @@ def replay_plan(
             changed = _changed_programs(run, Path(attempt.directory))
             if digest and attempt.digest not in ("", digest) and isinstance(backend, RecordedRunner):
                 mismatch = backend.difference(run, Path(attempt.directory))
-        if run is not None and keeps:
+        if run is not None and keep_record:
             shutil.rmtree(run / REPLAY, ignore_errors=True)
             backend.keep(plan, attempt, run / REPLAY)
             kept = str(run / REPLAY)
@@ -138,7 +138,7 @@ def replay_plan(
     )
 
 
-def _attempt(backend: runners.Runner, plan: Plan, scratch: Path | None, recorded_rule: str | None) -> Attempt:
+def _attempt(backend: BackendRunner, plan: Plan, scratch: Path | None, recorded_rule: str | None) -> Attempt:
     attempt = backend.guarded_attempt(plan, recorded_rule) or backend.attempt(plan, scratch)
     if attempt.verdict is Verdict.ERROR:
         raise HarnessFault(attempt.sentence)
@@ -173,6 +173,5 @@ def recorded(run: Path) -> tuple[str | None, str | None]:
     facts = read_environment(run)
     rule, digest = facts.get("rule"), facts.get("digest")
     if rule is None and (run / "results.json").is_file():
-        results = read_results(run)
-        rule = next((one.rule for check in results.checks for one in check.violations), "")
+        rule = next((one.rule for one in read_results(run).violations), "")
     return rule, digest

@@ -9,19 +9,19 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
 from harness.record.results import RERUNS, Reruns, Results, Verdict, read_results
 from harness.record.rows import RecordedRun
+from harness.record.search_files import write_json
 from harness.runs.checking import check_run
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.runner import Runner
 from harness.search.tally import CampaignResult
 from nemesis.plan import Plan, PlanError, load_plan
 
-MOST_RERUNS = 12
+MAX_RERUNS = 12
 BUDGET_S = 30.0
 """No rerun starts after this time. The remaining faults are then marked neither as needed nor as not needed."""
 
@@ -43,7 +43,7 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
     }
     if plan.final_power_cut and _after_final_cut(directory, results.started_ns + failure.time_ns):
         candidates[-1] = replace(plan, final_power_cut=False)
-    if not 0 < len(candidates) <= MOST_RERUNS:
+    if not 0 < len(candidates) <= MAX_RERUNS:
         return None
     announce(f"rerunning without each fault, to find the cause (up to {len(candidates)} runs)")
     until_s = time.monotonic() + BUDGET_S
@@ -53,7 +53,7 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
             recurs[index] = _recurs(runner, candidate, failure.rule) if time.monotonic() < until_s else None
     needed, not_needed = (tuple(index for index in recurs if recurs[index] is outcome) for outcome in (False, True))
     with suppress(OSError):
-        (directory / RERUNS).write_bytes(msgspec.json.encode(Reruns(failure.rule, needed, not_needed)))
+        write_json(directory / RERUNS, Reruns(failure.rule, needed, not_needed))
         return check_run(directory)
     return None
 
@@ -62,12 +62,10 @@ def explain_first_failure(runner: Runner, campaign: CampaignResult, announce: Ca
     """Find the causes of the campaign's most frequent failure, and put them into its sentence."""
     for cluster in campaign.clusters[:1]:
         if results := find_causes(runner, Path(cluster.directory), announce):
-            found = (one for check in results.checks for one in check.violations if one.rule == cluster.rule)
+            found = (one for one in results.violations if one.rule == cluster.rule)
             cluster.first = replace(cluster.first, sentence=next(found).sentence)
             with suppress(OSError):
-                Path(campaign.directory, "campaign.json").write_bytes(
-                    msgspec.json.format(msgspec.json.encode(campaign))
-                )
+                write_json(Path(campaign.directory, "campaign.json"), campaign)
 
 
 def _after_final_cut(directory: Path, time_ns: int) -> bool:

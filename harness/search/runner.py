@@ -6,6 +6,7 @@ better, such as a simulator that checks in memory, gets its own runner from its 
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
@@ -159,3 +160,9 @@ def first_of_each_rule(violations: Iterable[Violation]) -> tuple[Violation, ...]
     for one in violations:
         first.setdefault(one.rule, Violation(one.rule, one.sentence, one.time_ns))
     return tuple(first.values())
+
+
+def discard_record(directory: str) -> None:
+    """Delete a run's record. An empty ``directory`` means that the run has none."""
+    if directory:
+        shutil.rmtree(directory, ignore_errors=True)

@@ -16,7 +16,6 @@ from __future__ import annotations
 
 import functools
 import itertools
-import shutil
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -29,7 +28,7 @@ from harness.errors import HarnessFault, UserError
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.pool import Pool, WorkerDied, local_executor
-from harness.search.runner import Attempt, Moves, Runner, Tactics, runner_for
+from harness.search.runner import Attempt, Moves, Runner, Tactics, discard_record, runner_for
 from harness.search.tactics import FEW_FAULTS, in_order, without_one_fault
 from nemesis.describe import describe
 from nemesis.draws import Draw, stream
@@ -39,9 +38,9 @@ from nemesis.plan import Plan, PlanError, encode_plan, validate
 BUDGET = 400
 ROUNDS = 2
 """Each smaller plan is a different run, in which something else may be simplified. A third round rarely helps."""
-FIRST_SEEDS = 8
+SEEDS_TO_REPRODUCE = 8
 """A failure from another backend depends on timing, so it is looked for under this many seeds."""
-ERRORS_IN_A_ROW = 3
+MAX_CONSECUTIVE_ERRORS = 3
 """A candidate whose run ends in ERROR is rejected; this many in a row end the shrink."""
 
 
@@ -144,25 +143,21 @@ class Shrinker:
             return replace(self.result(stopped), shown=shown, share_runs=self._tactics.final_runs)
 
     def result(self, stopped: str) -> ShrinkResult:
-        begun = self.last.begun
+        begun, faults = self.last.begun, self.plan.faults
+        targets = [begun[index].targets if index in begun else () for index in range(len(faults))]
         return ShrinkResult(
             self.plan,
             self.last.rule or None,
             self.last.sentence if self.rule else "",
             self._faults_before,
-            len(self.plan.faults),
+            len(faults),
             self.replays,
             time.monotonic() - self._began_s,
             bool(self.rule) and not stopped,
-            tuple(
-                describe(fault, index, begun[index].targets if index in begun else ())
-                for index, fault in enumerate(self.plan.faults if self.rule else ())
-            ),
+            tuple(map(describe, faults, itertools.count(), targets)) if self.rule else (),
             self.runner.backend,
             stopped=stopped,
-            summary=narrative((self.plan.faults[index], begun[index].targets) for index in in_order(self))
-            if self.rule
-            else "",
+            summary=narrative((faults[index], targets[index]) for index in in_order(self)) if self.rule else "",
         )
 
     def count_replay(self) -> None:
@@ -178,7 +173,7 @@ class Shrinker:
         if recorded is not None and recorded.rule:
             self.last, self.rule = recorded, recorded.rule
             return
-        seeds = range(FIRST_SEEDS if other_seeds else 1)
+        seeds = range(SEEDS_TO_REPRODUCE if other_seeds else 1)
         plans = [replace(self.plan, seed=self.plan.seed + step) for step in seeds] * self._tactics.tries
         for plan in plans:
             self.count_replay()
@@ -189,7 +184,7 @@ class Shrinker:
                 return
             if attempt.verdict is Verdict.ERROR:
                 raise HarnessFault(attempt.sentence)
-            _discard(attempt)
+            discard_record(attempt.directory)
 
     def _search_all(self) -> None:
         tactics = self._tactics
@@ -277,7 +272,7 @@ class Shrinker:
                 if failure is not None and not self.last.directory:  # the plan is still the recorded one
                     self.last = failure
                 else:
-                    _discard(attempt)
+                    discard_record(attempt.directory)
                 shown += failure is not None and attempt.digest == self.last.digest
         return shown
 
@@ -300,12 +295,12 @@ class Shrinker:
                     self.plan, self.last = plan, failure
                 elif taken is not None:
                     self._tried.discard(encode_plan(plan))
-                _discard(attempt)
+                discard_record(attempt.directory)
             if taken is not None:
                 if self.progress is not None:
                     self.progress(self.plan, self.replays)
                 return taken
-            if self._errors >= ERRORS_IN_A_ROW:
+            if self._errors >= MAX_CONSECUTIVE_ERRORS:
                 raise _Stop(f"{self._errors} runs in a row ended in an error: {attempts[-1].sentence}")
         return None
 
@@ -323,15 +318,15 @@ class Shrinker:
     def _run(self, plans: Sequence[Plan]) -> list[Attempt]:
         assert self._scratch is not None
         results: dict[int, Callable[[], Attempt]] = {}
-        for place, plan in enumerate(plans):
+        for index, plan in enumerate(plans):
             call = functools.partial(self._tactics.attempt, self.runner, plan, self._scratch)
             if self._jobs == 1:
-                results[place] = call
+                results[index] = call
             else:
-                self._pool.submit(place, call)
+                self._pool.submit(index, call)
         while len(self._pool):
             results.update(self._pool.collect())
-        return [self._outcome(results[place]) for place in range(len(plans))]
+        return [self._outcome(results[index]) for index in range(len(plans))]
 
     def _outcome(self, result: Callable[[], Attempt]) -> Attempt:
         """Return a run's attempt. Once the plan is known to fail, an error rejects one candidate and shrinking continues."""
@@ -358,11 +353,6 @@ def _is_valid(plan: Plan) -> bool:
     except PlanError:
         return False
     return True
-
-
-def _discard(attempt: Attempt) -> None:
-    if attempt.directory:
-        shutil.rmtree(attempt.directory, ignore_errors=True)
 
 
 def must_be_runnable(rule: str, sentence: str) -> None:

@@ -60,7 +60,7 @@ def _nothing_really_runs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Non
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("harness.runs.run.record_run", record_run)
-    monkeypatch.setattr("harness.api.running.note_limits", lambda *_: None)
+    monkeypatch.setattr("harness.api.running.warn_of_limits", lambda *_: None)
     monkeypatch.setattr(
         "harness.paxos.shrinking.SimulatorTactics._simulate", lambda _, plan: about_to_run(plan, "simulator")
     )

@@ -33,7 +33,7 @@ def test_each_run_gets_its_own_directory(tmp_path: Path) -> None:
 
 def test_store_path_that_is_a_file_is_a_user_error(tmp_path: Path) -> None:
     (tmp_path / "store").write_text("")
-    with pytest.raises(UserError, match=r"cannot create a run directory in .*store.*--store DIR"):
+    with pytest.raises(UserError, match=r"cannot write to .*store.*--store"):
         new_run_directory(tmp_path / "store", "test", 0)
 
 
