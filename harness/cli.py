@@ -95,7 +95,7 @@ class LazyGroup(click.Group):
 
 @click.group(
     cls=LazyGroup,
-    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110},
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110, "show_default": True},
     epilog="Exit codes: 0 pass, 1 violation, 2 usage, 3 inconclusive, 4 regression, 70 harness error, 130 interrupted.",
 )
 @click.version_option(package_name="paxos-torture", prog_name="torture")

@@ -75,4 +75,4 @@ class TryingShrinker:
 
 def kinds_of(results: Results) -> frozenset[str]:
     """The kinds of failure that a run shows."""
-    return kinds_of_rules(one.rule for one in results.violations)
+    return kinds_of_rules(one.rule for check in results.checks for one in check.violations)

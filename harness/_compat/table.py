@@ -192,6 +192,7 @@ harness.clients.processes: ASK_S=POLL_S carry_load=run_load ask_nodes=run_probe
 harness.commands.ascii_fallback: NAME=HANDLER_NAME PLAIN=REPLACEMENTS plain=replace_with_ascii
     write_plain_signs=install_ascii_fallback
 harness.commands.gate from harness.regression.gate: BASELINE HERE PLANS
+    from harness.commands.options: PATH=FILE
 harness.commands.gate_output from harness.commands.output: MARKS
 harness.commands.maelstrom: LIKE=LIKE_MAELSTROM SAFE_SO_FAR=CHECKABLE_EARLY FIRST_ANSWERS=REPLIES_FOR_EARLY_CHECK
 harness.commands.maelstrom_plan: ALONE=LOCAL_WORKLOADS ALONE_S=LOCAL_SETTLE_S NEARLY_NEVER=SINGLE_REQUEST_RATE

@@ -20,17 +20,22 @@ MAX_POINTS_SHOWN = 5
 
 
 def campaign_summary(result: CampaignResult) -> dict[str, Any]:
-    copied = ("runs", "events", "commands", "failures", "digest", "wall_s", "interrupted", "trouble", "strategies")
-    return {
-        "verdict": result.verdict,
-        "exit_code": result.exit_code,
+    copied = (
+        *("verdict", "exit_code", "sentence", "runs", "events", "commands", "failures", "digest", "wall_s"),
+        *(
+            "interrupted",
+            "trouble",
+            "strategies",
+            "situations",
+            "system",
+            "backend",
+            "mismatches",
+            "untested",
+            "processor_s",
+        ),
+    )
+    return {name: getattr(result, name) for name in copied} | {
         "run_directory": result.directory,
-        "sentence": result.sentence,
-        **{
-            name: getattr(result, name)
-            for name in (*copied, "situations", "system", "backend", "mismatches", "untested")
-        },
-        "processor_s": result.processor_s,
         "reruns_equal": result.reruns - len(result.mismatches),
         "clusters": [
             {"rule": one.rule, "count": one.count, "sentence": one.first.sentence, "run_directory": one.directory}

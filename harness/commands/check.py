@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import gc
+import sys
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, BinaryIO
+from typing import Any
 
 import click
 
 from harness.commands.control_characters import one_line
-from harness.commands.options import Choice, Name, json_option
+from harness.commands.options import FILE, PATH, Choice, Name, json_option
 from harness.commands.output import emit, emit_result, print_headline
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
-
-if TYPE_CHECKING:
-    from harness.record.results import CheckResult
+from harness.own_files import errors_of, is_own_file
+from harness.record.results import EXIT_CODES, CheckResult
 
 MAX_LINE = 2000
 """Longer lines of an explanation are cut; ``--json`` has them in full."""
@@ -34,25 +35,21 @@ class ModelName(Name):
     """The name of a built-in model, or a user's own file."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        from harness.own_files import is_own_file
-
         return str(value) if is_own_file(str(value)) else super().convert(value, param, ctx)
 
 
 @click.command()
-@click.argument("path", type=click.Path(path_type=Path), default=Path("store/latest"), metavar="[RUN|FILE|-]")
+@click.argument("path", type=PATH, default="store/latest", metavar="[RUN|FILE|-]")
 @click.option(
     "--format",
     type=Choice(["auto", "native", "edn", "jepsen-log", "table", "log", "etcd-report"]),
     default="auto",
-    show_default=True,
     help="Format of the history; auto detects it from the content.",
 )
 @click.option(
     "--model",
     type=ModelName("model", _models),
     default="auto",
-    show_default=True,
     help="The model to check against: a name from `torture list models`, or your own FILE.py:Class.",
 )
 @click.option(
@@ -96,16 +93,11 @@ class ModelName(Name):
     "--order",
     type=Choice(["auto", "time", "index", "lines"]),
     default="auto",
-    show_default=True,
     help="Which order to trust if timestamps, indexes and line order disagree.",
 )
 @click.option("--encoding", metavar="NAME", help="Encoding of a file that is not Unicode, such as cp1252.")
 @click.option("--steps", type=click.IntRange(1), help="Search budget. If it runs out, the verdict is INCONCLUSIVE.")
-@click.option(
-    "--export",
-    type=click.Path(path_type=Path, dir_okay=False),
-    help="Also write a run's history as FILE.edn or FILE.jsonl.",
-)
+@click.option("--export", type=FILE, help="Also write a run's history as FILE.edn or FILE.jsonl.")
 @json_option
 def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> int:
     """Check a stored run again (default: store/latest), or check a history that another tool recorded.
@@ -148,29 +140,19 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
 
 def _check_stream(path: Path, as_json: bool, options: dict[str, Any]) -> int:
     """Check a history from a pipe. It must be read twice, so it is copied to a temporary file first."""
-    import sys
-    import tempfile
-
-    with tempfile.TemporaryDirectory(prefix="torture-") as directory:
-        copy = Path(directory) / "stdin"
-        with copy.open("wb") as target:
-            if str(path) == "-" and sys.stdin is None:
-                raise UserError("the standard input is closed; name a file, or pipe a history into it")
-            with click.open_file(path, "rb") as source:
-                _copy(source, target)
-        return _check_file(copy, as_json, options, "standard input" if str(path) == "-" else str(path))
-
-
-def _copy(source: IO[bytes], target: BinaryIO) -> None:
     from harness.histories.limits import MAX_UNPACKED_BYTES, MB
 
-    while piece := source.read(MB):
-        target.write(piece)
-        if target.tell() > MAX_UNPACKED_BYTES:
-            raise UserError(
-                f"standard input exceeds the limit of {MAX_UNPACKED_BYTES // MB} MB; save the history to a file and "
-                "check that"
-            )
+    if str(path) == "-" and sys.stdin is None:
+        raise UserError("the standard input is closed; name a file, or pipe a history into it")
+    with tempfile.TemporaryDirectory(prefix="torture-") as directory:
+        copy = Path(directory) / "stdin"
+        with copy.open("wb") as target, click.open_file(path, "rb") as source:
+            while piece := source.read(MB):
+                target.write(piece)
+                if target.tell() > MAX_UNPACKED_BYTES:
+                    limit = f"the limit of {MAX_UNPACKED_BYTES // MB} MB"
+                    raise UserError(f"standard input exceeds {limit}; save the history to a file and check that")
+        return _check_file(copy, as_json, options, "standard input" if str(path) == "-" else str(path))
 
 
 def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = "") -> int:
@@ -178,8 +160,6 @@ def _check_file(path: Path, as_json: bool, options: dict[str, Any], name: str = 
     from harness.histories.fields import parse_pairs
     from harness.histories.files import check_file
     from harness.histories.interpretation import parse_init
-    from harness.own_files import errors_of
-    from harness.record.results import EXIT_CODES
 
     steps = options.pop("steps")
     init = parse_init(options.pop("init"))
@@ -222,8 +202,7 @@ def _details(result: CheckResult) -> Iterator[str]:
                 yield f"{name.replace('_', ' ')}: {_operation(one) if isinstance(one, dict) and 'process' in one else one}"
     for note in (*result.stats.get("notes", ()), *result.stats.get("other_models", ())):
         yield f"note: {note}"
-    faults = result.stats.get("faults")
-    if faults:
+    if faults := result.stats.get("faults"):
         during = f"{faults['succeeded_meanwhile'] or 'no'} operations succeeded while a fault was active"
         yield f"faults: {faults['faults']} ({', '.join(faults['kinds'])}); {during}"
     guessed = " (inferred; choose another with --model)" if result.stats.get("model_guessed") else ""

@@ -6,24 +6,20 @@ from typing import Any
 import click
 
 from harness.commands.gate_output import finish
-from harness.commands.options import Duration, comparisons_option, jobs_option, json_option, only_with
+from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option, only_with
 from harness.commands.output import emit_result, progress_printer
+from harness.devtools.calibration import calibrate_wall, table
+from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
+from harness.regression.gate import PLANS
 
 
 @click.command()
 @click.argument("base", required=False)
 @click.argument("head", required=False)
-@click.option(
-    "--pairs", type=click.IntRange(5, 200), default=32, show_default=True, help="Number of pairs of real-time runs."
-)
-@click.option("--duration", type=Duration(), default="1s", show_default=True, help="Length of each real-time run.")
-@click.option(
-    "--virtual/--no-virtual",
-    default=True,
-    show_default=True,
-    help="Compare in virtual time. This determines the exit code.",
-)
-@click.option("--wall/--no-wall", default=True, show_default=True, help="Compare real-time runs.")
+@click.option("--pairs", type=click.IntRange(5, 200), default=32, help="Number of pairs of real-time runs.")
+@click.option("--duration", type=Duration(), default="1s", help="Length of each real-time run.")
+@click.option("--virtual/--no-virtual", default=True, help="Compare in virtual time. This determines the exit code.")
+@click.option("--wall/--no-wall", default=True, help="Compare real-time runs.")
 @click.option(
     "--hard-wall", is_flag=True, help="Also fail if the real-time runs are worse; by default they are only advisory."
 )
@@ -33,11 +29,7 @@ from harness.commands.output import emit_result, progress_printer
     help="Plans to compare in virtual time.  [default: the plans of `torture gate`]",
 )
 @click.option(
-    "--salts",
-    type=click.IntRange(1, 100),
-    default=3,
-    show_default=True,
-    help="How often to run each plan, with different random delays.",
+    "--salts", type=click.IntRange(1, 100), default=3, help="How often to run each plan, with different random delays."
 )
 @jobs_option(2, note=" (virtual time)")
 @click.option(
@@ -47,18 +39,10 @@ from harness.commands.output import emit_result, progress_printer
     help="Instead of comparing, make this many real-time runs and measure false alarms and statistical power.",
 )
 @click.option(
-    "--runs-file",
-    type=click.Path(path_type=Path, dir_okay=False),
-    help="With --calibrate: save the runs in this file, and reuse those already in it.",
+    "--runs-file", type=FILE, help="With --calibrate: save the runs in this file, and reuse those already in it."
 )
 @comparisons_option
-@click.option(
-    "--out",
-    type=click.Path(path_type=Path, file_okay=False),
-    default=Path("store/compare"),
-    show_default=True,
-    help="Where to write the reports.",
-)
+@click.option("--out", type=DIRECTORY, default="store/compare", help="Where to write the reports.")
 @json_option
 def command(
     base: str | None,
@@ -77,10 +61,6 @@ def command(
     directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of `torture
     gate`.
     """
-    from harness.devtools.calibration import calibrate_wall, table
-    from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
-    from harness.regression.gate import PLANS
-
     progress, duration_ns = progress_printer(quiet=as_json, indent="  "), options.pop("duration")
     only_with("--calibrate", runs is not None, "runs_file", "comparisons")
     if runs is not None:
@@ -102,4 +82,4 @@ def command(
     else:
         options["plans"] = options["plans"] or PLANS
         result = compare_revisions(base, head, Path.cwd(), duration_ns=duration_ns, say=progress, **options)
-    return finish(result, out, as_json)
+    return finish(result, out, as_json, "--out")

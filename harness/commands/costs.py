@@ -7,15 +7,16 @@ import msgspec
 
 from harness.commands.options import json_option
 from harness.commands.output import Counter, emit_result
+from harness.devtools.costs import measure
 
 
 @click.command()
-@click.option("--rounds", type=click.IntRange(1, 100), default=5, show_default=True, help="Number of measurements.")
+@click.option("--rounds", type=click.IntRange(1, 100), default=5, help="Number of measurements.")
 @click.option(
     "--directory",
     type=click.Path(path_type=Path, exists=True, file_okay=False, writable=True),
     default=".",
-    help="Measure syncs on the disk of this directory.  [default: this one]",
+    help="Measure syncs on the disk of this directory.",
 )
 @json_option
 def command(rounds: int, directory: Path, as_json: bool) -> int:
@@ -23,8 +24,6 @@ def command(rounds: int, directory: Path, as_json: bool) -> int:
 
     Copy the result into a plan as "costs", and the simulator charges these times; see docs/paxos.md.
     """
-    from harness.devtools.costs import measure
-
     counter = Counter("rounds")
     found = measure(directory, rounds, lambda done: None if as_json else counter.show(done, rounds))
     if as_json:

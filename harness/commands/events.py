@@ -5,13 +5,13 @@ from pathlib import Path
 import click
 import msgspec
 
-from harness.commands.options import Duration, json_option
+from harness.commands.options import PATH, Duration, json_option
 from harness.commands.output import emit_result, print_warnings
 from harness.errors import UserError
 
 
 @click.command()
-@click.argument("run", type=click.Path(path_type=Path), default=Path("store/latest"))
+@click.argument("run", type=PATH, default="store/latest")
 @click.option("--since", type=Duration(zero=True), help="Start at this time, as shown in the report, such as 1.2s.")
 @click.option("--until", type=Duration(zero=True), help="Stop at this time.")
 @click.option("--who", metavar="NAME,…", help="Show only these: nodes such as n1, clients such as 3, or `faults`.")

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from harness.commands.gate_output import finish
 from harness.commands.options import (
+    FILE,
     Duration,
     comparisons_option,
     given_flags,
@@ -22,14 +23,14 @@ from harness.commands.options import (
     system_option,
 )
 from harness.commands.output import Counter, emit_result
-from harness.errors import UserError
-
-if TYPE_CHECKING:
-    from harness.regression.gate import Measurement
-    from harness.runs.system_plan import PlanOptions
-    from nemesis.plan import Plan
-
-PATH = click.Path(path_type=Path, dir_okay=False)
+from harness.devtools.calibration import calibrate_virtual, table
+from harness.errors import UserError, writing_to
+from harness.record.store import ensure_writable
+from harness.regression import gate
+from harness.regression.system_plans import DURATION_NS, default_files, write_system_plans
+from harness.runs.system_plan import PlanOptions, base_plan, system_used
+from harness.systems.find import DEFAULT_SYSTEM
+from nemesis.plan import Plan
 
 
 @click.command()
@@ -43,8 +44,8 @@ PATH = click.Path(path_type=Path, dir_okay=False)
     type=Duration(),
     help="With --system, when plans are generated: the length of each run. The fault lasts for half of it.  [default: 8s]",
 )
-@click.option("--plans", type=PATH, help="File with the plans, one per line.  [default: baselines/SYSTEM/plans.jsonl]")
-@click.option("--baseline", type=PATH, help="The baseline.  [default: baselines/SYSTEM/metrics.json]")
+@click.option("--plans", type=FILE, help="File with the plans, one per line.  [default: baselines/SYSTEM/plans.jsonl]")
+@click.option("--baseline", type=FILE, help="The baseline.  [default: baselines/SYSTEM/metrics.json]")
 @click.option("--draw-plans", is_flag=True, help="Generate new plans, and run nothing.")
 @click.option(
     "--salts",
@@ -68,9 +69,6 @@ def command(
     the baseline that comes with it. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive. Reports are
     written to STORE/gate.
     """
-    from harness.record.store import ensure_writable
-    from harness.regression import gate
-
     mutant, salts = options["mutant"], options["salts"] or gate.SALTS
     if sum((write_baseline, draw_plans, calibrate)) > 1:
         raise click.UsageError("use only one of --write-baseline, --draw-plans and --calibrate")
@@ -100,15 +98,10 @@ def command(
 
 def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path, Path]:
     """Returns the system to measure (None for the built-in Paxos), the plans file and the baseline file."""
-    from harness.regression.gate import BASELINE, PLANS
-    from harness.regression.system_plans import default_files
-    from harness.runs.system_plan import PlanOptions, system_used
-    from harness.systems.find import DEFAULT_SYSTEM
-
     own = options["system"] not in (None, DEFAULT_SYSTEM)
     only_with("--system", own, "settings", "workload", "nodes", "duration")
     if not own:
-        return None, options["plans"] or PLANS, options["baseline"] or BASELINE
+        return None, options["plans"] or gate.PLANS, options["baseline"] or gate.BASELINE
     if refused := given_flags("mutant", "calibrate"):
         raise click.UsageError(
             f"{', '.join(refused)}: only for the built-in Paxos; it cannot be combined with --system"
@@ -123,9 +116,6 @@ def _prepare_plans(
     asked: PlanOptions, path: Path, duration_ns: int | None, *, draw: bool, write_baseline: bool
 ) -> None:
     """Generate a system's plans if that was requested, or if its first baseline is being written."""
-    from harness.regression.system_plans import DURATION_NS, write_system_plans
-    from harness.runs.system_plan import base_plan
-
     if draw or (write_baseline and not path.exists()):
         write_system_plans(path, base_plan(asked).cluster.nodes, duration_ns or DURATION_NS)
     elif not path.exists():
@@ -137,8 +127,6 @@ def _prepare_plans(
 
 
 def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int:
-    from harness.regression import gate
-
     if asked is None:
         gate.write_plans(gate.generate_plans(), path)
     plans = gate.read_plans(path, asked)
@@ -149,17 +137,13 @@ def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int
 
 
 def _write_baseline(
-    plans: list[Plan], measured: Measurement, plans_path: Path, path: Path, salts: int, store: Path, as_json: bool
+    plans: list[Plan], measured: gate.Measurement, plans_path: Path, path: Path, salts: int, store: Path, as_json: bool
 ) -> int:
-    from harness.regression import gate
-
     broken = gate.broken_runs(plans, measured, store)
     exit_code = 130 if measured.interrupted else 1 if broken else 0
     if exit_code == 0:
-        try:
+        with writing_to(path, "--baseline"):
             gate.write_baseline(path, gate.hash_of_plans(plans_path), salts, measured.figures)
-        except OSError as error:
-            raise UserError(f"cannot write {path}: {error.strerror}; choose another file with --baseline") from error
     if as_json:
         return emit_result(
             exit_code, plans=len(plans), salts=salts, broken=broken, baseline=None if exit_code else str(path)
@@ -174,11 +158,8 @@ def _write_baseline(
 
 
 def _calibrate(plans_path: Path, comparisons: int, jobs: int, as_json: bool) -> int:
-    from harness.devtools.calibration import calibrate_virtual, table
-    from harness.regression.gate import read_plans
-
     progress = None if as_json else Counter("runs").show
-    found = calibrate_virtual(read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
+    found = calibrate_virtual(gate.read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
     exit_code = 130 if found.interrupted else 0
     if as_json:
         return emit_result(exit_code, found)

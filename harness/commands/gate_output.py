@@ -4,36 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 import msgspec
 
 from harness.commands.output import emit_result, print_headline
-from harness.errors import UserError
-
-if TYPE_CHECKING:
-    from harness.regression.decision import GateResult
+from harness.errors import UserError, writing_to
+from harness.regression.decision import GateResult
 
 
-def finish(result: GateResult, directory: Path, as_json: bool) -> int:
-    """Write the reports into ``directory``, print the decision, return the exit code."""
+def finish(result: GateResult, directory: Path, as_json: bool, option: str = "--store") -> int:
+    """Write the reports into ``directory``, which ``option`` chose. Print the decision, and return the exit code."""
     from harness.regression.text import lines
 
     try:
-        warnings = write(result, directory)
+        warnings = write(result, directory, option)
     except UserError as error:
         if result.exit_code == 0:
             raise
         warnings = [str(error)]  # do not let a write error hide the failing verdict
     if as_json:
-        fields = {
-            "verdict": result.verdict,
-            "sentence": result.sentence,
-            "reports": str(directory),
-            "warnings": warnings,
-        }
-        return emit_result(result.exit_code, result, **fields)
+        fields = {"verdict": result.verdict, "sentence": result.sentence, "reports": str(directory)}
+        return emit_result(result.exit_code, result, **fields, warnings=warnings)
     print_headline(result.verdict, result.sentence)
     for line in (*lines(result), *(f"  warning: {warning}" for warning in warnings)):
         click.echo(line)
@@ -41,16 +33,14 @@ def finish(result: GateResult, directory: Path, as_json: bool) -> int:
     return result.exit_code
 
 
-def write(result: GateResult, directory: Path) -> list[str]:
+def write(result: GateResult, directory: Path, option: str = "--store") -> list[str]:
     """Write gate.json (or raise UserError) and the reports. Returns a warning for each report that could not be written."""
     from harness.regression.plot import compare_png
     from harness.regression.text import junit_xml, markdown
 
-    try:
+    with writing_to(directory, option):
         directory.mkdir(parents=True, exist_ok=True)
         (directory / "gate.json").write_bytes(msgspec.json.format(msgspec.json.encode(result), indent=1) + b"\n")
-    except OSError as error:
-        raise UserError(f"cannot write to {directory}: {error.strerror}; choose another directory") from error
     warnings = []
     makers: dict[str, Callable[[GateResult], bytes]] = {
         "summary.md": lambda result: markdown(result).encode(),

@@ -14,7 +14,7 @@ import click
 import msgspec
 
 from harness.commands.control_characters import one_line
-from harness.commands.options import json_option
+from harness.commands.options import FILE, json_option
 from harness.commands.output import emit_result
 from harness.errors import UserError
 from harness.systems.image import Image
@@ -48,10 +48,10 @@ class Client:
 
 
 @click.command()
-@click.argument("file", type=click.Path(path_type=Path, dir_okay=False), default=Path(TEMPLATE))
+@click.argument("file", type=FILE, default=TEMPLATE)
 @click.option(
     "--compose",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=FILE,
     help="Take the nodes from the services of this Compose file, and list what cannot be translated.",
 )
 @click.option(

@@ -6,9 +6,9 @@ import re
 import shutil
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 import psutil
@@ -16,15 +16,14 @@ import psutil
 from harness.commands.maelstrom_plan import FAULTS, LEVELS, maelstrom_plan
 from harness.commands.options import Choice, Duration, json_option, store_option
 from harness.commands.output import emit, print_warnings
+from harness.commands.progress import Terminal
 from harness.errors import UserError
 from harness.maelstrom.command_line import ProgramError, maelstrom_words
 from harness.maelstrom.setting import LATENCIES, MESSAGES_LOG
 from harness.maelstrom.topology import TOPOLOGIES
-
-if TYPE_CHECKING:
-    from harness.record.results import Results
-    from harness.runs.progress import Status
-    from nemesis.plan import Plan
+from harness.record.results import Results
+from harness.runs.progress import Status
+from nemesis.plan import Plan, members
 
 WORKLOADS = (
     *("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter", "lin-kv", "kafka"),
@@ -43,11 +42,8 @@ class Concurrency(click.ParamType[str]):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         if not re.fullmatch(r"[1-9]\d*n?", str(value)):
-            self.fail(
-                f"{value!r} is not a number of clients; use a number such as 10, or 2n for twice the number of nodes",
-                param,
-                ctx,
-            )
+            advice = "use a number such as 10, or 2n for twice the number of nodes"
+            self.fail(f"{value!r} is not a number of clients; {advice}", param, ctx)
         return str(value)
 
 
@@ -129,9 +125,7 @@ def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> I
 
 
 @click.command(cls=MaelstromCommand)
-@click.option(
-    "-w", "--workload", type=Choice(WORKLOADS), default="lin-kv", show_default=True, help="The workload to run."
-)
+@click.option("-w", "--workload", type=Choice(WORKLOADS), default="lin-kv", help="The workload to run.")
 @click.option("--bin", "program", required=True, metavar="PROGRAM", help="The program that runs a node.")
 @click.argument("arguments", nargs=-1)
 @click.option("--node-count", type=click.IntRange(1, 100), help="Number of nodes, named n0, n1, …  [default: 5]")
@@ -149,37 +143,19 @@ def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> I
     "--rate",
     type=click.FloatRange(0),
     default=5.0,
-    show_default=True,
     help="Requests per second, over all clients. 0 sends a single request.",
 )
-@click.option(
-    "--concurrency",
-    type=Concurrency(),
-    default="1n",
-    show_default=True,
-    help="Number of clients; 2n means two per node.",
-)
-@click.option(
-    "--latency", type=Time(0, unit_ns=1e6), default=0.0, show_default=True, help="Mean latency between nodes, in ms."
-)
-@click.option(
-    "--latency-dist", type=Choice(LATENCIES), default="constant", show_default=True, help="Distribution of the latency."
-)
+@click.option("--concurrency", type=Concurrency(), default="1n", help="Number of clients; 2n means two per node.")
+@click.option("--latency", type=Time(0, unit_ns=1e6), default=0.0, help="Mean latency between nodes, in ms.")
+@click.option("--latency-dist", type=Choice(LATENCIES), default="constant", help="Distribution of the latency.")
 @click.option("--nemesis", metavar="KIND,…", help=f"Faults to inject: {', '.join(FAULTS)}.")
 @click.option(
     "--nemesis-interval",
     type=Time(0.5),
     default=10.0,
-    show_default=True,
     help="Seconds that each fault lasts, and seconds between faults.",
 )
-@click.option(
-    "--topology",
-    type=Choice(TOPOLOGIES),
-    default="grid",
-    show_default=True,
-    help="Topology suggested to broadcast nodes.",
-)
+@click.option("--topology", type=Choice(TOPOLOGIES), default="grid", help="Topology suggested to broadcast nodes.")
 @click.option("--availability", type=Availability(), help="Fraction of operations that must succeed, or `total`.")
 @click.option(
     "--consistency-models",
@@ -192,13 +168,7 @@ def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> I
 @click.option(
     "--max-writes-per-key", type=click.IntRange(1), help="Writes before a key is replaced (transactions and kafka)."
 )
-@click.option(
-    "--test-count",
-    type=click.IntRange(1),
-    default=1,
-    show_default=True,
-    help="Number of runs; stops at the first failure.",
-)
+@click.option("--test-count", type=click.IntRange(1), default=1, help="Number of runs; stops at the first failure.")
 @click.option("--log-stderr", is_flag=True, help="Show what nodes print to standard error.")
 @click.option("--log-net-send", is_flag=True, help="Show each message as it is sent.")
 @click.option("--log-net-recv", is_flag=True, help="Show each message as it is received.")
@@ -208,7 +178,6 @@ def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> I
     "--backend",
     type=click.Choice(["real-time", "virtual"]),
     default="real-time",
-    show_default=True,
     help="With `virtual`, a seed repeats exactly and idle time is skipped.",
 )
 @click.option("--report/--no-report", default=True, help="Write the HTML report and the message diagram.")
@@ -245,19 +214,9 @@ def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int
     from harness.runs.maelstrom import figures_of, mistakes_of
 
     backend = "virtual" if options["backend"] == "virtual" else None
-    progress = None if as_json else _Progress(plan, options)
-    try:
-        run = execute(
-            plan,
-            store,
-            backend=backend,
-            adaptive=True,
-            report=False,
-            progress=None if progress is None else progress.show,
-        )
-    finally:
-        if progress is not None:
-            progress.close()
+    with nullcontext() if as_json else closing(_Progress(plan, options)) as progress:
+        show = None if progress is None else progress.show
+        run = execute(plan, store, backend=backend, adaptive=True, report=False, progress=show)
     directory, results, warnings = run.directory, run.results, list(run.warnings)
     shutil.rmtree(directory / "data", ignore_errors=True)
     figures, mistakes = figures_of(directory, results), mistakes_of(directory)
@@ -315,11 +274,8 @@ class _Progress:
     """Prints live counts, a preliminary verdict after the first replies, and, on request, the nodes' logs."""
 
     def __init__(self, plan: Plan, options: dict[str, Any]) -> None:
-        from harness.commands.progress import Terminal
-        from nemesis.plan import members
-
-        self._counts = Terminal()
-        self._counts.run_started(plan)
+        self._terminal = Terminal()
+        self._terminal.run_started(plan)
         self._plan = plan
         self._checked = options["workload"] not in CHECKABLE_EARLY
         net = options["log_net_send"] or options["log_net_recv"]
@@ -330,14 +286,14 @@ class _Progress:
         self._directory: Path | None = None
 
     def show(self, status: Status) -> None:
-        self._counts.run_progress(status)
+        self._terminal.run_progress(status)
         if not self._checked and status.operations.get("ok", 0) >= REPLIES_FOR_EARLY_CHECK:
             self._checked = True
-            self._first_verdict(status.directory)
+            self._print_early_verdict(status.directory)
         self._directory = status.directory
         self._show_logs()
 
-    def _first_verdict(self, directory: Path) -> None:
+    def _print_early_verdict(self, directory: Path) -> None:
         from harness.checkers.blackbox.consistency import check
         from harness.checkers.case import Case
         from harness.record.rows import RecordedRun
@@ -364,4 +320,4 @@ class _Progress:
 
     def close(self) -> None:
         self._show_logs()
-        self._counts.close()
+        self._terminal.close()

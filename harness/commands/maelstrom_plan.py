@@ -4,12 +4,16 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from msgspec.structs import replace
+
 from harness.errors import UserError
 from harness.maelstrom.command_line import command_at
 from harness.maelstrom.node_names import node_names
 from harness.maelstrom.setting import LOGGED, Setting
-from nemesis.faults import Fault
-from nemesis.plan import Plan
+from nemesis.draws import choice, stream
+from nemesis.faults import KINDS, Fault
+from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, Workload, validate
+from nemesis.suggest import did_you_mean
 
 LEVELS = ("read-uncommitted", "read-committed", "snapshot-isolation", "serializable", "strict-serializable")
 FAULTS = ("partition", "kill", "pause", "drop", "duplicate", "reorder", "delay", "throttle", "stutter", "hog")
@@ -28,10 +32,7 @@ SETTINGS = {"key_count": "keys", "max_txn_length": "steps", "max_writes_per_key"
 
 def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan:
     """The plan for the options. ``note`` reports options that have no effect. Raises UserError."""
-    from msgspec.structs import replace
-
     from harness.systems.maelstrom import WORKLOADS, Maelstrom
-    from nemesis.plan import SECOND, Cluster, SystemUsed, Workload, validate
     from nemesis.strategies.torture import TIMING
 
     listed = [*options.get("nodes", ()), *options.get("node", ())]
@@ -102,10 +103,6 @@ def _workload_spec(name: str, options: dict[str, Any], note: Callable[[str], Non
 
 def _faults(options: dict[str, Any], seed: int, duration_ns: int, note: Callable[[str], None]) -> list[Fault]:
     """Alternate between an interval without faults and an interval with one fault."""
-    from nemesis.draws import choice, stream
-    from nemesis.faults import KINDS
-    from nemesis.suggest import did_you_mean
-
     kinds = [one.strip() for one in (options["nemesis"] or "").split(",") if one.strip() not in ("", "none")]
     for kind in kinds:
         if kind not in FAULTS:

@@ -43,8 +43,7 @@ def summary_lines(store: Path, run: int, simulated: int) -> list[str]:
     pages = {REAL: "the run on real processes", SIMULATED: "the simulated runs"}
     pages = {folder: about for folder, about in pages.items() if (store / folder / "report.html").is_file()}
     if pages:
-        lines += ["Reports"]
-        lines += [f"  {store / folder / 'report.html'!s:36} {about}" for folder, about in pages.items()]
+        lines += ["Reports", *(f"  {store / folder / 'report.html'!s:36} {about}" for folder, about in pages.items())]
     return lines
 
 

@@ -4,19 +4,36 @@ from __future__ import annotations
 
 import math
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 import msgspec
 
 from harness.commands.matrix_output import ProgressPrinter, print_gate, print_matrix, print_power, state_line, summary
-from harness.commands.options import Duration, Name, StrategyName, given_flags, jobs_option, json_option, only_with
+from harness.commands.options import (
+    FILE,
+    Duration,
+    Name,
+    StrategyName,
+    given_flags,
+    jobs_option,
+    json_option,
+    only_with,
+)
 from harness.commands.output import emit, emit_result
+from harness.devtools.kill_matrix import confirmation, power
+from harness.devtools.kill_matrix.document import document
+from harness.devtools.kill_matrix.gate import gate
+from harness.devtools.kill_matrix.record import read_recorded, write_recorded
+from harness.paxos.mutation import matrix
+from harness.paxos.mutation.aim import PORTFOLIO
+from harness.paxos.mutation.summary import MatrixResult, versions
+from harness.paxos.mutation.trial import short_code
+from harness.record import state_file
+from harness.record.results import EXIT_INTERRUPTED
+from harness.search.pool import local_executor
 from harness.search.time_limit import loading
-
-if TYPE_CHECKING:
-    from harness.devtools.kill_matrix.confirmation import Confirmation
-    from harness.paxos.mutation.summary import MatrixResult
+from paxos_impl.mutants.registry import held, load_file
 
 RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/reference/kill-matrix.md")
@@ -59,11 +76,7 @@ class Options(msgspec.Struct, frozen=True):
 
 @click.command()
 @click.option("--ids", metavar="ID,…", help="Measure only these bugs: ids, A+B for a pair, FILE.py:ID.  [default: all]")
-@click.option(
-    "--mutants",
-    type=click.Path(path_type=Path, dir_okay=False),
-    help="Measure the planted bugs in this file instead of the built-in ones.",
-)
+@click.option("--mutants", type=FILE, help="Measure the planted bugs in this file instead of the built-in ones.")
 @click.option(
     "--strategy",
     "strategies",
@@ -71,9 +84,7 @@ class Options(msgspec.Struct, frozen=True):
     multiple=True,
     help="The strategy that generates the plans. May be repeated.  [default: portfolio]",
 )
-@click.option(
-    "--budget", type=click.IntRange(1), default=5000, show_default=True, help="Maximum number of runs per trial."
-)
+@click.option("--budget", type=click.IntRange(1), default=5000, help="Maximum number of runs per trial.")
 @click.option(
     "--trials",
     type=click.IntRange(1),
@@ -85,9 +96,8 @@ class Options(msgspec.Struct, frozen=True):
 @jobs_option(2)
 @click.option(
     "--state",
-    type=click.Path(path_type=Path, dir_okay=False),
-    default=Path("store/matrix.jsonl"),
-    show_default=True,
+    type=FILE,
+    default="store/matrix.jsonl",
     help="File that records each trial's progress; an interrupted matrix resumes from it.",
 )
 @click.option(
@@ -123,13 +133,7 @@ class Options(msgspec.Struct, frozen=True):
     "--power", is_flag=True, help="Compare the default strategy with a Jepsen-style nemesis (statistical power)."
 )
 @click.option("--confirm", is_flag=True, help="Shrink each failing plan, and run it in lockstep and in real time.")
-@click.option(
-    "--tries",
-    type=click.IntRange(0),
-    default=20,
-    show_default=True,
-    help="With --confirm: maximum number of real-time runs.",
-)
+@click.option("--tries", type=click.IntRange(0), default=20, help="With --confirm: maximum number of real-time runs.")
 @click.option(
     "--write",
     is_flag=True,
@@ -149,8 +153,6 @@ def command(**given: Any) -> int:
     After an interrupt, or with a larger --budget, the same command resumes where it stopped. Bugs that you have edited are
     measured again.
     """
-    from paxos_impl.mutants.registry import held
-
     if given.pop("systems"):
         return _systems(**given)
     only_with("--systems", False, "time_limit", "again", "no_shrink")
@@ -194,9 +196,6 @@ def _systems(
 
 
 def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> int:
-    from harness.devtools.kill_matrix.gate import gate
-    from harness.devtools.kill_matrix.record import read_recorded
-
     result = gate(
         read_recorded(RECORDED),
         ids=names,
@@ -212,20 +211,12 @@ def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter |
 
 def _measure(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> MatrixResult:
     """Run the trials whose results are not yet in the state file."""
-    from harness.devtools.kill_matrix.power import RIVALS
-    from harness.paxos.mutation import matrix
-    from harness.paxos.mutation.aim import PORTFOLIO
-    from harness.paxos.mutation.summary import versions
-    from harness.paxos.mutation.trial import short_code
-    from harness.record import state_file
-    from harness.search.pool import local_executor
-
     state = options.state
     state_file.create(state)
     one_each = options.trials is None and options.mutants is not None and not options.power
     result = matrix.run_matrix(
         names,
-        options.strategies or ((PORTFOLIO, *RIVALS) if options.power else (PORTFOLIO,)),
+        options.strategies or ((PORTFOLIO, *power.RIVALS) if options.power else (PORTFOLIO,)),
         options.budget,
         jobs=options.jobs,
         bases=1 if one_each else options.trials,
@@ -244,9 +235,7 @@ def _measure(options: Options, names: list[str] | None, progress: ProgressPrinte
 
 
 def _report(result: MatrixResult, options: Options) -> int:
-    from harness.devtools.kill_matrix.document import document
     from harness.devtools.kill_matrix.page import write_page
-    from harness.devtools.kill_matrix.record import read_recorded, write_recorded
 
     mutants, state = options.mutants, options.state
     page = None
@@ -271,8 +260,6 @@ def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
     """The full names of the bugs to measure, or None for all built-in bugs."""
     wanted = None if ids is None else [[part.strip() for part in one.split("+")] for one in ids.split(",")]
     if mutants is not None:
-        from paxos_impl.mutants.registry import load_file
-
         with loading(str(mutants)):
             found = list(load_file(mutants))
         wanted = [[id_] for id_ in found] if wanted is None else wanted
@@ -288,10 +275,8 @@ def _in_file(name: str, mutants: Path, known: list[str]) -> str:
 
 def _confirm(result: MatrixResult, options: Options) -> int:
     """Rerun each detection on real processes in lockstep. Returns 0 if all reproduce, 1 if not, and 3 if there are none."""
-    from harness.devtools.kill_matrix.confirmation import confirm_all, document, first_kills, table
-    from harness.record.results import EXIT_INTERRUPTED
 
-    def show(done: Confirmation, number: int, total: int) -> None:
+    def show(done: confirmation.Confirmation, number: int, total: int) -> None:
         in_real_time = (
             f"reproduced in real time in try {done.free_tries}"
             if done.free_rule
@@ -301,30 +286,29 @@ def _confirm(result: MatrixResult, options: Options) -> int:
         click.echo(f"  {number}/{total} {text}", err=True)
 
     state = options.state.with_name("confirmed.jsonl")
-    found = confirm_all(result.trials, tries=options.tries, state=state, progress=None if options.as_json else show)
-    interrupted = len(found) < len(first_kills(result.trials))
+    progress = None if options.as_json else show
+    found = confirmation.confirm_all(result.trials, tries=options.tries, state=state, progress=progress)
+    interrupted = len(found) < len(confirmation.first_kills(result.trials))
     code = 3 if not found else 0 if all(one.lockstep for one in found) else 1
     code = EXIT_INTERRUPTED if interrupted and code != 1 else code
     if options.as_json:
         emit_result(code, confirmations=found)
     else:
-        click.echo(table(found))
+        click.echo(confirmation.table(found))
     if options.write and not interrupted:
         CONFIRMED.parent.mkdir(exist_ok=True)
-        CONFIRMED.write_text(document(found))
+        CONFIRMED.write_text(confirmation.document(found))
     return code
 
 
 def _compare(result: MatrixResult, options: Options) -> int:
-    from harness.devtools.kill_matrix.power import compare_all, document, exit_code
-
-    compared = compare_all(result.trials)
-    code = exit_code(compared)
+    compared = power.compare_all(result.trials)
+    code = power.exit_code(compared)
     if options.as_json:
         emit_result(code, comparisons=compared)
     else:
         print_power(compared)
     if options.write:
         POWER.parent.mkdir(exist_ok=True)
-        POWER.write_text(document(compared))
+        POWER.write_text(power.document(compared))
     return code

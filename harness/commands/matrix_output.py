@@ -10,20 +10,20 @@ import shlex
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 import msgspec
 
 from harness.commands.output import print_headline, verdict_of
+from harness.devtools.kill_matrix.gate import GateResult
+from harness.devtools.kill_matrix.power import RIVALS, PowerResult, table
+from harness.paxos.mutation.aim import strategy_for
+from harness.paxos.mutation.matrix import Round
+from harness.paxos.mutation.summary import MatrixResult, MatrixRow
+from harness.paxos.mutation.trial import Trial, common_deployments, is_equivalent
+from paxos_impl.mutants.registry import find
 from reports.wording import count
-
-if TYPE_CHECKING:
-    from harness.devtools.kill_matrix.gate import GateResult
-    from harness.devtools.kill_matrix.power import PowerResult
-    from harness.paxos.mutation.matrix import Round
-    from harness.paxos.mutation.summary import MatrixResult, MatrixRow
-    from harness.paxos.mutation.trial import Trial
 
 PLAIN_EVERY_S = 10.0
 FEW_TRIALS = 100
@@ -150,10 +150,6 @@ def suspected_typos(trials: Sequence[Trial]) -> list[Trial]:
 
 def command_for(kill: Trial) -> str:
     """The command that reproduces this kill and stores the run."""
-    from harness.paxos.mutation.aim import strategy_for
-    from harness.paxos.mutation.trial import common_deployments
-    from paxos_impl.mutants.registry import find
-
     mutants = find(kill.mutant)
     deployments, strategy = common_deployments(mutants), strategy_for(kill.strategy, mutants, kill.seed)
     options = [f"--strategy {strategy}"] if strategy != "portfolio" else []
@@ -171,9 +167,6 @@ def outcome(row: MatrixRow) -> str:
 
 
 def headline(result: MatrixResult) -> str:
-    from harness.paxos.mutation.trial import is_equivalent
-    from paxos_impl.mutants.registry import find
-
     killed: dict[str, bool] = {}
     for row in result.rows:
         if not is_equivalent(find(row.mutant)):
@@ -221,8 +214,6 @@ def print_gate(result: GateResult) -> None:
 
 
 def print_power(results: Sequence[PowerResult]) -> None:
-    from harness.devtools.kill_matrix.power import RIVALS, table
-
     for result in results:
         click.secho(RIVALS[result.rival], bold=True)
         click.echo(table(result))

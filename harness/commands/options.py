@@ -4,6 +4,7 @@ import difflib
 import math
 import sys
 from collections.abc import Callable
+from functools import reduce
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -13,6 +14,9 @@ from click.core import ParameterSource
 from harness.commands.output import stdout_reserved_for_json
 
 JOBS_MAX = 1024
+PATH = click.Path(path_type=Path)
+FILE = click.Path(path_type=Path, dir_okay=False)
+DIRECTORY = click.Path(path_type=Path, file_okay=False)
 Function = TypeVar("Function", bound=Callable[..., Any])
 
 
@@ -119,8 +123,7 @@ def json_option(function: Function) -> Function:
 
 
 def store_option(function: Function) -> Function:
-    folder, about = click.Path(path_type=Path, file_okay=False), "Where results are stored."
-    return click.option("--store", type=folder, default=Path("store"), show_default=True, help=about)(function)
+    return click.option("--store", type=DIRECTORY, default="store", help="Where results are stored.")(function)
 
 
 def mutant_option(function: Function) -> Function:
@@ -129,11 +132,7 @@ def mutant_option(function: Function) -> Function:
 
 
 comparisons_option = click.option(
-    "--comparisons",
-    type=click.IntRange(1),
-    default=1000,
-    show_default=True,
-    help="With --calibrate: number of comparisons.",
+    "--comparisons", type=click.IntRange(1), default=1000, help="With --calibrate: number of comparisons."
 )
 system_option = click.option(
     "--system",
@@ -148,18 +147,11 @@ settings_option = click.option(
     multiple=True,
     help="A setting of the system; see `torture list systems`. May be repeated.",
 )
-strategy_option = click.option(
-    "--strategy",
-    type=StrategyName(),
-    help="The strategy that generates the faults; see `torture list strategies`.  [default: depends on the system]",
-)
-continue_option = click.option(
-    "--continue",
-    "resume",
-    type=click.Path(exists=True, file_okay=False, path_type=Path),
-    help="Continue the search of this campaign, with its memory, its options and its next seed.",
-)
-cluster_option = click.option("--cluster", metavar="ADDRESS", help="Run the campaign on this Dask scheduler's workers.")
+
+
+def option_group(*options: Callable[[Any], Any]) -> Callable[[Function], Function]:
+    """One decorator that adds all these options, in this order."""
+    return lambda function: reduce(lambda decorated, option: option(decorated), reversed(options), function)
 
 
 def backend_option(default_text: str) -> Callable[[Function], Function]:
@@ -195,7 +187,6 @@ def jobs_option(default: int | None, default_text: str = "", note: str = "") -> 
         "--jobs",
         type=click.IntRange(1, JOBS_MAX),
         default=default,
-        show_default=default is not None,
         help=f"Number of runs at a time{note}." + (f"  [default: {default_text}]" if default_text else ""),
     )
 
@@ -203,18 +194,13 @@ def jobs_option(default: int | None, default_text: str = "", note: str = "") -> 
 def given_flags(*names: str) -> list[str]:
     """Return the flags, such as "--budget", of those parameters in ``names`` that were given on the command line."""
     context = click.get_current_context()
-    given = [
-        parameter
-        for parameter in context.command.params
-        if parameter.name in names and context.get_parameter_source(parameter.name) is ParameterSource.COMMANDLINE
-    ]
-    return [parameter.opts[0] for parameter in given]
+    given = {name for name in names if context.get_parameter_source(name) is ParameterSource.COMMANDLINE}
+    return [parameter.opts[0] for parameter in context.command.params if parameter.name in given]
 
 
 def only_with(option: str, given: bool, *names: str) -> None:
     """The parameters ``names`` require ``option``. Raise a usage error if any of them was used and ``given`` is false."""
-    misplaced = [] if given else given_flags(*names)
-    if misplaced:
+    if not given and (misplaced := given_flags(*names)):
         raise click.UsageError(f"{', '.join(misplaced)}: only with {option}")
 
 

@@ -15,6 +15,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from contextlib import closing
 from importlib import metadata
 from pathlib import Path
 
@@ -70,9 +71,8 @@ def _system() -> str:
 def _cpus() -> str:
     usable = len(os.sched_getaffinity(0))
     load = os.getloadavg()[0]
-    return f"{usable} of {os.cpu_count()} usable, load {load:.1f}" + (
-        "" if load < usable else "; the machine is busy, so timings of real-time runs will vary"
-    )
+    busy = "" if load < usable else "; the machine is busy, so timings of real-time runs will vary"
+    return f"{usable} of {os.cpu_count()} usable, load {load:.1f}{busy}"
 
 
 def _psutil() -> str:
@@ -108,20 +108,16 @@ def _mailboxes() -> str:
     from harness.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
 
     sender, receiver = SeqQueue.pair()
-    try:
+    with closing(sender), closing(receiver):
         frame = bytes(MAX_FRAME_BYTES)
         sender.put(frame, timeout=1)
         if receiver.get(timeout=1) != frame:
             raise Missing("a test message was not delivered intact")
-    finally:
-        sender.close()
-        receiver.close()
     return f"SOCK_SEQPACKET, frames of {MAX_FRAME_BYTES >> 10} kB"
 
 
 def _shared_memory() -> str:
-    fd = os.memfd_create("probe")
-    os.close(fd)
+    os.close(os.memfd_create("probe"))
     return "memfd: the built-in Paxos can get clock faults, disk faults and power cuts"
 
 

@@ -11,6 +11,7 @@ import click
 
 from harness.api.listener import Listener
 from harness.commands.output import PLAIN_EVERY_S
+from harness.plugins.registry import plugin_for
 from reports.wording import count
 
 if TYPE_CHECKING:
@@ -56,8 +57,6 @@ class Terminal(Listener):
             click.echo(text, err=True)
 
     def run_started(self, plan: Plan) -> None:
-        from harness.plugins.registry import plugin_for
-
         plugin = plugin_for(plan)
         what = " ".join((plugin.title(plan), *plugin.system(plan).arguments))
         faults = "faults are generated during the run" if plan.storm else count(len(plan.faults), "fault")

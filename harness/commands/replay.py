@@ -7,9 +7,18 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from harness.commands.options import Duration, api_options, backend_option, json_option, mutant_option, settings_option
+from harness.commands.options import (
+    PATH,
+    Duration,
+    api_options,
+    backend_option,
+    json_option,
+    mutant_option,
+    settings_option,
+)
 from harness.commands.output import MAX_SENTENCE, emit_result
 from harness.commands.progress import Terminal
+from reports.wording import shown
 
 if TYPE_CHECKING:
     from harness.search.replay import ReplayResult
@@ -20,13 +29,12 @@ other_system_option = click.option(
 
 
 @click.command()
-@click.argument("path", type=click.Path(path_type=Path), metavar="PLAN|RUN")
+@click.argument("path", type=PATH, metavar="PLAN|RUN")
 @backend_option("the recorded one; Paxos: simulator")
 @click.option(
     "--tries",
     type=click.IntRange(1),
     default=1,
-    show_default=True,
     help="Number of attempts. In real time, it stops as soon as the failure is reproduced.",
 )
 @click.option(
@@ -76,8 +84,6 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
 
 
 def _print(result: ReplayResult) -> None:
-    from reports.wording import shown
-
     for number, one in enumerate(result.tries, 1):
         what = ": ".join(filter(None, (one.rule or "no rule broken", one.sentence)))
         click.echo(f"try {number}: {shown(what, MAX_SENTENCE)}" + (f"  [{one.digest}]" if one.digest else ""))

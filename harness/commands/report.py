@@ -4,15 +4,13 @@ from pathlib import Path
 
 import click
 
-from harness.commands.options import json_option
+from harness.commands.options import PATH, json_option
 from harness.commands.output import emit_result, print_warnings
 
 
 @click.command()
-@click.argument("run", type=click.Path(path_type=Path), default=Path("store/latest"))
-@click.option(
-    "--baseline", type=click.Path(path_type=Path), metavar="RUN", help="Another run to compare with, side by side."
-)
+@click.argument("run", type=PATH, default="store/latest")
+@click.option("--baseline", type=PATH, metavar="RUN", help="Another run to compare with, side by side.")
 @json_option
 def command(run: Path, baseline: Path | None, as_json: bool) -> int:
     """Write the report of a run or a campaign (default: store/latest) again. The verdict does not change.

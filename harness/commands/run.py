@@ -3,34 +3,34 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
+from harness.api.listener import Interrupted
 from harness.commands.options import (
+    FILE,
     Choice,
     Duration,
-    Name,
     Rate,
+    StrategyName,
     api_options,
     backend_option,
-    cluster_option,
-    continue_option,
     deployment_option,
     jobs_option,
     json_option,
     mutant_option,
+    option_group,
     reads_option,
     settings_option,
     store_option,
-    strategy_option,
     system_option,
 )
 from harness.commands.output import MARKS, MAX_SENTENCE, emit, print_headline
 from harness.commands.progress import Terminal
-
-if TYPE_CHECKING:
-    from harness.record.results import Results
+from harness.errors import UserError
+from harness.record.results import Results, leading_violation
+from reports.wording import count, instant, shown
 
 
 class FaultKinds(click.ParamType[tuple[str, ...]]):
@@ -39,17 +39,12 @@ class FaultKinds(click.ParamType[tuple[str, ...]]):
     name = "kinds"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, ...]:
-        from nemesis.faults import KINDS
+        from harness.api.options import fault_kinds
 
-        if isinstance(value, tuple):
-            return value
-        if value == "none":
-            return ()
-        kind = Name("kind of fault", lambda: [*KINDS, "none"])
-        kinds = tuple(kind.convert(one.strip(), param, ctx) for one in value.split(","))
-        if "none" in kinds:
-            self.fail("'none' cannot be combined with other faults", param, ctx)
-        return kinds
+        try:
+            return fault_kinds(value)
+        except UserError as error:
+            self.fail(str(error), param, ctx)
 
 
 class DirectoryName(click.ParamType[str]):
@@ -65,48 +60,63 @@ class DirectoryName(click.ParamType[str]):
         return str(value)
 
 
-plan_option = click.option(
-    "--plan",
-    type=click.Path(path_type=Path, dir_okay=False),
-    help="Run this plan instead of generating one. With --system, a list of faults is enough.",
+# The options that `torture simulate` has too.
+plan_options = option_group(
+    system_option,
+    settings_option,
+    click.option(
+        "--workload",
+        metavar="NAME|FILE.py",
+        help="What the clients do; see `torture list workloads`.  [default: the first that the system's clients support]",
+    ),
+    click.option(
+        "--faults",
+        type=FaultKinds(),
+        metavar="KIND,…",
+        help="Generate only these kinds of fault, or none.  [default: all]",
+    ),
+    click.option(
+        "--strategy",
+        type=StrategyName(),
+        help="The strategy that generates the faults; see `torture list strategies`.  [default: depends on the system]",
+    ),
+    click.option(
+        "--plan", type=FILE, help="Run this plan instead of generating one. With --system, a list of faults is enough."
+    ),
 )
-faults_option = click.option(
-    "--faults", type=FaultKinds(), metavar="KIND,…", help="Generate only these kinds of fault, or none.  [default: all]"
+campaign_options = option_group(
+    click.option("--cluster", metavar="ADDRESS", help="Run the campaign on this Dask scheduler's workers."),
+    click.option(
+        "--continue",
+        "resume",
+        type=click.Path(exists=True, file_okay=False, path_type=Path),
+        help="Continue the search of this campaign, with its memory, its options and its next seed.",
+    ),
 )
-workload_option = click.option(
-    "--workload",
-    metavar="NAME|FILE.py",
-    help="What the clients do; see `torture list workloads`.  [default: the first that the system's clients support]",
+load_options = option_group(
+    click.option("--nodes", type=click.IntRange(1, 15), help="Number of nodes.  [default: the system's, usually 3]"),
+    click.option("--clients", type=click.IntRange(1, 10_000), help="Number of clients."),
+    click.option("--rate", type=Rate(), help="Operations per second; 0: as fast as the system answers."),
+    click.option("--keys", type=click.IntRange(1, 10_000_000), help="Number of keys."),
+    click.option("--mix", metavar="F=SHARE,…", help="Share of each operation, such as read=0.9,write=0.1."),
 )
-mix_option = click.option("--mix", metavar="F=SHARE,…", help="Share of each operation, such as read=0.9,write=0.1.")
+paxos_options = option_group(deployment_option, reads_option, mutant_option)
 
 
 @click.command()
-@system_option
-@settings_option
-@workload_option
-@faults_option
+@plan_options
 @click.option("--duration", type=Duration(), help="How long the load and the faults last.  [default: 30s; Paxos: 60s]")
-@strategy_option
 @click.option("--seed", type=int, help="Seed of the plan; in a campaign, of the first one.  [default: from the clock]")
-@plan_option
 @backend_option("the system's real-time backend")
 @click.option("--runs", type=click.IntRange(1), help="Run a campaign of this many seeds.")
 @click.option("--for", "time_limit", type=Duration(), help="Run a campaign, and start no run after this time.")
 @jobs_option(None, "1")
-@cluster_option
-@continue_option
-@click.option("--nodes", type=click.IntRange(1, 15), help="Number of nodes.  [default: the system's, usually 3]")
-@click.option("--clients", type=click.IntRange(1, 10_000), help="Number of clients.")
-@click.option("--rate", type=Rate(), help="Operations per second; 0: as fast as the system answers.")
-@click.option("--keys", type=click.IntRange(1, 10_000_000), help="Number of keys.")
-@mix_option
+@campaign_options
+@load_options
 @click.option("--name", type=DirectoryName(), help="Folder of the run in the store.  [default: the system's name]")
-@deployment_option
-@reads_option
+@paxos_options
 @click.option("--value-bytes", type=click.IntRange(1, 65_536), help="Built-in Paxos: size of the written values.")
 @click.option("--disk", type=Choice(["disk", "memory"]), help="Built-in Paxos: where its logs are.  [default: disk]")
-@mutant_option
 @store_option
 @json_option
 def command(as_json: bool, **options: Any) -> int:
@@ -115,7 +125,6 @@ def command(as_json: bool, **options: Any) -> int:
     Clients send requests while nodes are killed, paused and partitioned, and lose power. With --runs or --for, this is
     repeated for many seeds and the failures are grouped by rule. Ctrl-C stops the nodes and keeps the results so far.
     """
-    from harness.api.listener import Interrupted
     from harness.api.running import run
     from harness.commands.campaign_output import campaign_summary, print_campaign
     from harness.runs.result import RunResult
@@ -130,13 +139,13 @@ def command(as_json: bool, **options: Any) -> int:
             if terminal.recorded is not None:
                 click.echo(f"\nthe record is complete; check it with: torture check {terminal.recorded}", err=True)
             raise
-    if as_json:
-        fields = (
-            summary(result.results, result.directory) if isinstance(result, RunResult) else campaign_summary(result)
-        )
-        emit(fields | {"warnings": terminal.warnings})
-    elif isinstance(result, RunResult):
-        print_verdict(result.results, result.directory, terminal.warnings)
+    if isinstance(result, RunResult):
+        if as_json:
+            emit(summary(result.results, result.directory) | {"warnings": terminal.warnings})
+        else:
+            print_verdict(result.results, result.directory, terminal.warnings)
+    elif as_json:
+        emit(campaign_summary(result) | {"warnings": terminal.warnings})
     else:
         print_campaign(result, terminal.warnings)
     return int(result.exit_code)
@@ -171,8 +180,6 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
     """Print the verdict, the events that led to it, each check, and the paths and commands for the next step."""
     from harness.commands.campaign_output import coverage_lines
-    from harness.record.results import leading_violation
-    from reports.wording import count, instant, shown
 
     print_headline(results.verdict, shown(results.sentence, MAX_SENTENCE))
     explained = leading_violation(results.checks)

@@ -8,18 +8,29 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from harness.commands.options import Duration, api_options, backend_option, jobs_option, json_option, mutant_option
+from harness.api.listener import Interrupted
+from harness.commands.options import (
+    DIRECTORY,
+    PATH,
+    Duration,
+    api_options,
+    backend_option,
+    jobs_option,
+    json_option,
+    mutant_option,
+)
 from harness.commands.output import MAX_SENTENCE, emit, print_warnings
 from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
-from reports.wording import count
+from harness.record.results import EXIT_INTERRUPTED
+from reports.wording import count, shown
 
 if TYPE_CHECKING:
     from harness.search.shrink import ShrinkResult
 
 
 @click.command()
-@click.argument("path", type=click.Path(path_type=Path), metavar="PLAN|RUN")
+@click.argument("path", type=PATH, metavar="PLAN|RUN")
 @backend_option("the recorded one; Paxos: simulator")
 @click.option("--budget", type=click.IntRange(1), help="Maximum number of runs.  [default: 400; virtual: no limit]")
 @click.option("--for", "time_limit", type=Duration(), help="Maximum real time.  [default: no limit; virtual: 2m]")
@@ -30,11 +41,7 @@ if TYPE_CHECKING:
     metavar="RUNS",
     help="Backend virtual: how often to try the result in real time.  [default: 3]",
 )
-@click.option(
-    "--out",
-    type=click.Path(path_type=Path, file_okay=False),
-    help="Where to save the result.  [default: beside the plan]",
-)
+@click.option("--out", type=DIRECTORY, help="Where to save the result.  [default: beside the plan]")
 @other_system_option
 @mutant_option
 @json_option
@@ -44,9 +51,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     Saves the plan (shrunk.json), a pytest test that fails while the bug exists, and the plan's report. Ctrl-C saves the best
     plan so far.
     """
-    from harness.api.listener import Interrupted
     from harness.api.reproducing import shrink
-    from harness.record.results import EXIT_INTERRUPTED
     from harness.record.store import find_run
 
     run = str(find_run(path)) if path.is_dir() else None
@@ -87,7 +92,6 @@ def _summary(result: ShrinkResult) -> dict[str, Any]:
 
 def _print(result: ShrinkResult, warnings: list[str]) -> None:
     from harness.search.runner import runner_for
-    from reports.wording import shown
 
     click.secho(shown(f"{result.rule}: {result.sentence}", MAX_SENTENCE), bold=True)
     if result.summary:

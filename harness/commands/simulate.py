@@ -4,52 +4,33 @@ from typing import Any
 
 import click
 
+from harness.api.listener import Interrupted
 from harness.commands.options import (
     Duration,
-    Rate,
     api_options,
-    cluster_option,
-    continue_option,
-    deployment_option,
     jobs_option,
     json_option,
-    mutant_option,
-    reads_option,
-    settings_option,
     store_option,
-    strategy_option,
-    system_option,
 )
 from harness.commands.output import emit
 from harness.commands.progress import Terminal
-from harness.commands.run import faults_option, mix_option, plan_option, workload_option
+from harness.commands.run import campaign_options, load_options, paxos_options, plan_options
 from harness.errors import UserError
 
 
 @click.command()
-@system_option
-@settings_option
+@plan_options
 @click.option("--runs", type=click.IntRange(1), help="Number of runs.  [default without --for: 100; Paxos: 1000]")
 @click.option("--for", "time_limit", type=Duration(), help="Start no run after this much real time.")
 @click.option("--fail-fast", is_flag=True, help="Start no run after the first failure.")
 @jobs_option(None, "one for each core")
-@cluster_option
-@continue_option
-@workload_option
-@faults_option
+@campaign_options
 @click.option("--duration", type=Duration(), help="Virtual time of load and faults in each run.")
 @click.option("--settle", type=Duration(), help="Virtual time that the system may take to recover.")
-@strategy_option
 @click.option("--seed", type=int, help="Seed of the first run; the others count up from it.  [default: 0]")
-@plan_option
-@click.option("--nodes", type=click.IntRange(1, 15), help="Number of nodes.")
-@click.option("--clients", type=click.IntRange(1, 10_000), help="Number of clients.")
-@click.option("--rate", type=Rate(), help="Operations per second.")
-@click.option("--keys", type=click.IntRange(1, 10_000_000), help="Number of keys.")
-@mix_option
-@deployment_option
-@reads_option
+@load_options
 @click.option("--repeat-all", is_flag=True, help="Run every plan twice and compare digests, not only a sample.")
+@paxos_options
 @click.option(
     "--hang",
     type=Duration(),
@@ -61,7 +42,6 @@ from harness.errors import UserError
     default=0,
     help="Built-in Paxos: also run this many of the plans on real processes, and compare digests.",
 )
-@mutant_option
 @store_option
 @json_option
 def command(lockstep: int, as_json: bool, **options: Any) -> int:
@@ -70,7 +50,6 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
     Failures are grouped by rule. The first of each group is kept with its report, and `torture replay` repeats it exactly.
     Ctrl-C keeps the results so far. Sizes and durations that you do not set are chosen by the system and the strategy.
     """
-    from harness.api.listener import Interrupted
     from harness.api.running import simulate
     from harness.commands.campaign_output import campaign_summary, print_campaign
     from harness.systems.find import DEFAULT_SYSTEM

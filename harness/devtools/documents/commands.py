@@ -40,7 +40,7 @@ def reference() -> str:
 
 
 def _block(command: click.Command, path: str) -> str:
-    context = click.Context(command, info_name=path, terminal_width=WIDTH, help_option_names=["-h", "--help"])
+    context = click.Context(command, info_name=path, terminal_width=WIDTH, **torture.context_settings)
     return f"```\n{command.get_help(context)}\n```\n"
 
 
