@@ -1,7 +1,5 @@
 """Loads a class from a user's file, given as ``FILE.py:Class``, or as ``FILE.py`` if it defines only one suitable class."""
 
-from __future__ import annotations
-
 import difflib
 import hashlib
 import sys

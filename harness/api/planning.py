@@ -1,7 +1,5 @@
 """Turn a system and its options into the tasks to run."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Callable

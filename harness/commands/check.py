@@ -1,7 +1,5 @@
 """`torture check`: check a stored run, or a history from another tool."""
 
-from __future__ import annotations
-
 import gc
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """`torture gate`: compare recovery time and latency in virtual time with a stored baseline."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

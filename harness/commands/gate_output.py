@@ -1,7 +1,5 @@
 """The output and files of `torture gate` and `torture compare`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

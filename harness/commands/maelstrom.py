@@ -1,7 +1,5 @@
 """`torture maelstrom`: test Maelstrom nodes, with the flags of `maelstrom test`."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import time

@@ -1,7 +1,5 @@
 """`torture matrix`: measure which planted bugs are found and how fast, and check that this does not get worse."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 from typing import Any

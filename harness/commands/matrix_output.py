@@ -4,8 +4,6 @@ A *schedule* is one simulated run, and a planted bug is *killed* when a run dete
 bugs (``--mutants``), if there is one.
 """
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Sequence

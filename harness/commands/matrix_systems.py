@@ -1,7 +1,5 @@
 """`torture matrix --systems`: reproduce known bugs of real systems with black-box tests."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`torture run`: one run, or a campaign, in real time."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 
@@ -94,7 +92,7 @@ campaign_options = option_group(
     ),
 )
 load_options = option_group(
-    click.option("--nodes", type=click.IntRange(1, 15), help="Number of nodes.  [default: the system's, usually 3]"),
+    click.option("--nodes", type=click.IntRange(1, 15), help="Number of nodes.  [default: usually 3]"),
     click.option("--clients", type=click.IntRange(1, 10_000), help="Number of clients."),
     click.option("--rate", type=Rate(), help="Operations per second; 0: as fast as the system answers."),
     click.option("--keys", type=click.IntRange(1, 10_000_000), help="Number of keys."),

@@ -5,8 +5,6 @@ the scheduled start of the last operation and the final heal. It is *available* 
 a sequence of windows that count and are not available.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import accumulate, pairwise
 from statistics import median_low

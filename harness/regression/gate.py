@@ -8,8 +8,6 @@
 * Every run is checked. A violation fails the gate, and is not retried.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -8,8 +8,6 @@ A run costs roughly its duration, so the faults that remain are moved to the sta
   Cutting the end of a plan changes nothing before the cut, which makes that the cheapest step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 

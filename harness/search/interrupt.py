@@ -4,8 +4,6 @@ Workers ignore Ctrl-C, because the campaign handles it, and they may be in the m
 executor shutdown waits for them, even at interpreter exit, and an interrupt during that wait can make it hang forever.
 """
 
-from __future__ import annotations
-
 import contextlib
 import multiprocessing
 import os

@@ -12,8 +12,6 @@ The backend's ``Tactics`` supply the candidates of each step. With several jobs,
 one in order that fails is taken, so on a deterministic backend the number of jobs affects only how soon the budget runs out.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import tempfile

@@ -1,7 +1,5 @@
 """A real-time limit on work that should terminate, so that a run that loops forever becomes a finding."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import math
