@@ -16,11 +16,11 @@ def test_final_reads_continue_while_answers_arrive(answers: list[int], whole: bo
     waited: list[int] = []
     totals = [0, *answers]
 
-    def until(done: Any, bound_ns: int) -> bool:
+    def wait(done: Any, bound_ns: int) -> tuple[bool, dict]:
         waited.append(bound_ns)
-        return len(waited) == 3 and whole
+        return len(waited) == 3 and whole, {}
 
-    run._run = SimpleNamespace(plan=Plan(settle_ns=7), until=until)
+    run._run = SimpleNamespace(plan=Plan(settle_ns=7), wait_for_recovery=wait)
     run._backend = SimpleNamespace(client_totals=lambda: {"ok": totals[len(waited)]})
-    assert run._until_all_answered() is whole
+    assert run._until_all_answered() == (whole, {})
     assert waited == [7] * len(answers)

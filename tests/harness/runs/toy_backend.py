@@ -50,9 +50,8 @@ class Toy:
     def _nothing(self, *_: object) -> dict[str, Any]:
         return {}
 
-    start = stop_agents = abort = watch = release_hold = run_probe = start_clients = network = heal_everything = (
-        _nothing
-    )
+    start = stop_agents = abort = watch = release_hold = _nothing
+    start_probe = start_clients = network = heal_everything = _nothing
 
     def close(self) -> None:
         self._writer.close()
