@@ -36,7 +36,7 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     """Fill in the episode's faults, and return the name of its follow-up. ``action`` forces the stimulus: (action, node)."""
     if action and episode.chance(UNDISTURBED):
         episode.label = episode.stimulus = episode.context = f"{ACTION} {action[0]}"
-        episode.subject, episode.patience_ns = action[1], 0
+        episode.subject, episode.patience_ns, episode.is_chore = action[1], 0, True
         episode.act(*action)
         return NOTHING
     at_lines = not action and _crashes_at_lines(episode)

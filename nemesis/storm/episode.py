@@ -109,6 +109,8 @@ class Episode:
         """The kind of the strike; empty if there is none."""
         self.enumerating = False
         """Whether the strike is a power cut right after a file operation that has rarely been tested this way."""
+        self.is_chore = False
+        """Whether the episode only runs a forced action. It then does not count towards the run's minimum."""
         self.strike_label = ""
         """The name under which the search memory counts the strike, if that differs from its kind."""
         self.struck: list[str] = []
@@ -222,8 +224,10 @@ class Episode:
         return self.choose(decision, self.action_shares())
 
     def action_shares(self) -> dict[str, float]:
-        """The relative frequency of each action. An undo is rare, because the scheduler forces one where it is needed."""
-        return {name: 0.1 if name in self.offer.undoes else 1.0 for name in self.offer.actions if self.has("action")}
+        """The relative frequency of each action. An undo is forced where it is needed, and so costs an episode."""
+        undoes = self.offer.undoes
+        actions = self.offer.actions if self.has("action") else ()
+        return {name: 0.1 if name in undoes else 0.6 if name in undoes.values() else 1.0 for name in actions}
 
     def replace(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
         """Make the leader unavailable until another node has led for ``linger_ns``."""

@@ -110,11 +110,23 @@ class Knowledge:
         """The file sites of this context, each with a score for the expected value of testing a power cut there."""
         return {
             site: self.reach(context, site)
+            * self._relative_reach(context, site) ** 3
             / 5.0 ** min(9, self.known.strikes.get(site, {}).get("power", 0))
             / (1 + self.count(f"missed in {context}: {site}")) ** 2
             for site in self.known.sites.get(context, ())
             if site.startswith(FILE)
         }
+
+    def _relative_reach(self, context: str, site: str) -> float:
+        """How reliably the stimulus reaches the site, as a share of the best stimulus. Periodic work, such as a snapshot, also
+        happens by chance during stimuli that do not cause it."""
+        known = self.known
+        rates = {
+            one: min(known.observed[one], max(nodes for nodes, _ in sites[site].values())) / (known.observed[one] + 2)
+            for one, sites in known.sites.items()
+            if site in sites and (one == context or self.count(PLAYED + one))
+        }
+        return rates[context] / max(rates.values())
 
     def observe(self, context: str, observations: Iterable[Observation]) -> None:
         sites: dict[str, dict[str, tuple[int, int]]] = {}

@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from nemesis.draws import Draw, choice
 from nemesis.faults.clients import DONE
 from nemesis.storm.episode import Offer
+from nemesis.storm.memory import Knowledge
 
 TRIES = 3
 """Attempts to remove a node, or to undo an action."""
@@ -20,7 +21,7 @@ class Operator:
     does harm only in later elections and partitions, which a prompt undo would never reach.
     """
 
-    def __init__(self, offer: Offer, nodes: Sequence[str], draw: Draw) -> None:
+    def __init__(self, offer: Offer, nodes: Sequence[str], knowledge: Knowledge, draw: Draw) -> None:
         self.removed: list[str] = []
         """The nodes that an action is known to have removed."""
         self._offer, self._nodes, self._draw = offer, nodes, draw
@@ -28,7 +29,8 @@ class Operator:
         """(action, node) that would undo an earlier action -> attempts so far."""
         self._undo_chance = choice(draw, (0.8, 0.8, 0.25))
         """The chance that the next episode undoes an earlier action. It is low in some runs, so that changes accumulate."""
-        self._vacancies = choice(draw, range(max(0, len(nodes) - SMALLEST_CLUSTER) + 1)) if offer.removals() else 0
+        most = max(0, len(nodes) - SMALLEST_CLUSTER) if offer.removals() else 0
+        self._vacancies = int(knowledge.choose("removed nodes", {str(count): 1.0 for count in range(most + 1)}, draw))
         self._removal_tries = TRIES * self._vacancies
 
     def next_action(self) -> tuple[str, str] | None:

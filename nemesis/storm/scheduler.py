@@ -115,7 +115,7 @@ class StormScheduler(LivePlan):
         }
         if self._storm.kinds:  # the user asked for each of these kinds, so none may be rare
             self._kinds = {kind: max(1.0, weight) for kind, weight in self._kinds.items()}
-        self._operator = Operator(offer, self._names, stream(f"{plan.seed}/storm/operator"))
+        self._operator = Operator(offer, self._names, self._knowledge, stream(f"{plan.seed}/storm/operator"))
         self._took_effect: set[str] = set()
         self._running: _Running | None = None
         self._verified = True
@@ -281,7 +281,7 @@ class StormScheduler(LivePlan):
         lead_ns = -min([0, *(fault.wait_ns if fault.at_ns is None else fault.at_ns for fault in episode.faults)])
         running = self._running = _Running(episode, from_ns, active_ns=from_ns + lead_ns + episode.open_ns)
         running.indexes = self.append(episode.faults, from_ns, from_ns + lead_ns, episode.label)
-        self._count += bool(episode.faults)
+        self._count += bool(episode.faults) and not episode.is_chore
         episode.faults.clear()
         return running
 
