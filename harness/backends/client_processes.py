@@ -134,8 +134,7 @@ class ClientProcesses:
         return {name: count for name, count in self._current().items() if isinstance(count, int)} or None
 
     def final_reads(self) -> dict[str, str]:
-        states: dict[str, str] = self._current().get("read_back", {})
-        return states
+        return dict(self._current().get("read_back", {}))
 
     def nothing_is_missing(self) -> bool:
         return self._current().get("whole") is True

@@ -3,8 +3,6 @@
 A subclass defines how its processes start, and which other faults it can inject.
 """
 
-from __future__ import annotations
-
 import queue
 import time
 from collections import deque
@@ -190,9 +188,7 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def agents(self) -> list[AgentView]:
         self.listen()
-        return [
-            AgentView(member.id, member.name, member.role, member.up, self._votes(member)) for member in self._members
-        ]
+        return [AgentView(one.id, one.name, one.role, one.up, self._votes(one)) for one in self._members]
 
     def _votes(self, member: AnyMember) -> bool:
         """Whether the node counts towards a quorum, if the membership can change."""
@@ -210,12 +206,9 @@ class RealTimeBackend(Generic[AnyMember]):
             evidence = self._faults.kill(victims)
             gone = self._wait(lambda: not any(member.alive for member in running), self.death_s)
         if not gone:
-            left = (
-                f"{one.name} ({one.victim.state() if one.victim else 'never started'})" for one in running if one.alive
-            )
-            raise BackendError(
-                f"these processes were killed but did not exit within {self.death_s:g} s: {', '.join(left)}"
-            )
+            states = {one.name: one.victim.state() if one.victim else "never started" for one in running if one.alive}
+            left = ", ".join(f"{name} ({state})" for name, state in states.items())
+            raise BackendError(f"these processes were killed but did not exit within {self.death_s:g} s: {left}")
         return evidence
 
     def pause(self, agents: list[int]) -> Evidence:
@@ -309,8 +302,7 @@ class RealTimeBackend(Generic[AnyMember]):
 
         def step(name: str, action: Callable[[], Evidence]) -> None:
             try:
-                seen = action()
-                if seen:
+                if seen := action():
                     evidence[name] = seen
             except (HarnessFault, NotSupported, OSError) as error:
                 failures.append(f"{name}: {error}")

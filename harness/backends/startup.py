@@ -4,6 +4,7 @@ The usual causes are a program that is not installed, exits at once, daemonizes,
 folder. For each cause, the error message names the problem and the fix.
 """
 
+import glob
 import math
 import os
 import re
@@ -20,7 +21,7 @@ from harness.backends.output import FIRST_BYTES
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
-from harness.systems.hooks import CLIENT_IS_WRONG, SETUP_IS_WRONG, images_of, near_misses
+from harness.systems.hooks import CLIENT_IS_WRONG, SETUP_IS_WRONG, images_of, misspelt_hooks
 from harness.systems.system import System
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 from nemesis.port import Evidence
@@ -101,19 +102,15 @@ class SetUp:
     def _last_error(self, node: str, process: str = "") -> str:
         """Return the last line of the node's logs that looks like an error, or ""."""
         logs = sorted(self.logs.glob(f"{node}.{process}*.log"))
-        lines = [
-            line
-            for log in logs
-            for line in last_lines(log, ERROR_LINES)
-            if ERROR.search(line) and not INFO.search(line)
-        ]
+        recent = (line for log in logs for line in last_lines(log, ERROR_LINES))
+        lines = [line for line in recent if ERROR.search(line) and not INFO.search(line)]
         fatal = [line for line in lines if FATAL.search(line)]
         return _printable((fatal or lines)[-1].strip()) if lines else ""
 
     def must_be_ready(self) -> None:
         """Raises UserError with what is wrong, and what to do about it."""
         if self.ended or not self._ready():
-            lines = [f"{self.name}: {self._why_not_ready()}", *self._certificate_advice(), *near_misses(self.system)]
+            lines = [f"{self.name}: {self._why_not_ready()}", *self._certificate_advice(), *misspelt_hooks(self.system)]
             raise UserError("\n  ".join(lines))
 
     def _certificate_advice(self) -> list[str]:
@@ -230,21 +227,13 @@ def written_elsewhere(pids: list[int], folder: Path) -> list[str]:
     """Return the regular files outside the folder that these processes have open for writing."""
     found = set()
     for pid in pids:
-        try:
-            descriptors = list(Path(f"/proc/{pid}/fd").iterdir())
-        except OSError:
-            continue
-        for descriptor in descriptors:
+        for descriptor in map(Path, glob.glob(f"/proc/{pid}/fd/*")):  # noqa: PTH207 (it ignores a process that has exited)
             try:
                 target = descriptor.readlink()
                 flags = Path(f"/proc/{pid}/fdinfo/{descriptor.name}").read_text().split("flags:")[1].split()[0]
             except (OSError, IndexError):
                 continue
-            writable = int(flags, 8) & (os.O_WRONLY | os.O_RDWR)
-            if (
-                writable
-                and str(target).startswith("/")
-                and not str(target).startswith(("/dev/", "/proc/", str(folder)))
-            ):
+            is_outside = target.is_absolute() and not str(target).startswith(("/dev/", "/proc/", str(folder)))
+            if is_outside and int(flags, 8) & (os.O_WRONLY | os.O_RDWR):
                 found.add(str(target))
     return sorted(found)

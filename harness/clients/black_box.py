@@ -90,8 +90,8 @@ class Client:
         """The client's process number in the history, which changes after an ``info``."""
         self.role = role
         self.seq = 0
-        self.turn = index
-        """The client sends its requests to the node at index ``turn % len(nodes)``."""
+        self.node_index = index
+        """The client sends its requests to the node at index ``node_index % len(nodes)``."""
         self.connection: Any = None
         self.began_ns = 0
         """The start time of the operation in flight, or 0 if there is none."""
@@ -128,12 +128,11 @@ class BlackBoxClients:
         self.changes = 0
         """Successful operations other than reads."""
         self.shed = 0
-        self.lost = 0
+        self.stuck_threads = 0
         """The number of threads whose operation timed out and has not returned."""
         self.ok_counts = [0] * plan.workload.clients
-        """Successful operations per roaming client. Only these must make progress: a pinned client's node may serve nobody.
-        """
-        self.marked = list(self.ok_counts)
+        """Successes per roaming client. Only these must make progress: a pinned client's node may serve nobody."""
+        self.ok_counts_at_mark = list(self.ok_counts)
         self._marked = threading.Event()
         self.lock = threading.Lock()
         """Guards the workload, the record and the counts. Never held during a call of a client."""
@@ -239,16 +238,15 @@ class BlackBoxClients:
                 if waited_ns > self._timeout_ns:
                     self._end(client, "info", TIMED_OUT)
                     client.timed_out = True
-                    self.lost += 1
+                    self.stuck_threads += 1
                 blocked = client.role in ("pinned", "reader") and waited_ns > patience_ns
-                replace = (
-                    (client.timed_out or blocked) and not client.replaced and client.role not in ("surge", "probe")
-                )
+                replaceable = not client.replaced and client.role not in ("surge", "probe")
+                replace = replaceable and (client.timed_out or blocked)
                 client.replaced |= replace or client.timed_out
                 if client.replaced and not client.began_ns:
                     self._clients.remove(client)
-            if replace and self.running and self.lost <= STUCK_MAX:
-                self._add_client(client.index, client.turn + (client.role == "roaming"), client.role, client.rate)
+            if replace and self.running and self.stuck_threads <= STUCK_MAX:
+                self._add_client(client.index, client.node_index + (client.role == "roaming"), client.role, client.rate)
 
     def progress(self) -> dict[str, Any]:
         return {
@@ -257,30 +255,37 @@ class BlackBoxClients:
             "shed": self.shed,
             "in_flight": sum(client.began_ns != 0 for client in self._clients),
             "clients": len(self.ok_counts),
-            "progressed": sum(now > before for now, before in zip(self.ok_counts, self.marked, strict=True)),
-            "lost": self.lost,
+            "progressed": sum(now > before for now, before in zip(self.ok_counts, self.ok_counts_at_mark, strict=True)),
+            "lost": self.stuck_threads,
             "paused": self.paused,
             "surges": dict(self._surges),
         }
 
     def mark(self) -> None:
         """Reset the baseline for ``progress``. Roaming clients that are in a long wait send their next request at once."""
-        self.marked = list(self.ok_counts)
+        self.ok_counts_at_mark = list(self.ok_counts)
         self._marked.set()
 
     def _must_make_progress(self, client: Client) -> bool:
         if client.role != "roaming":
             return False
-        return not self._marked.is_set() or self.ok_counts[client.index] <= self.marked[client.index]
+        return not self._marked.is_set() or self.ok_counts[client.index] <= self.ok_counts_at_mark[client.index]
 
     # -- one client ---------------------------------------------------------------------------------------------------
 
-    def _add_client(self, index: int, turn: int, role: Role, rate: float = 0.0, surge: Surge | None = None) -> None:
-        with self.lock:
-            client = Client(index, self._new_process(), role)
-        client.turn, client.rate, client.surge = turn, rate, surge
+    def _add_client(
+        self, index: int, node_index: int, role: Role, rate: float = 0.0, surge: Surge | None = None
+    ) -> None:
+        client = self._new_client(index, node_index, role)
+        client.rate, client.surge = rate, surge
         self._clients.append(client)
         threading.Thread(target=self._serve, args=(client,), name=f"client {index}", daemon=True).start()
+
+    def _new_client(self, index: int, node_index: int, role: Role) -> Client:
+        with self.lock:
+            client = Client(index, self._new_process(), role)
+        client.node_index = node_index
+        return client
 
     def _new_process(self) -> int:
         self._serial += 1
@@ -297,7 +302,7 @@ class BlackBoxClients:
                 continue
             if not self.running or client.replaced:
                 break
-            node = client.turn % len(self.nodes)
+            node = client.node_index % len(self.nodes)
             with self.lock:
                 request = self._next_request(client, node)
             if request is not None and self.ask(client, request, intended_ns)[0] == "ok":
@@ -312,7 +317,7 @@ class BlackBoxClients:
         close(client.connection)
         if client.timed_out:
             with self.lock:
-                self.lost -= 1
+                self.stuck_threads -= 1
 
     def _next_request(self, client: Client, node: int) -> Request | None:
         if client.role == "reader":
@@ -335,11 +340,9 @@ class BlackBoxClients:
         if client.role in ("pinned", "reader"):
             usual_s = max(AFTER_FAILURE_S if client.connection is not None else RECONNECT_S, self._retry_s)
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
-        return (
-            min(max(AFTER_FAILURE_S, self._retry_s) + 2 * failing_s, ROAMING_BACKOFF_S)
-            if self._covers_every_node
-            else AFTER_FAILURE_S
-        )
+        if not self._covers_every_node:
+            return AFTER_FAILURE_S
+        return min(max(AFTER_FAILURE_S, self._retry_s) + 2 * failing_s, ROAMING_BACKOFF_S)
 
     def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
         """Sleeps until the client's next operation is due, and returns that time."""
@@ -387,17 +390,12 @@ class BlackBoxClients:
 
     def extra_client(self, node: int) -> Client:
         """Return a client for this node that is not part of the load. It runs in the caller's thread."""
-        with self.lock:
-            client = Client(NOT_IN_LOAD, self._new_process(), "pinned")
-        client.turn = node
-        return client
+        return self._new_client(NOT_IN_LOAD, node, "pinned")
 
     def probe_client(self, position: int) -> Client:
         """Return a client for this node whose operations time out like those of the load. It runs in the caller's thread,
         which sets ``replaced`` when it is done."""
-        with self.lock:
-            client = Client(len(self.ok_counts) + position, self._new_process(), "probe")
-        client.turn = position
+        client = self._new_client(len(self.ok_counts) + position, position, "probe")
         self._clients.append(client)
         return client
 
@@ -413,19 +411,19 @@ class BlackBoxClients:
         type_, error, answer = self._outcome(client, request)
         with self.lock:
             if client.timed_out:
-                self.lost -= client.role == "probe"
+                self.stuck_threads -= client.role == "probe"
                 return "info", TIMED_OUT, None
             self._end(client, type_, error, answer)
         client.refusals = client.refusals + 1 if type_ == "fail" else 0
         if type_ != "ok" and (client.role == "roaming" or client.refusals % REFUSALS_PER_CONNECTION == 0):
             close(client.connection)
             client.connection = None
-            client.turn += client.role == "roaming"
+            client.node_index += client.role == "roaming"
         return type_, error, answer
 
     def _outcome(self, client: Client, request: Request) -> tuple[OperationType, str, Any]:
         """Anything that the user's code raises is an outcome, even ``SystemExit``."""
-        node, raised = self.nodes[client.turn % len(self.nodes)], None
+        node, raised = self.nodes[client.node_index % len(self.nodes)], None
         try:
             if client.connection is None:
                 client.connection = awaited(self.system.connect(node, self.cluster))
@@ -463,7 +461,7 @@ class BlackBoxClients:
             client.process = self._new_process()
 
     def _number(self, client: Client) -> int:
-        return self.numbers[client.turn % len(self.numbers)]
+        return self.numbers[client.node_index % len(self.numbers)]
 
     def _record(
         self, client: Client, type_: OperationType, now_ns: int, value: Any, intended_ns: int = 0, error: str = ""
@@ -483,23 +481,9 @@ class BlackBoxClients:
             elif f == "cas":
                 applied, *found = value if isinstance(value, list) else [value]
                 applied, seen = bool(applied), found[0] if found else None
-        key = "" if request.key is None else str(request.key)
-        self.record(
-            Operation(
-                type_,
-                now_ns,
-                client.process,
-                client.seq,
-                f,
-                key,
-                value,
-                intended_ns,
-                self._number(client),
-                applied,
-                seen,
-                error or None,
-            )
-        )
+        key, node = "" if request.key is None else str(request.key), self._number(client)
+        outcome = (applied, seen, error or None)
+        self.record(Operation(type_, now_ns, client.process, client.seq, f, key, value, intended_ns, node, *outcome))
 
 
 def describe_exception(error: BaseException) -> str:
@@ -520,7 +504,6 @@ def recordable(answer: Any) -> Any:
 
 
 def close(connection: Any) -> None:
-    method = getattr(connection, "close", None)
-    if callable(method):
-        with suppress(Exception):
-            awaited(method())
+    """Close a client if it has a ``close`` method. Errors are ignored."""
+    with suppress(Exception):
+        awaited(connection.close())

@@ -15,11 +15,11 @@ SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.1, 0.5
 """The pause between polling rounds. Simulating a round costs as much as simulating several hundred idle milliseconds."""
 ANSWER_S = 5.0
 """How long to wait for one call, and for a node that gives no digest while the others agree."""
-LONGEST = 80
+MAX_DIGEST_LENGTH = 80
 """A longer digest, such as a whole state, is recorded as its hash."""
 
 
-class Comparison:
+class DigestComparison:
     def __init__(self, system: System, cluster: Cluster) -> None:
         self._system, self._cluster = system, cluster
         self._silent: set[str] = set()
@@ -73,7 +73,11 @@ def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[
 
 def _as_text(digest: object) -> str:
     text = digest if isinstance(digest, str) else digest.hex() if isinstance(digest, bytes) else _canonical(digest)
-    return text if len(text) <= LONGEST else f"sha256:{hashlib.sha256(text.encode(errors='replace')).hexdigest()[:16]}"
+    return (
+        text
+        if len(text) <= MAX_DIGEST_LENGTH
+        else f"sha256:{hashlib.sha256(text.encode(errors='replace')).hexdigest()[:16]}"
+    )
 
 
 def _canonical(value: object) -> str:

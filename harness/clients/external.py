@@ -51,7 +51,7 @@ PROBES: dict[str, tuple[Any, ...]] = {
 }
 """Operations that show whether a node is ready, and change nothing before the load begins."""
 EXITED, HUNG, BAD_OUTPUT = "exited", "did not answer in time", "printed something other than an answer"
-NOTHING = ", and printed nothing"
+NO_OUTPUT = ", and printed nothing"
 
 
 class Answer(msgspec.Struct):
@@ -149,7 +149,7 @@ class ClientPrograms:
 
     def _count(self, error: _ProtocolError, process: _Process) -> None:
         self._counts[error.kind] += 1
-        if NOTHING in self._examples.get(error.kind, NOTHING):
+        if NO_OUTPUT in self._examples.get(error.kind, NO_OUTPUT):
             self._examples[error.kind] = f"{process.command[0]} {error}"
         self._first_s = self._first_s or time.monotonic()
         persistent = self._counts[error.kind] >= FATAL_COUNT and time.monotonic() > self._first_s + FATAL_AFTER_S
@@ -169,7 +169,7 @@ class ClientPrograms:
     def remarks(self) -> Iterator[str]:
         """Describe repeated protocol errors. Faults cause timeouts too, so timeouts count only if the program had output."""
         for kind, example in self._examples.copy().items():
-            if self._counts[kind] >= REPEATED and (kind != HUNG or NOTHING not in example):
+            if self._counts[kind] >= REPEATED and (kind != HUNG or NO_OUTPUT not in example):
                 yield f"the client program was restarted {self._counts[kind]} times; for example, {example}"
 
 
@@ -198,23 +198,18 @@ class _Client:
 class _ProtocolError(Exception):
     def __init__(self, kind: str, detail: str, output: bytes) -> None:
         self.kind, self.output = kind, output.decode(errors="replace").strip()
-        super().__init__(f"{kind}{detail}" + (f": {self.output!r}" if self.output else NOTHING))
+        super().__init__(f"{kind}{detail}" + (f": {self.output!r}" if self.output else NO_OUTPUT))
 
 
 class _Process:
     def __init__(
-        self,
-        node: str,
-        command: tuple[str, ...],
-        folder: str,
-        environment: dict[str, str],
-        log: Callable[[bytes], None],
+        self, node: str, command: tuple[str, ...], folder: str, env: dict[str, str], log: Callable[[bytes], None]
     ) -> None:
         self.node, self.command, self._log = node, command, log
         self.reusable, self.has_state, self.failures = True, False, 0
         pipe = subprocess.PIPE
         self._popen = subprocess.Popen(
-            command, stdin=pipe, stdout=pipe, stderr=pipe, cwd=folder, env=environment, bufsize=0, process_group=0
+            command, stdin=pipe, stdout=pipe, stderr=pipe, cwd=folder, env=env, bufsize=0, process_group=0
         )
         self._pipes = [one for one in (self._popen.stdin, self._popen.stdout, self._popen.stderr) if one is not None]
         self._stdin, self._stdout, self._stderr = (one.fileno() for one in self._pipes)

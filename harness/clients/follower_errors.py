@@ -26,17 +26,17 @@ class FollowerErrors:
 
     def __init__(self) -> None:
         self._served: set[tuple[int, str]] = set()
-        self._usual: set[str] = set()
+        self._learned: set[str] = set()
 
     def learn(self, node: int, function: str, error: BaseException | None) -> None:
         """Record an outcome. ``error`` is None if the operation succeeded."""
         if error is None:
             self._served.add((node, function))
         elif (node, function) not in self._served and not isinstance(error, (ConnectionError, TimeoutError, EOFError)):
-            self._usual.add(_signature(error))
+            self._learned.add(_signature(error))
 
     def recognizes(self, error: BaseException) -> bool:
-        return declines(error) or _signature(error) in self._usual
+        return declines(error) or _signature(error) in self._learned
 
 
 def _signature(error: BaseException) -> str:

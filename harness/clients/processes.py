@@ -19,12 +19,11 @@ from typing import Any
 
 import msgspec
 
-from harness.clients.actions import Operator
 from harness.clients.black_box import CHECK_S, BlackBoxClients, close, describe_exception
 from harness.clients.context import open_system
 from harness.clients.final_reads import FinalReads
 from harness.clients.follower_errors import declines
-from harness.clients.restarts import Restarts
+from harness.clients.operator_hooks import Actions, Restarts
 from harness.clients.verifier import Verifier
 from harness.ipc.seq_queue import SeqQueue
 from harness.record.rows import Operation, RowWriter
@@ -59,9 +58,9 @@ def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, 
     plan, system, programs = open_system(plan_text)
     writer = RowWriter(Path(directory) / "history" / "clients.rows")
     rows: list[Operation] = []
-    asked = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
-    clients = BlackBoxClients(plan, system, cluster, asked, rows.append)
-    operator = Operator(system, cluster)
+    generator = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
+    clients = BlackBoxClients(plan, system, cluster, generator, rows.append)
+    actions = Actions(system, cluster)
     verifier = Verifier(clients)
     restarts = Restarts(system, cluster)
     commands: dict[str, Callable[..., None]] = {
@@ -72,7 +71,7 @@ def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, 
         "resume": lambda node: clients.resume(int(node)),
         "surge": lambda key, node, count, *rates: clients.surge(key, int(node), int(count), *map(float, rates)),
         "end_surge": clients.end_surge,
-        "act": lambda key, action, node: operator.begin(key, action, cluster.nodes[int(node)]),
+        "act": lambda key, action, node: actions.begin(key, action, cluster.nodes[int(node)]),
         "restarted": restarts.begin,
         "verify": verifier.begin,
         "end_verify": verifier.end,
@@ -96,7 +95,7 @@ def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, 
             writer.write(rows[:count])
             del rows[:count]
         reads = {} if final_reads is None else {"read_back": final_reads.states(), "whole": final_reads.is_complete()}
-        report = {"order": last_command, **clients.progress(), **reads, "actions": dict(operator.outcomes)}
+        report = {"order": last_command, **clients.progress(), **reads, "actions": dict(actions.outcomes)}
         report["verification"] = verifier.report
         report["remarks"] = [*restarts.remarks(), *(programs.remarks() if programs else ())]
         if report != reported:
@@ -215,15 +214,15 @@ class _SetupCall:
 def run_probe(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
     """Report which nodes are ready, which functions a client supports and which node is leader, until the harness exits."""
     _, system, programs = open_system(plan_text)
-    asked, stored = client_nodes(system, cluster), b""
+    polled, stored = client_nodes(system, cluster), b""
     if has_hook(system, "setup"):
         watcher = StateWatcher(system)
         set_up = _SetupCall(system, cluster)
         while not set_up.done.wait(POLL_S):
-            states = dict.fromkeys((node.name for node in asked), set_up.state())
+            states = dict.fromkeys((node.name for node in polled), set_up.state())
             line.put(_encode({"nodes": states, "offered": (), "leader": None, "leaders": []}))
         stored = watcher.changes()
-    nodes = {node.name: _ReadinessPoller(system, node, cluster) for node in asked}
+    nodes = {node.name: _ReadinessPoller(system, node, cluster) for node in polled}
     changed = threading.Event()
     leader = _LeaderPoller(system, cluster, changed, line) if defines_leader(system) else None
     offered: tuple[str, ...] = ()

@@ -6,8 +6,6 @@
 * Every node that has ever answered must answer at least one operation again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from harness.record.availability import READS
@@ -27,7 +25,7 @@ class Service:
         self._declined_ns: dict[Pair, int] = {}
         self._streaks: dict[str, dict[int, tuple[int, int]]] = {}
         """Each node's current streak of successes, keyed by kind and node: (end of the first success, start of the last)."""
-        self._together: dict[str, int] = {}
+        self._max_concurrent: dict[str, int] = {}
         """For each kind of operation, the largest number of nodes that have served it concurrently."""
 
     def observe(self, kind: str, node: int, ok: bool, declined: bool, start_ns: int, end_ns: int) -> None:
@@ -41,13 +39,13 @@ class Service:
         self._first_served_ns.setdefault(pair, end_ns)
         self._served_ns[pair] = max(start_ns, self._served_ns.get(pair, 0))
         streaks[node] = streaks.get(node, (end_ns,))[0], start_ns
-        if self._together.get(kind, 0) < self._nodes:
+        if self._max_concurrent.get(kind, 0) < self._nodes:
             overlaps = (sum(first <= at <= last for first, last in streaks.values()) for _, at in streaks.values())
-            self._together[kind] = max(1, self._together.get(kind, 0), *overlaps)
+            self._max_concurrent[kind] = max(1, self._max_concurrent.get(kind, 0), *overlaps)
 
     def kinds(self) -> list[str]:
         """Return the kinds of operation that have succeeded, reads first."""
-        return sorted(self._together, key=lambda kind: (kind not in READS, kind))
+        return sorted(self._max_concurrent, key=lambda kind: (kind not in READS, kind))
 
     def served_since(self, kind: str, since_ns: int) -> bool:
         return any(one == kind and time_ns >= since_ns for (one, _), time_ns in self._served_ns.items())
@@ -64,13 +62,13 @@ class Service:
                 waiting.clear()
                 continue
             by_role = self._depends_on_role(kind, healthy_until_ns)
-            everywhere = not by_role and self._together[kind] == self._nodes
+            everywhere = not by_role and self._max_concurrent[kind] == self._nodes
             for node in nodes:
                 pair = kind, node
                 declines = not everywhere and self._declined_ns.get(pair, -1) >= again_ns
                 if declines or self._served_ns.get(pair, -1) >= since_ns:
                     waiting.discard(node)
-                elif pair in self._served_ns and (by_role or self._together[kind] > 1):
+                elif pair in self._served_ns and (by_role or self._max_concurrent[kind] > 1):
                     waiting.discard(node)
                     yield pair
         yield from ((kind, node) for node in sorted(waiting) for kind in served_ns)

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from harness.clients.black_box import PATIENCE_NS, BlackBoxClients, Client, close
-from harness.clients.digests import Comparison
+from harness.clients.digests import DigestComparison
 from harness.clients.service import ANYWHERE, Pair
 from harness.record.availability import READS
 from harness.systems.declared import declared_by
@@ -32,7 +32,9 @@ class Verifier:
         self.keys: set[Any] = set()
         """The keys that the probes of the latest verification used."""
         self._clients = clients
-        self._digests = Comparison(clients.system, clients.cluster) if declared_by(clients.system).digest else None
+        self._digests = (
+            DigestComparison(clients.system, clients.cluster) if declared_by(clients.system).digest else None
+        )
         self._order = Order(0, [], [], {}, None)
         self._lock = threading.Lock()
         self._began_ns = self._invoked_before = 0
@@ -127,7 +129,7 @@ class Verifier:
         self.keys.add(request.key)
         return clients.ask(probe, request, time.monotonic_ns())[0] == "ok"
 
-    def _compare(self, digests: Comparison, number: int) -> None:
+    def _compare(self, digests: DigestComparison, number: int) -> None:
         reads_sent = False
         for agreed, evidence in digests.rounds(set(self._order.nodes) - self._read_only()):
             with self._lock:

@@ -7,8 +7,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.maelstrom.command_line import command_at
-from harness.maelstrom.node_names import node_names
+from harness.maelstrom.command_line import command_at, node_names
 from harness.maelstrom.setting import LOGGED, Setting
 from nemesis.draws import choice, stream
 from nemesis.faults import KINDS, Fault

@@ -18,6 +18,7 @@ import msgspec
 from harness.images.layers import DEPTH_MAX, METADATA_BYTES_MAX, Budget, Header, ImageError, apply_layer, resolve_in
 
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
+OCI_TAG = "org.opencontainers.image.ref.name"
 KERNEL_DIRECTORIES = ("dev", "proc", "sys")
 
 
@@ -111,13 +112,8 @@ class _Manifests:
             if "manifests" not in manifest:
                 break
             entries = manifest["manifests"] or []
-            for_this_machine = [
-                entry for entry in entries if entry.get("platform", {}).get("architecture") in (None, ARCHITECTURE)
-            ]
-            tagged = [
-                ([one.get("annotations", {}).get("org.opencontainers.image.ref.name", "")], one)
-                for one in for_this_machine
-            ]
+            native = [one for one in entries if one.get("platform", {}).get("architecture") in (None, ARCHITECTURE)]
+            tagged = [([one.get("annotations", {}).get(OCI_TAG, "")], one) for one in native]
             manifest, tag = self._json(_blob(_choose(tagged, tag))), ""
         return _blob(manifest["config"]), [_blob(layer) for layer in manifest["layers"] or []]
 

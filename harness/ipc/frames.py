@@ -34,9 +34,8 @@ def encode_frames(source: int, incarnation: int, targets: Sequence[int], message
     body = _encode(messages)
     if len(body) > MAX_FRAME_BYTES and len(messages) > 1:
         half = len(messages) // 2
-        return encode_frames(source, incarnation, targets, messages[:half]) + encode_frames(
-            source, incarnation, targets, messages[half:]
-        )
+        first = encode_frames(source, incarnation, targets, messages[:half])
+        return first + encode_frames(source, incarnation, targets, messages[half:])
     if len(targets) == 1:
         return [HEAD.pack(source, incarnation, len(messages), 1, targets[0]) + body]
     counts = COUNTS.pack(source, incarnation, len(messages), len(targets))

@@ -77,14 +77,7 @@ class SeqQueue:
         """
         if not item:
             raise ValueError("an empty frame would look like the end of the queue")
-        try:
-            self._send_packets(item, _deadline(block, timeout))
-        except BlockingIOError:
-            raise queue.Full from None
-        except (BrokenPipeError, ConnectionResetError):
-            raise EOFError("the other end of the mailbox is gone") from None
-
-    def _send_packets(self, item: bytes, until: float | None) -> None:
+        until = _deadline(block, timeout)
         for packet in self.packets(item):
             while True:
                 try:
@@ -92,7 +85,9 @@ class SeqQueue:
                     break
                 except BlockingIOError:
                     if not self._wait(select.POLLOUT, until):
-                        raise
+                        raise queue.Full from None
+                except (BrokenPipeError, ConnectionResetError):
+                    raise EOFError("the other end of the mailbox is gone") from None
 
     def packets(self, item: bytes) -> list[bytes]:
         """Split an item into packets. Pieces exceed ``packet_bytes``, which marks them as pieces. ValueError if too long."""

@@ -1,6 +1,7 @@
-"""Explain command-line mistakes and programs that cannot start. ``messages`` explains the mistakes of a running node."""
+"""Read Maelstrom's command line, and explain its mistakes. ``messages`` explains the mistakes of a running node."""
 
 import os
+import re
 import shutil
 import subprocess
 import zipfile
@@ -9,7 +10,9 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 from harness.errors import UserError
+from harness.maelstrom.messages import SERVICES
 
+DEFAULT_NODES = 5
 LONG_DASHES = "–—−"
 """The dashes that web pages and word processors substitute for ``--``."""
 OTHER_COMMANDS = {
@@ -65,6 +68,23 @@ def maelstrom_words(words: Sequence[str], options: Collection[str], note: Callab
         elif word == "test":
             note("'test' is passed to your program; if you meant Maelstrom's subcommand, put it first or leave it out")
     return words
+
+
+def node_names(count: int | None, listed: Sequence[str], file: Path | None, note: Callable[[str], None]) -> list[str]:
+    """The names from ``--node-count``, ``--nodes`` (comma-separated), ``--node`` and ``--nodes-file``. Raises UserError."""
+    if file is not None:
+        listed = [*listed, file.read_text(encoding="utf-8-sig", errors="replace")]
+    names = [name for text in listed for name in re.split(r"[,\s]+", text) if name]
+    if count is not None or not listed:
+        if listed:
+            note("--node-count overrides --nodes, as it does in Maelstrom")
+        return [f"n{number}" for number in range(count or DEFAULT_NODES)]
+    if not names or (len(names) == 1 and names[0].isdecimal()):
+        raise UserError("--nodes takes names, such as n1,n2,n3; for a number of nodes, use --node-count")
+    for name in names:
+        if name in SERVICES or re.fullmatch(r"c\d+", name):
+            raise UserError(f"--nodes {name}: that is the name of a client or a service; use names such as n1,n2,n3")
+    return names
 
 
 def program_at(name: str) -> str:

@@ -72,12 +72,12 @@ class Sequential:
         key = key_of(body)
         oldest = max(self.seen.get(caller, 0), self.newest - OLD_STATES + 1)
         state = self.seen[caller] = self.draw.randint(oldest, self.newest)
-        held = self._held(key, state)
+        held = self._value_at(key, state)
         answer, value = operate(held, body)
         if value is UNCHANGED or (held is not ABSENT and _identity(value) == _identity(held)):
             return answer
         self.seen[caller] = self.newest  # even if the request now fails
-        answer, value = operate(self._held(key, self.newest), body)
+        answer, value = operate(self._value_at(key, self.newest), body)
         self.newest += 1
         self.seen[caller] = self.newest
         values = self.values.setdefault(key, [])
@@ -86,7 +86,7 @@ class Sequential:
             values.pop(0)
         return answer
 
-    def _held(self, key: Any, state: int) -> Any:
+    def _value_at(self, key: Any, state: int) -> Any:
         return next((value for since, value in reversed(self.values.get(key, ())) if since <= state), ABSENT)
 
 

@@ -35,11 +35,8 @@ class Setting(msgspec.Struct, frozen=True):
             "log-net": self.log_net,
             "one-mistake": "yes" if self.one_mistake else "no",
         }
-        return (
-            self.workload,
-            *(f"{name}={values[name]}" for name in values if values[name] != DEFAULTS[name]),
-            *self.command,
-        )
+        options = (f"{name}={value}" for name, value in values.items() if value != DEFAULTS[name])
+        return self.workload, *options, *self.command
 
 
 def read_setting(words: Iterable[str]) -> Setting:

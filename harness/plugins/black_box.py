@@ -41,10 +41,10 @@ class BlackBoxPlugin(Plugin):
         return plan
 
     def warnings(self, plan: Plan) -> Iterable[str]:
-        from harness.systems.hooks import near_misses
+        from harness.systems.hooks import misspelt_hooks
         from harness.systems.resolve import system_of
 
-        return near_misses(system_of(plan))
+        return misspelt_hooks(system_of(plan))
 
     def procedure(self) -> type[Procedure]:
         from harness.runs.black_box import BlackBoxProcedure

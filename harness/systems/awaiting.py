@@ -4,8 +4,6 @@ Each calling thread gets an event loop in a thread of its own. A client's backgr
 between its operations, and a coroutine that blocks holds up no other client.
 """
 
-from __future__ import annotations
-
 import inspect
 import threading
 import weakref

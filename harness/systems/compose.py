@@ -1,7 +1,5 @@
 """Translate a Compose file: each service becomes a role with an image. Untranslatable keys are reported as notes."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """What a system file declares for the checkers. A run records it, so that it can be checked without the system's code."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterator
@@ -53,7 +51,7 @@ def groups(pattern: re.Pattern[str], prefix: str) -> list[str]:
     return sorted((name for name in pattern.groupindex if name.startswith(prefix)), key=pattern.groupindex.__getitem__)
 
 
-def mistakes(system: System) -> Iterator[str]:
+def invalid_declarations(system: System) -> Iterator[str]:
     """Yield a message for each invalid declaration of the system, so that a run can be refused before it starts."""
     for attribute in ("agreement", "never_decreases", "never_decreases_until_restart", "log_events"):
         patterns = getattr(system, attribute)

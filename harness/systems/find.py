@@ -7,8 +7,6 @@ Any error in the user's file is reported as a user error, with its line. A plan 
 if the file is moved or changed.
 """
 
-from __future__ import annotations
-
 import difflib
 import hashlib
 import importlib.util
@@ -26,8 +24,8 @@ from types import ModuleType
 import msgspec
 
 from harness.errors import UserError
-from harness.systems.declared import mistakes
-from harness.systems.hooks import has_hook, malformed
+from harness.systems.declared import invalid_declarations
+from harness.systems.hooks import has_hook, invalid_members
 from harness.systems.pickling import unpickled
 from harness.systems.settings import Between, allows
 from harness.systems.system import OPTIONAL_MEMBERS, REQUIRED_MEMBERS, System
@@ -43,8 +41,6 @@ BUNDLED = (
 """The bundled systems. Each is a module in this package, with one class."""
 DEFAULT_SYSTEM = "multi-paxos"
 """The name of the built-in Paxos, which is tested if no system is named."""
-
-
 INSTALLED_AS = {"paho": "paho-mqtt", "psycopg": "'psycopg[binary]'", "pyraft": "--no-deps pyraft"}
 """Import name -> the arguments of `pip install`, where they differ. pyraft pins old versions of redis and setuptools that its
 server does not use."""
@@ -81,9 +77,8 @@ def _named(text: str) -> SystemUsed:
     path, _, class_name = name.partition(".py:")
     if name.endswith(".py") or class_name:
         file = Path(path + ".py" if class_name else name)
-        return SystemUsed(
-            name, tuple(arguments), _text_of(file), directory="" if file.is_absolute() else str(Path.cwd())
-        )
+        directory = "" if file.is_absolute() else str(Path.cwd())
+        return SystemUsed(name, tuple(arguments), _text_of(file), directory=directory)
     if name not in BUNDLED:
         here = f"; for your own file, write ./{name}.py" if Path(f"{name}.py").is_file() else ""
         known = (DEFAULT_SYSTEM, *BUNDLED)
@@ -97,7 +92,9 @@ def _named(text: str) -> SystemUsed:
 def load(used: SystemUsed) -> System:
     """The system that a plan names. Raises SystemMistake."""
     if used.pickled:
-        return _with_settings(_complete(unpickled(used)), used)
+        system = unpickled(used)
+        _must_be_complete(type(system), Path(type(system).__module__))
+        return _with_settings(system, used)
     path, _, class_name = used.name.partition(".py:")
     if used.text is None:
         if used.name not in BUNDLED:
@@ -119,16 +116,11 @@ def located(file: Path, used: SystemUsed) -> Path:
     return (there if there.exists() and not file.exists() else file).absolute()
 
 
-def _complete(system: System) -> System:
-    _must_be_complete(type(system), Path(type(system).__module__))
-    return system
-
-
 def _with_settings(system: System, used: SystemUsed) -> System:
     for name, value in used.settings.items():
         _must_be_setting(used.name, system.settings, name, value)
     system.chosen = dict(used.settings)
-    if mistake := next(chain(mistakes(system), malformed(system)), ""):
+    if mistake := next(chain(invalid_declarations(system), invalid_members(system)), ""):
         raise SystemMistake(f"{used.name}: {type(system).__name__}.{mistake}")
     return system
 
@@ -217,7 +209,9 @@ def _module(file: Path, text: str | None, path_here: Path) -> ModuleType:
         exec(compile(text, str(file), "exec"), vars(module))
     except (Exception, SystemExit) as error:
         del sys.modules[name]
-        raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{_advice(error)}") from error
+        package = (error.name or "").partition(".")[0] if isinstance(error, ModuleNotFoundError) else ""
+        advice = f"; install it where torture runs: {sys.executable} -m pip install {package}" if package else ""
+        raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{advice}") from error
     finally:
         if directory in sys.path:
             sys.path.remove(directory)
@@ -238,38 +232,25 @@ def _summary(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}".rstrip(": ")
 
 
-def _advice(error: BaseException) -> str:
-    if isinstance(error, ModuleNotFoundError) and error.name:
-        return f"; install it where torture runs: {sys.executable} -m pip install {error.name.partition('.')[0]}"
-    return ""
-
-
 def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
     own = {
         name: value
         for name, value in vars(module).items()
         if isinstance(value, type) and issubclass(value, System) and value.__module__ == module.__name__
     }
-    if class_name:
-        if class_name not in own:
-            raise SystemMistake(
-                f"{file} has no system {class_name!r}{did_you_mean(class_name, own)}; it has {', '.join(own) or 'none'}"
-            )
-        chosen = own[class_name]
-    else:
-        bases = {base for one in own.values() for base in one.__mro__[1:]}
-        last = {name: one for name, one in own.items() if one not in bases}
-        if not last:
-            raise SystemMistake(
-                f"{file} defines no system; write a class that derives from harness.System, or start with `torture "
-                "init example.py`"
-            )
-        if len(last) > 1:
-            which = " or ".join(f"--system {file}:{name}" for name in last)
-            raise SystemMistake(f"{file} defines {len(last)} systems; choose one: {which}")
-        chosen = next(iter(last.values()))
-    _must_be_complete(chosen, file)
-    return chosen
+    if class_name and class_name not in own:
+        known = ", ".join(own) or "none"
+        raise SystemMistake(f"{file} has no system {class_name!r}{did_you_mean(class_name, own)}; it has {known}")
+    bases = {base for one in own.values() for base in one.__mro__[1:]}
+    names = [class_name] if class_name else [name for name, one in own.items() if one not in bases]
+    if not names:
+        advice = "write a class that derives from harness.System, or start with `torture init example.py`"
+        raise SystemMistake(f"{file} defines no system; {advice}")
+    if len(names) > 1:
+        which = " or ".join(f"--system {file}:{name}" for name in names)
+        raise SystemMistake(f"{file} defines {len(names)} systems; choose one: {which}")
+    _must_be_complete(own[names[0]], file)
+    return own[names[0]]
 
 
 def _must_be_complete(class_: type[System], file: Path) -> None:
@@ -281,9 +262,9 @@ def _must_be_complete(class_: type[System], file: Path) -> None:
             continue
         near = difflib.get_close_matches(name, known, n=1, cutoff=SIMILARITY)
         if near and near[0] not in own:
-            path_here = f"{file}, line {value.__code__.co_firstlineno}" if inspect.isfunction(value) else str(file)
+            where = f"{file}, line {value.__code__.co_firstlineno}" if inspect.isfunction(value) else str(file)
             raise SystemMistake(
-                f"{path_here}: {class_.__name__}.{name} is not a known attribute or method; did you mean {near[0]}?"
+                f"{where}: {class_.__name__}.{name} is not a known attribute or method; did you mean {near[0]}?"
             )
     replaced = {
         "command": has_hook(class_, "processes") or "image" in own,

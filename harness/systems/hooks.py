@@ -4,8 +4,6 @@ A system file may predate a hook and use the hook's name for something else, suc
 calls. To keep such files working, a method that the class itself uses is a hook only if it has the hook's signature.
 """
 
-from __future__ import annotations
-
 import difflib
 import inspect
 import os
@@ -53,11 +51,11 @@ INSTEAD_OF = {"processes": "command", "client_command": "connect"}
 def has_hook(system: System | type[System], name: str) -> bool:
     """Whether the class defines this hook from ``PARAMETERS``."""
     class_ = system if isinstance(system, type) else type(system)
-    if name not in _own(class_) or (name in CALLED_ONCE and name in _used(class_)):
+    if name not in _own_members(class_) or (name in CALLED_ONCE and name in _referenced_names(class_)):
         return False
-    if INSTEAD_OF.get(name) in _own(class_) and name in _used(class_):
+    if INSTEAD_OF.get(name) in _own_members(class_) and name in _referenced_names(class_):
         return False
-    return _takes(class_, name)
+    return _has_hook_signature(class_, name)
 
 
 def roles_of(system: System) -> dict[str, int]:
@@ -82,7 +80,7 @@ def default_workload(system: System) -> str:
     named: Any = system.workload
     if has_hook(system, "client_command"):
         return str(named or "plain-register")
-    return named if isinstance(named, str) and "workload" not in _used(type(system)) else ""
+    return named if isinstance(named, str) and "workload" not in _referenced_names(type(system)) else ""
 
 
 def default_nodes(system: System) -> int:
@@ -105,19 +103,16 @@ def client_nodes(system: System, cluster: Cluster) -> tuple[Node, ...]:
     return tuple(node for node in cluster.nodes if node.role in system.client_roles) or cluster.nodes
 
 
-def malformed(system: System) -> Iterator[str]:
+def invalid_members(system: System) -> Iterator[str]:
     """Yield a message for each hook or attribute that the class evidently means to define but defines incorrectly."""
     class_ = type(system)
-    unused = _own(class_).keys() - _used(class_)
+    unused = _own_members(class_).keys() - _referenced_names(class_)
     for name, parameters in PARAMETERS.items():
-        if name in unused and callable(getattr(class_, name)) and not _takes(class_, name):
+        if name in unused and callable(getattr(class_, name)) and not _has_hook_signature(class_, name):
             yield f"{name} must be a method {name}(self, {', '.join(parameters)})"
-    if (
-        "consistency" in unused
-        and isinstance(system.consistency, str)
-        and system.consistency not in (*LEVELS, *ISOLATION)
-    ):
-        yield f"consistency is {system.consistency!r}, but the levels are {', '.join((*LEVELS, *ISOLATION))}"
+    levels = (*LEVELS, *ISOLATION)
+    if "consistency" in unused and isinstance(system.consistency, str) and system.consistency not in levels:
+        yield f"consistency is {system.consistency!r}, but the levels are {', '.join(levels)}"
     if "roles" in unused and system.roles and not roles_of(system):
         yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
     wanted = (system.client_roles,) if isinstance(system.client_roles, str) else system.client_roles
@@ -135,27 +130,27 @@ def malformed(system: System) -> Iterator[str]:
             yield f"image: {error}"
 
 
-def near_misses(system: System) -> Iterator[str]:
+def misspelt_hooks(system: System) -> Iterator[str]:
     """Yield a warning for each unused name that resembles a hook."""
     class_ = type(system)
-    own = _own(class_)
+    own = _own_members(class_)
     known = [name for name in vars(System) if not name.startswith("_")]
-    for name in sorted(own.keys() - _used(class_) - set(known)):
+    for name in sorted(own.keys() - _referenced_names(class_) - set(known)):
         near = [hook for hook, synonyms in SYNONYMS.items() if name in synonyms]
         near += difflib.get_close_matches(name.lower(), known, n=1, cutoff=SIMILARITY)
         if near and near[0] not in own and not name.startswith("_"):
             yield f"{class_.__name__}.{name} is never used; did you mean {near[0]}?"
 
 
-def _own(class_: type[System]) -> dict[str, Any]:
+def _own_members(class_: type[System]) -> dict[str, Any]:
     bases = [base for base in reversed(class_.__mro__) if base not in System.__mro__]
     return {name: value for base in bases for name, value in vars(base).items()}
 
 
-def _used(class_: type[System]) -> set[str]:
+def _referenced_names(class_: type[System]) -> set[str]:
     """The attribute names that the class's methods refer to. A method's own name (a ``super()`` call) does not count."""
     functions = {
-        name: getattr(value, "__func__", getattr(value, "fget", value)) for name, value in _own(class_).items()
+        name: getattr(value, "__func__", getattr(value, "fget", value)) for name, value in _own_members(class_).items()
     }
     return {
         used
@@ -173,7 +168,7 @@ def _names(code: CodeType) -> Iterator[str]:
             yield from _names(constant)
 
 
-def _takes(class_: type[System], name: str) -> bool:
+def _has_hook_signature(class_: type[System], name: str) -> bool:
     """Whether the method ``name`` can be called with the arguments of the hook of that name."""
     own_self = ("self",) if inspect.isfunction(inspect.getattr_static(class_, name)) else ()
     try:

@@ -1,7 +1,5 @@
 """What a node runs in one incarnation (from a start to the next exit). Every backend starts its nodes from this."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Callable, Mapping, Sequence
@@ -95,11 +93,8 @@ def incarnation(
 def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]]:
     """Node -> the names of its processes; empty for a system with a single ``command``. Raises SystemMistake."""
     with as_system_mistake(system):
-        return {
-            node.name: tuple(_commands(system, node, cluster))
-            for node in cluster.nodes
-            if has_hook(system, "processes")
-        }
+        nodes = cluster.nodes if has_hook(system, "processes") else ()
+        return {node.name: tuple(_commands(system, node, cluster)) for node in nodes}
 
 
 def client_command(system: System, node: Node, cluster: Cluster) -> tuple[str, ...]:

@@ -3,8 +3,6 @@
 This module has the clients. ``harness/backends/maelstrom`` starts the nodes and delivers their messages.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import socket
@@ -85,7 +83,7 @@ class Client:
             raise BadAnswer(f"{kind}_ok {expected}, but it has {', '.join(sorted(has)) or 'none'}")
         return reply[wanted[0]] if wanted else None
 
-    def _remark(self, text: str) -> None:
+    def _report_mistake(self, text: str) -> None:
         """Report a harmless mistake of the node."""
         self._write(b"!" + text.encode())
 
@@ -94,8 +92,7 @@ class Client:
         self._lines.flush()
 
     def _read(self) -> dict[str, Any]:
-        line = self._lines.readline()
-        if not line:
+        if not (line := self._lines.readline()):
             raise ConnectionError("the node is gone")
         reply: dict[str, Any] = json.loads(line)
         return reply
@@ -171,13 +168,13 @@ class KeyValue(Client):
 
 
 class Kafka(Client):
-    def send(self, topic: str, value: str) -> Any:
-        return self._request("send", "offset", key=topic_number(topic), msg=number(value))
-
     def __init__(self, node: Node) -> None:
         super().__init__(node)
         self._assigned: set[str] = set()
         """Logs whose committed offset was requested. Like Maelstrom's clients, this one ignores the reply."""
+
+    def send(self, topic: str, value: str) -> Any:
+        return self._request("send", "offset", key=topic_number(topic), msg=number(value))
 
     def poll(self, topic: str, offset: int) -> list[list[Any]]:
         key = topic_number(topic)
@@ -212,23 +209,23 @@ class Transactions(Client):
     """Written values start at 1, so a read of 0 means null. That mistake is reported and tolerated."""
 
     def txn(self, steps: list[list[Any]]) -> list[list[Any]]:
-        asked = [[f, key_number(key), None if f == "r" else number(value)] for f, key, value in steps]
-        done = self._request("txn", "txn", txn=asked)
-        if len(done) != len(asked) or any(
+        request = [[f, key_number(key), None if f == "r" else number(value)] for f, key, value in steps]
+        done = self._request("txn", "txn", txn=request)
+        if len(done) != len(request) or any(
             [*one[:2]] != [*other[:2]] or (one[0] != "r" and one != other)
-            for one, other in zip(done, asked, strict=True)
+            for one, other in zip(done, request, strict=True)
         ):
             raise BadAnswer("the steps of the reply differ from those of the request")
         return [
-            [f, key, self._found(answer[2]) if f == "r" else value]
+            [f, key, self._read_result(answer[2]) if f == "r" else value]
             for (f, key, value), answer in zip(steps, done, strict=True)
         ]
 
-    def _found(self, value: Any) -> Any:
+    def _read_result(self, value: Any) -> Any:
         if isinstance(value, list):
             return [value_of(one) for one in value]
         if value == 0:
-            self._remark("a key that was never written was read as 0; return null instead")
+            self._report_mistake("a key that was never written was read as 0; return null instead")
             return None
         return value_of(value)
 
@@ -239,28 +236,18 @@ def key_number(key: str) -> int:
     return int(slot) * MAX_KEY_ROTATIONS + int(before) if before else int(slot)
 
 
-CLIENTS: dict[str, type[Client]] = {
-    "echo": Echo,
-    "unique-ids": UniqueIds,
-    "broadcast": Broadcast,
-    "g-set": GrowingSet,
-    "g-counter": Counter,
-    "pn-counter": Counter,
-    "lin-kv": KeyValue,
-    "kafka": Kafka,
-    "txn-list-append": Transactions,
-    "txn-rw-register": Transactions,
+_BY_WORKLOAD: dict[str, tuple[type[Client], str]] = {
+    "echo": (Echo, "echo"),
+    "unique-ids": (UniqueIds, "unique-ids"),
+    "broadcast": (Broadcast, "broadcast"),
+    "g-set": (GrowingSet, "broadcast"),
+    "g-counter": (Counter, "stale-counter"),
+    "pn-counter": (Counter, "pn-counter"),
+    "lin-kv": (KeyValue, "register"),
+    "kafka": (Kafka, "log"),
+    "txn-list-append": (Transactions, "append"),
+    "txn-rw-register": (Transactions, "txn-register"),
 }
-WORKLOADS: dict[str, str] = {
-    "echo": "echo",
-    "unique-ids": "unique-ids",
-    "broadcast": "broadcast",
-    "g-set": "broadcast",
-    "g-counter": "stale-counter",
-    "pn-counter": "pn-counter",
-    "lin-kv": "register",
-    "kafka": "log",
-    "txn-list-append": "append",
-    "txn-rw-register": "txn-register",
-}
+CLIENTS = {name: client for name, (client, _) in _BY_WORKLOAD.items()}
+WORKLOADS = {name: workload for name, (_, workload) in _BY_WORKLOAD.items()}
 """Maelstrom's name of a workload -> its name in `torture list workloads`."""

@@ -34,13 +34,8 @@ class MariaDB(System):
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         data = str(node.folder / "data")
-        options = [
-            "--no-defaults",
-            "--user=root",
-            f"--datadir={data}",
-            f"--bind-address={node.address}",
-            f"--port={PORT}",
-        ]
+        options = ["--no-defaults", "--user=root", f"--datadir={data}"]
+        options += [f"--bind-address={node.address}", f"--port={PORT}"]
         options += [f"--socket=/tmp/{node.name}.sock", f"--transaction-isolation={self.setting('isolation')}"]
         options += [f"--init-file={node.folder / 'open.sql'}", "--innodb-buffer-pool-size=64M", "--skip-name-resolve"]
         options += ["--innodb-use-native-aio=0"]
@@ -72,8 +67,7 @@ class Client:
         self._connection.close()
 
     def count(self, key: str) -> int:
-        number: int = self._execute("SELECT number FROM counters WHERE name = %s", key)[0][0]
-        return number
+        return int(self._execute("SELECT number FROM counters WHERE name = %s", key)[0][0])
 
     def increment(self, key: str, by: int) -> None:
         """Read, add, write and commit, as applications do."""

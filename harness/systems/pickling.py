@@ -4,8 +4,6 @@ A class at the top level of an imported file is stored as that file's text, as w
 by value: a class in a script, a notebook or a function, or an object with state of its own.
 """
 
-from __future__ import annotations
-
 import base64
 import inspect
 import pickle
@@ -44,12 +42,8 @@ def _instance(system: System | type[System]) -> System:
 def _is_loadable(kind: type[System], file: Path) -> bool:
     """Whether the class can be loaded by running its file. A script would start its tests; a package module may fail."""
     module = inspect.getmodule(kind)
-    if (
-        module is None
-        or module.__name__ == "__main__"
-        or module.__package__
-        or file.name.startswith(("test_", "conftest"))
-    ):
+    is_test = file.name.startswith(("test_", "conftest"))
+    if module is None or module.__name__ == "__main__" or module.__package__ or is_test:
         return False
     return file.suffix == ".py" and file.is_file() and getattr(module, kind.__name__, None) is kind
 

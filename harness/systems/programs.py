@@ -1,7 +1,5 @@
 """Finding a system's programs: on ``PATH`` first, then where distributions put servers."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re

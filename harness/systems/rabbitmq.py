@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -78,11 +79,8 @@ class RabbitMQ(System):
         return Client(node.address, kind, 2 if self.setting("messages") == "persistent" else 1)
 
     def ready(self, node: Node, cluster: Cluster) -> bool:
-        client = self.connect(node, cluster)
-        try:
+        with closing(self.connect(node, cluster)) as client:
             client.declare("ready")
-        finally:
-            client.close()
         return True
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 import socket
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, Refused, System
@@ -85,31 +85,23 @@ class Redis(System):
     def ready(self, node: Node, cluster: Cluster) -> bool:
         """A replica answers before its initial sync, so it counts as ready only once its link to the master is up."""
         with closing(Connection(node.address, PORT)) as connection:
-            return "master_link_status:down" not in connection.ask("info", "replication") and super().ready(
-                node, cluster
-            )
+            synced = "master_link_status:down" not in connection.ask("info", "replication")
+            return synced and super().ready(node, cluster)
 
     def leader(self, cluster: Cluster) -> str | None:
         if self.setting("failover") == "none":
             return cluster.nodes[0].name
-        masters = {}
+        answers = []
         for node in cluster.nodes:
-            try:
-                masters[node.name] = _master(node, timeout_s=0.5)
-            except OSError:
-                continue
+            with suppress(OSError):
+                answers.append(_master(node, timeout_s=0.5))
         names = {node.address: node.name for node in cluster.nodes}
-        answers = list(masters.values())
         return names.get(max(answers, key=answers.count)) if answers else None
 
 
 def _master(node: Node, timeout_s: float = 5.0) -> str:
-    connection = Connection(node.address, SENTINEL, timeout_s)
-    try:
-        address: str = connection.ask("sentinel", "get-master-addr-by-name", MASTER)[0]
-        return address
-    finally:
-        connection.close()
+    with closing(Connection(node.address, SENTINEL, timeout_s)) as connection:
+        return str(connection.ask("sentinel", "get-master-addr-by-name", MASTER)[0])
 
 
 class Connection:
@@ -128,10 +120,10 @@ class Connection:
         return self._answer()
 
     def _answer(self) -> Any:
-        connection = self._file.readline()
-        if not connection.endswith(b"\r\n"):
+        line = self._file.readline()
+        if not line.endswith(b"\r\n"):
             raise ConnectionError("the server closed the connection")
-        kind, text = connection[:1], connection[1:-2].decode()
+        kind, text = line[:1], line[1:-2].decode()
         if kind == b"-":
             raise Refused(text) if text.split()[0] in REFUSALS else OSError(text)
         if kind == b":":
@@ -159,9 +151,8 @@ class Client:
         self._connection.close()
         self._reads.close()
 
-    def read(self, key: str) -> str | None:
-        value: str | None = self._reads.ask("get", key)
-        return value
+    def read(self, key: str) -> Any:
+        return self._reads.ask("get", key)
 
     def write(self, key: str, value: str) -> None:
         self._connection.ask("set", key, value)
@@ -173,16 +164,14 @@ class Client:
     def add(self, key: str, value: str) -> None:
         self._connection.ask("sadd", f"set {key}", value)
 
-    def members(self, key: str) -> list[str]:
-        found: list[str] = self._reads.ask("smembers", f"set {key}")
-        return found
+    def members(self, key: str) -> Any:
+        return self._reads.ask("smembers", f"set {key}")
 
     def enqueue(self, queue: str, value: str) -> None:
         self._connection.ask("rpush", f"queue {queue}", value)
 
-    def dequeue(self, queue: str) -> str | None:
-        value: str | None = self._connection.ask("lpop", f"queue {queue}")
-        return value
+    def dequeue(self, queue: str) -> Any:
+        return self._connection.ask("lpop", f"queue {queue}")
 
     def increment(self, key: str, by: int) -> None:
         self._connection.ask("incrby", f"number {key}", str(by))

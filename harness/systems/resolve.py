@@ -1,7 +1,5 @@
 """Loads the black-box system that a plan names."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

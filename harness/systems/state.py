@@ -1,7 +1,5 @@
 """Carries what ``setup`` stores on a system to the copies of that system in other processes."""
 
-from __future__ import annotations
-
 import pickle
 import sys
 from collections.abc import Iterator

@@ -258,12 +258,10 @@ class System:
         """
         client = awaited(self.connect(node, cluster))
         try:
-            read = getattr(client, "read", None)
-            if read is not None:
+            if (read := getattr(client, "read", None)) is not None:
                 awaited(read("ready"))
         finally:
-            close = getattr(client, "close", None)
-            if close is not None:
+            if (close := getattr(client, "close", None)) is not None:
                 awaited(close())
         return True
 

@@ -85,7 +85,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         if len(names) > NODES_MAX:
             raise BackendError(f"{len(names)} nodes are too many: boxes support at most {NODES_MAX}")
         self._folders = Folders(self.data, own_disks=not abilities().disks, images=bool(images_of(system)))
-        self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.seen)
+        self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.visible)
         nodes = [
             BoxedNode(role, node, system, self.cluster, directory.resolve())
             for (_, role), node in zip(names, self.cluster.nodes, strict=True)
@@ -199,8 +199,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self._host.supervisor.tell(request)
 
     def _root_pid(self) -> int | None:
-        host = self._host
-        return None if host is None else host.supervisor.process.pid
+        return None if (host := self._host) is None else host.supervisor.process.pid
 
     def _probe(self) -> None:
         super()._probe()
@@ -285,7 +284,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
                 self._send(member.start_request(self.plan.seed))
             self._await_start(down)
         for member in down:
-            self._must_run(member)
+            self._check_started(member)
             evidence[member.name] = member.start_evidence(began) | failures.get(member.name, {})
             member.stop_if_empty()
         return self.clients.after_restart(evidence)
@@ -320,7 +319,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             for request in requests:
                 self._send(request)
             self._await_start(started)
-        self._must_run(member)
+        self._check_started(member)
         return {"started": [one.name for one in started]} if started else {}
 
     def _await_start(self, parts: Sequence[Member]) -> None:
@@ -328,7 +327,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             late = ", ".join(one.name for one in parts if not one.up)
             raise BackendError(f"these processes did not start within {START_S:g} s: {late}")
 
-    def _must_run(self, member: BoxedNode) -> None:
+    def _check_started(self, member: BoxedNode) -> None:
         """A program that cannot be executed is a mistake in the system's file, never a failure of the system to recover."""
         if member.failure and member.incarnation == 1 and not self._clock_runs:
             raise BackendError(f"{member.name} did not start: {member.failure}")
@@ -336,7 +335,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             raise CannotRun(f"{member.name} did not start again: {member.failure}")
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
-        self._must_support("power")
+        self._check_supported("power")
         members = self._select(agents)
         if not abilities().network:
             self._call("cut_cables", [member.node.address for member in members])
@@ -380,17 +379,15 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         waiting = any(part.alive for _, part in parts)
         with self._unblocked(self._members if waiting else []):  # a node may need its peers to shut down
             self._wait(lambda: not any(part.alive for _, part in parts), within_ns / 1e9, for_system=True)
-        late = [member.id for member, part in parts if part.alive]
+        late = [member for member, part in parts if part.alive]
         evidence: Evidence = {
-            member.name: {"killed_after_grace": True}
-            if part.alive
-            else {"exit_code": member.part(member.or_first(process)).exit_code}
-            for member, part in parts
+            one.name: {"exit_code": one.part(one.name_or_first(process)).exit_code} for one, _ in parts
         }
+        evidence |= {member.name: {"killed_after_grace": True} for member in late}
         if process:
-            self.kill_process(late, process)
+            self.kill_process([member.id for member in late], process)
         else:
-            self.kill(late)
+            self.kill([member.id for member in late])
         return evidence
 
     def kill_process(self, agents: list[int], process: str) -> Evidence:
@@ -428,7 +425,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def add_links(self, rules: list[LinkRule]) -> Evidence:
         if rules:
-            self._must_support(rules[0].kind)
+            self._check_supported(rules[0].kind)
         return super().add_links(rules)
 
     def remove_links(self, fault: int) -> Evidence:
@@ -441,7 +438,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return {} if abilities().network else super().network()
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
-        self._must_support(kind)
+        self._check_supported(kind)
         steps = steps_as(kind, DiskSteps)
         evidence: Evidence = {}
         for member in self._select(agents):
@@ -462,7 +459,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def clock_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         raise NotSupported(NO_CLOCKS)
 
-    def _must_support(self, kind: str) -> None:
+    def _check_supported(self, kind: str) -> None:
         if why := self.unsupported.get(kind):
             raise NotSupported(why)
 

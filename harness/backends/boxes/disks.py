@@ -79,14 +79,12 @@ class Disks:
     ) -> Evidence:
         disk, conditions = self.controls[node], self._conditions[node]
         if isinstance(steps, DiskCondition):
-            evidence: Evidence = {"armed": kind, "so_far": disk.counts()[steps.counter]}
+            so_far = disk.counts()[steps.counter]
             conditions.add(fault, steps, params)
             disk.ask(steps.operation, conditions.total(steps.operation))
-        elif steps.operation == "wipe":
-            evidence = disk.wipe()
-        else:
-            evidence = disk.ask(steps.operation, seed, params.get("record") == "newest")
-        return evidence
+            return {"armed": kind, "so_far": so_far}
+        arguments = () if steps.operation == "wipe" else (seed, params.get("record") == "newest")
+        return dict(disk.ask(steps.operation, *arguments))
 
     def heal(self, node: int, fault: int) -> Evidence:
         disk, conditions = self.controls[node], self._conditions[node]

@@ -21,7 +21,7 @@ class Folders:
         self._own_disks = own_disks
         self._names: list[str] = []
         in_place = PLAIN_PATH.fullmatch(str(data)) and not images
-        self.seen = data if in_place else Path(tempfile.mkdtemp(prefix="torture-", dir="/tmp")).resolve()
+        self.visible = data if in_place else Path(tempfile.mkdtemp(prefix="torture-", dir="/tmp")).resolve()
         self.scratch = data / ".scratch"
         """A mount point for what the nodes write to private directories."""
 
@@ -31,7 +31,7 @@ class Folders:
 
     def make(self, names: list[str]) -> None:
         self._names = names
-        for folder in (self.scratch, *(self.seen / name for name in names), *map(self.backing, names)):
+        for folder in (self.scratch, *(self.visible / name for name in names), *map(self.backing, names)):
             folder.mkdir(parents=True, exist_ok=True)
 
     def finish(self) -> None:
@@ -41,5 +41,5 @@ class Folders:
             self.scratch.rmdir()
         for name in names if self._own_disks else ():
             self.backing(name).rename(self.data / name)  # replaces the empty mount point
-        if self.seen != self.data and self.seen.exists():
-            shutil.rmtree(self.seen)
+        if self.visible != self.data and self.visible.exists():
+            shutil.rmtree(self.visible)

@@ -4,22 +4,13 @@ The root is an overlay of the unpacked image, and the node's changes stay in its
 host, the node sees only ``/proc``, ``/sys``, a few devices, and the directories that it is given.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from pathlib import Path
 
+from harness.backends.boxes import private_files
 from harness.backends.boxes.namespaces import mount, set_read_only
-from harness.backends.boxes.private_files import (
-    BOOT_ID,
-    bind,
-    make_devices,
-    overlay,
-    pinned,
-    protect_kernel_settings,
-    volatile_directory,
-)
+from harness.backends.boxes.private_files import bind, overlay, pinned
 from harness.images.layers import resolve_in
 from harness.images.root import Root
 from harness.record import assertions
@@ -36,7 +27,7 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
 
     ``shared``: path in the image -> writable directory of the host. ``hosts``: the text of /etc/hosts.
     """
-    volatile, top = volatile_directory(scratch, boot), scratch / "root"
+    volatile, top = private_files.volatile_directory(scratch, boot), scratch / "root"
     top.mkdir(exist_ok=True)
 
     def directory(path: Path | str) -> Path:
@@ -47,11 +38,9 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
         overlay(top, files, persistent / "layer")
         with pinned(run if (run := resolve_in(files.readlink(), "/run")).is_dir() else directory("/run")) as lower:
             overlay(directory("/run"), lower, until_reboot / "run")
-    protect_kernel_settings()
-    (volatile / "boot_id").write_text(boot + "\n")
-    if BOOT_ID.exists():
-        bind(volatile / "boot_id", BOOT_ID)
-    make_devices(scratch / "dev")
+    private_files.protect_kernel_settings()
+    private_files.set_boot_id(volatile, boot)
+    private_files.make_devices(scratch / "dev")
     (volatile / "shm").mkdir(exist_ok=True)
     kernel = {"/proc": Path("/proc"), "/sys": Path("/sys"), "/dev": scratch / "dev", "/dev/shm": volatile / "shm"}
     for path, source in kernel.items():
@@ -67,8 +56,8 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
     for inside, source in shared.items():
         bind(source, directory(inside))
     for number, host_path in enumerate(root.mounts.values()):  # ``mount_volumes`` moves them above the volumes
-        bind(Path(host_path), place := _mount_point(directory("/dev") / f".mount-{number}", Path(host_path)))
-        set_read_only(place, True, recursive=True)
+        source = Path(host_path)
+        private_files.bind_read_only(source, _mount_point(directory("/dev") / f".mount-{number}", source))
     os.chdir(top)
     mount(".", Path("/"), flags=_MOVE)
     os.chroot(".")

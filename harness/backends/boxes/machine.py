@@ -5,7 +5,6 @@ leave a user namespace.
 """
 
 import errno
-import json
 import os
 import subprocess
 import sys
@@ -15,7 +14,8 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.boxes.namespaces import Space, mount, unmount, unshare, unshare_all
+from harness.backends.boxes.disk.mount import mount
+from harness.backends.boxes.namespaces import Space, unmount, unshare, unshare_all
 from harness.backends.boxes.network import make_box, make_hub, node_address
 from harness.backends.boxes.node import mount_processes
 from harness.backends.boxes.private_files import boot_id, make_private, mount_scratch
@@ -52,13 +52,7 @@ def abilities() -> Abilities:
     if sys.platform != "linux":
         return Abilities(boxes=f"{sys.platform} has no namespaces: boxes need Linux")
     try:
-        done = subprocess.run(
-            python(__spec__.name),
-            capture_output=True,
-            text=True,
-            timeout=PROBE_S,
-            check=True,
-        )
+        done = subprocess.run(python(__spec__.name), capture_output=True, text=True, timeout=PROBE_S, check=True)
         return msgspec.json.decode(done.stdout, type=Abilities)
     except subprocess.CalledProcessError as error:
         output = (error.stderr.strip().splitlines() or ["no output"])[-1]
@@ -72,7 +66,7 @@ def why_no_boxes() -> str:
     return abilities().boxes
 
 
-def _try() -> Abilities:
+def _probe() -> Abilities:
     try:
         unshare_all()
     except OSError as error:
@@ -108,9 +102,8 @@ def _network_advice(error: OSError) -> str:
 
 def _try_disks() -> str:
     try:
-        device = os.open("/dev/fuse", os.O_RDWR)
         with tempfile.TemporaryDirectory() as folder:
-            mount("probe", Path(folder), "fuse", options=f"fd={device},rootmode=40000,user_id=0,group_id=0")
+            device = mount(Path(folder))
             unmount(Path(folder))
             os.close(device)
     except OSError as error:
@@ -130,11 +123,8 @@ def _try_files(isolated: bool) -> str:
                 mount_scratch(scratch)
                 make_private(scratch / "probe", [], boot_id(0, "probe", 0), isolated)
             except Exception as error:
-                needed = "Linux 5.12 or newer with overlayfs (sudo modprobe overlay)"
-                os.write(
-                    far_end,
-                    f"{getattr(error, 'strerror', None) or error}; boxes need {needed}".encode(errors="replace"),
-                )
+                advice = "boxes need Linux 5.12 or newer with overlayfs (sudo modprobe overlay)"
+                os.write(far_end, f"{getattr(error, 'strerror', None) or error}; {advice}".encode(errors="replace"))
             finally:
                 os._exit(0)
         os.close(far_end)
@@ -183,11 +173,8 @@ def _device_advice(device: str, module: str) -> str:
 
 
 def _contains(path: Path, text: str) -> bool:
-    try:
-        return path.read_text().strip() == text
-    except OSError:
-        return False
+    return os.access(path, os.R_OK) and path.read_text().strip() == text
 
 
 if __name__ == "__main__":
-    print(json.dumps(msgspec.to_builtins(_try())))
+    print(msgspec.json.encode(_probe()).decode())

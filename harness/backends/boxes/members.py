@@ -49,7 +49,7 @@ class BoxedNode(Member):
         """Return the named process, or the whole node if the name is empty."""
         return self.processes[process] if process else self
 
-    def or_first(self, process: str) -> str:
+    def name_or_first(self, process: str) -> str:
         """Return the given name, or else the name of the first process."""
         return process or next(iter(self.processes), "")
 
@@ -65,7 +65,7 @@ class BoxedNode(Member):
 
     def last_lines(self, count: int = EXIT_OUTPUT_LINES, process: str = "") -> list[str]:
         """Return the last output of the named process, or else of the first one."""
-        return last_lines(self.log(self.or_first(process)), count)
+        return last_lines(self.log(self.name_or_first(process)), count)
 
     def start_evidence(self, began_s: float) -> Evidence:
         seen: Evidence = {"incarnation": self.incarnation, "ms": round((time.monotonic() - began_s) * 1000, 1)}

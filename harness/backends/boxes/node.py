@@ -14,32 +14,13 @@ import select
 import signal
 import socket
 from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from pathlib import Path
 
-from harness.backends.boxes import messages
+from harness.backends.boxes import messages, namespaces
 from harness.backends.boxes.image_root import ASSERTIONS, enter_image, mount_volumes
-from harness.backends.boxes.messages import (
-    Ended,
-    Exited,
-    Failed,
-    Notice,
-    Program,
-    RestartProcess,
-    Setup,
-    Start,
-    Started,
-)
-from harness.backends.boxes.namespaces import (
-    Mount,
-    Space,
-    adopt_orphans,
-    become_user,
-    drop_host_capabilities,
-    enter,
-    mount,
-    unmount,
-    unshare,
-)
+from harness.backends.boxes.messages import Notice, Program, Setup, Start
+from harness.backends.boxes.namespaces import Mount, Space
 from harness.backends.boxes.private_files import make_private
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
 from harness.backends.exits import CRASHES
@@ -71,20 +52,18 @@ def run_node(
     try:
         _enter_box(setup, order, network)
     except OSError as error:
-        name = setup.nodes[order.node].name
-        tell(Failed(f"cannot create the box of {name}: {error}"))
+        tell(messages.Failed(f"cannot create the box of {setup.nodes[order.node].name}: {error}"))
         return CANNOT_RUN
     if order.programs[0].name and channel is not None:
         return _NamedPrograms(order, channel, tell).run(outputs)
-    pid = _spawn(order, order.programs[0], outputs[0], tell)
-    return CANNOT_RUN if pid is None else _wait_for_all(order, "", pid, tell)
+    return _supervise(order, order.programs[0], outputs[0], tell)
 
 
 def _enter_box(setup: Setup, request: Start, network: int) -> None:
     own = setup.nodes[request.node]
     folder = Path(own.folder)
-    unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
-    enter(network, Space.NETWORK)
+    namespaces.unshare(Space.MOUNTS | Space.HOST_NAME | Space.IPC)
+    namespaces.enter(network, Space.NETWORK)
     socket.sethostname(request.root.hostname if request.root else own.name)
     mount_processes()
     shared = [folder, *map(Path, setup.shared)]
@@ -92,7 +71,7 @@ def _enter_box(setup: Setup, request: Start, network: int) -> None:
         if not request.isolated:
             shared.append(other)
         elif setup.disks:
-            unmount(other)
+            namespaces.unmount(other)
     if request.root is None:
         make_private(Path(own.scratch), shared, request.boot_id, request.isolated)
         os.chdir(folder)
@@ -122,24 +101,22 @@ class _NamedPrograms:
     def run(self, outputs: Sequence[Sequence[int]]) -> int:
         for program, output in zip(self._request.programs, outputs, strict=True):
             self._start(program, output)
-        self._notify(Started("node", self._request.node, self._request.incarnation))
+        self._notify(messages.Started("node", self._request.node, self._request.incarnation))
         while True:
             if self._parents.wake in select.select([self._parents.wake, self._channel.fileno()], [], [])[0]:
                 for _, name, code in self._parents.reap():
-                    self._channel.send(
-                        messages.encode(Exited("process", self._request.node, self._request.incarnation, code, name))
-                    )
+                    exited = messages.Exited("process", self._request.node, self._request.incarnation, code, name)
+                    self._channel.send(messages.encode(exited))
                 continue
             data, fds = receive_request(self._channel)
-            if not data or not isinstance(request := messages.decode_request(data), RestartProcess):
+            if not data or not isinstance(request := messages.decode_request(data), messages.RestartProcess):
                 return 0
             self._start(request.program, fds)
 
     def _start(self, program: Program, streams: Sequence[int]) -> None:
         def supervise() -> int:
-            adopt_orphans()
-            pid = _spawn(self._request, program, streams, self._notify)
-            return CANNOT_RUN if pid is None else _wait_for_all(self._request, program.name, pid, self._notify)
+            namespaces.adopt_orphans()
+            return _supervise(self._request, program, streams, self._notify)
 
         self._parents.fork(program.name, supervise)
         for fd in streams:
@@ -149,7 +126,7 @@ class _NamedPrograms:
 def mount_processes() -> None:
     """Mount a /proc for this pid namespace. If that is forbidden, the old one stays and shows the host's pids."""
     try:
-        mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
+        namespaces.mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
     except OSError as error:
         if error.errno not in (errno.EPERM, errno.EACCES):
             raise
@@ -157,14 +134,10 @@ def mount_processes() -> None:
 
 def close_all_but(keep: Collection[int]) -> None:
     """Close all inherited descriptors except ``keep``. Otherwise their peers would never see end of file."""
-    for name in os.listdir("/proc/self/fd"):  # noqa: PTH208 (names, not paths)
-        fd = int(name)
+    for fd in map(int, os.listdir("/proc/self/fd")):  # noqa: PTH208 (names, not paths)
         if fd > 2 and fd not in keep:
-            try:
+            with suppress(OSError):  # the descriptor of the directory listing is already closed
                 os.close(fd)
-            except OSError as error:
-                if error.errno != errno.EBADF:  # the descriptor of the directory listing
-                    raise
 
 
 def write_files(folder: Path, files: dict[str, str]) -> None:
@@ -172,20 +145,16 @@ def write_files(folder: Path, files: dict[str, str]) -> None:
     for name, text in files.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open("w", encoding="utf-8") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        for parent in (path.parent, *path.parent.parents):
-            descriptor = os.open(parent, os.O_RDONLY)
-            os.fsync(descriptor)
-            os.close(descriptor)
-            if parent == folder:
+        path.write_text(text, encoding="utf-8")
+        for changed in (path, *path.parents):
+            os.fsync(fd := os.open(changed, os.O_RDONLY))
+            os.close(fd)
+            if changed == folder:
                 break
 
 
-def _spawn(request: Start, program: Program, streams: Sequence[int], notify: Notify) -> int | None:
-    """Start the program and notify the harness. Returns its pid, or None if it could not be run."""
+def _supervise(request: Start, program: Program, streams: Sequence[int], notify: Notify) -> int:
+    """Run the program until it and all its descendants have exited, and return its exit code."""
     read_end, write_end = os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -198,10 +167,10 @@ def _spawn(request: Start, program: Program, streams: Sequence[int], notify: Not
     with os.fdopen(read_end, "rb") as pipe:
         failure = pipe.read().decode()
     if failure:
-        notify(Failed(failure, request.node, request.incarnation))
-        return None
-    notify(Started("process" if program.name else "node", request.node, request.incarnation, program.name))
-    return pid
+        notify(messages.Failed(failure, request.node, request.incarnation))
+        return CANNOT_RUN
+    notify(messages.Started("process" if program.name else "node", request.node, request.incarnation, program.name))
+    return _wait_for_all(request, program.name, pid, notify)
 
 
 def _exec(request: Start, program: Program, streams: Sequence[int]) -> str:
@@ -214,9 +183,9 @@ def _exec(request: Start, program: Program, streams: Sequence[int]) -> str:
             signal.signal(number, signal.SIG_DFL)
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         if request.isolated:
-            drop_host_capabilities()
+            namespaces.drop_host_capabilities()
         if request.user:
-            become_user(request.user, request.group)
+            namespaces.become_user(request.user, request.group)
     except OSError as error:
         return f"cannot run its process as user {request.user}: {error}"
     name = program.command[0]
@@ -240,7 +209,7 @@ def _wait_for_all(request: Start, name: str, program: int, notify: Notify) -> in
         ended = os.waitstatus_to_exitcode(status)
         if pid == program or (in_background and (ended in CRASHES or not _children())):
             code, in_background = ended, not ended
-            notify(Ended(request.node, request.incarnation, code, _children(), name))
+            notify(messages.Ended(request.node, request.incarnation, code, _children(), name))
 
 
 def _children() -> int:

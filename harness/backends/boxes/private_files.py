@@ -74,15 +74,19 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
             _protect_host(scratch, persistent / "dev")
         for path, source in directories.items():
             in_memory = any(path == Path(name).resolve() for name in VOLATILE)
-            cover = _Cover(until_reboot if in_memory else persistent, mounts, [scratch.parent, *shared])
+            cover = _PrivateMounts(until_reboot if in_memory else persistent, mounts, [scratch.parent, *shared])
             cover.directory(path, source, required=path != _home())
         for path, source in sources.items():
             bind(source, path)
             if isolated:
                 set_read_only(path, False)
-        if BOOT_ID.exists():
-            (until_reboot / "boot_id").write_text(boot + "\n")
-            bind(until_reboot / "boot_id", BOOT_ID)
+        set_boot_id(until_reboot, boot)
+
+
+def set_boot_id(volatile: Path, boot: str) -> None:
+    if BOOT_ID.exists():
+        (volatile / "boot_id").write_text(boot + "\n")
+        bind(volatile / "boot_id", BOOT_ID)
 
 
 def volatile_directory(scratch: Path, boot: str) -> Path:
@@ -120,7 +124,7 @@ def _protect_host(scratch: Path, devices: Path) -> None:
 def protect_kernel_settings() -> None:
     for path in map(Path, KERNEL_SETTINGS):
         if path.exists():
-            _bind_read_only(path, path)
+            bind_read_only(path, path)
 
 
 def make_devices(devices: Path) -> None:
@@ -137,7 +141,7 @@ def make_devices(devices: Path) -> None:
     mount("devpts", devices / "pts", "devpts", options="newinstance,ptmxmode=666")
 
 
-class _Cover:
+class _PrivateMounts:
     """Mounts private directories over the host's. ``source`` is a host path from ``pinned``; the node sees it at ``path``."""
 
     def __init__(self, scratch: Path, mounts: dict[Path, str], left_out: list[Path]) -> None:
@@ -158,7 +162,7 @@ class _Cover:
             elif required:
                 raise OSError(error.errno, f"{path} cannot be made private: {error.strerror}") from error
             else:
-                _bind_read_only(source, path)
+                bind_read_only(source, path)
             return
         for other in below:
             if not any(outer in other.parents for outer in below):
@@ -172,7 +176,7 @@ class _Cover:
                 return  # the entry has been removed, or the node would have no access to it anyway
             with suppress(FileNotFoundError):  # if it is removed now, the node sees an empty entry
                 if self._mounts.get(path, "").startswith(NEVER_EXAMINED) or not source.is_dir():
-                    _bind_read_only(source, path)
+                    bind_read_only(source, path)
                 else:
                     self.directory(path, source)
 
@@ -242,7 +246,7 @@ def bind(source: Path, target: Path) -> None:
     mount(str(source), target, flags=Mount.BIND | Mount.RECURSIVE)
 
 
-def _bind_read_only(source: Path, target: Path) -> None:
+def bind_read_only(source: Path, target: Path) -> None:
     bind(source, target)
     set_read_only(target, True, recursive=True)
 

@@ -17,50 +17,18 @@ import sys
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
 
-from harness.backends.boxes import messages
+from harness.backends.boxes import messages, namespaces, network
 from harness.backends.boxes.assertion_files import AssertionFiles
 from harness.backends.boxes.disk.mount import mount as mount_disk
 from harness.backends.boxes.disk.server import serve
-from harness.backends.boxes.messages import (
-    ClockStarted,
-    Exited,
-    Failed,
-    LogEvent,
-    Notice,
-    Program,
-    Ready,
-    Request,
-    ResetNetwork,
-    RestartProcess,
-    Role,
-    Setup,
-    Start,
-    Started,
-    StartHelper,
-)
-from harness.backends.boxes.namespaces import (
-    Mount,
-    Space,
-    die_with_parent,
-    enter,
-    mount,
-    set_process_name,
-    unshare,
-    unshare_all,
-)
-from harness.backends.boxes.network import (
-    CLIENTS_ADDRESS,
-    cut_cable,
-    make_box,
-    make_hub,
-    make_shared_network,
-    remove_cable,
-    take_detour,
-)
+from harness.backends.boxes.messages import Notice, Program, Request, RestartProcess, Role, Setup, Start
+from harness.backends.boxes.namespaces import Mount, Space
+from harness.backends.boxes.network import CLIENTS_ADDRESS
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.private_files import mount_scratch
 from harness.backends.launcher import LauncherHandle, receive_request, send_notice, send_request
@@ -100,7 +68,7 @@ class _Server:
 
     def __init__(self, control: socket.socket) -> None:
         self.control = control
-        self.setup: Setup | None = None
+        self._setup: Setup  # the first request sets it
         self.children: Children[_Child] = Children()
         self.boxes: dict[str, int] = {}
         """Network namespaces by address."""
@@ -134,33 +102,28 @@ class _Server:
         try:
             if isinstance(request, Setup):
                 self._set_up(request, fds)
-                self._notify(Ready())
+                self._notify(messages.Ready())
             elif isinstance(request, Start):
                 self._start(request)
             elif isinstance(request, RestartProcess):
                 self._restart_process(request)
-            elif isinstance(request, ResetNetwork):
+            elif isinstance(request, messages.ResetNetwork):
                 self._close_box(self._setup.nodes[request.node].address)
             elif isinstance(request, messages.Watch):
                 self.sites.watch(request.sites)
             elif isinstance(request, messages.ListSites):
                 self._notify(messages.SitesListed(self.sites.sites_seen()[:SIGHTINGS_PER_MESSAGE]))
-            elif isinstance(request, ClockStarted):
-                self.setup = msgspec.structs.replace(self._setup, started_ns=request.started_ns)
+            elif isinstance(request, messages.ClockStarted):
+                self._setup = msgspec.structs.replace(self._setup, started_ns=request.started_ns)
                 for output in self.outputs.values():
                     output.log_file.started_ns = request.started_ns
             else:
                 self._start_helper(request, fds[0])
         except OSError as error:
-            self._notify(Failed(f"the supervisor failed at {type(request).__name__}: {error}"))
+            self._notify(messages.Failed(f"the supervisor failed at {type(request).__name__}: {error}"))
         finally:
             for fd in fds:
                 os.close(fd)
-
-    @property
-    def _setup(self) -> Setup:
-        assert self.setup is not None, "Setup comes first"
-        return self.setup
 
     def _notify(self, notice: Notice) -> None:
         send_notice(self.control, messages.encode(notice))
@@ -168,7 +131,7 @@ class _Server:
     # -- shared set-up -------------------------------------------------------------------------------------------------
 
     def _set_up(self, setup: Setup, fds: list[int]) -> None:
-        self.setup = setup
+        self._setup = setup
         sys.path[:] = setup.paths
         mount_processes()
         self._write_hosts(setup)
@@ -178,21 +141,21 @@ class _Server:
                 self._start_disk(number, control)
         else:
             for node_setup in setup.nodes:
-                mount(node_setup.backing, Path(node_setup.folder), flags=Mount.BIND)
+                namespaces.mount(node_setup.backing, Path(node_setup.folder), flags=Mount.BIND)
         if setup.network:
-            detour = make_hub()
+            detour = network.make_hub()
             self._fork("switch", 0, 1, {fds[0], detour}, lambda: self._run_switch(fds[0], detour))
             os.close(detour)
         else:
-            shared = make_shared_network([CLIENTS_ADDRESS, *(node_setup.address for node_setup in setup.nodes)])
-            self.boxes = dict.fromkeys([CLIENTS_ADDRESS, *(node_setup.address for node_setup in setup.nodes)], shared)
+            addresses = [CLIENTS_ADDRESS, *(node_setup.address for node_setup in setup.nodes)]
+            self.boxes = dict.fromkeys(addresses, network.make_shared_network(addresses))
 
     def _start_disk(self, number: int, control: int) -> None:
         node_setup = self._setup.nodes[number]
         device = mount_disk(Path(node_setup.folder))
 
         def run() -> int:
-            self._notify(Started("disk", number, 1))
+            self._notify(messages.Started("disk", number, 1))
             self.control.close()
             serve(device, Path(node_setup.backing), socket.socket(fileno=os.dup(control)))
             return 0
@@ -208,13 +171,14 @@ class _Server:
         path = Path(setup.directory) / "hosts"
         path.write_text("\n".join(lines) + "\n")
         if Path("/etc/hosts").exists():
-            mount(str(path), Path("/etc/hosts"), flags=Mount.BIND)
+            namespaces.mount(str(path), Path("/etc/hosts"), flags=Mount.BIND)
 
     def _run_switch(self, queue: int, detour: int) -> int:
         from harness.backends.boxes.switch import Switch
 
         addresses = {node_setup.address: number for number, node_setup in enumerate(self._setup.nodes)}
-        Switch(SeqQueue.from_fd(os.dup(queue)), detour, self._setup.seed, addresses, take_detour, cut_cable).run()
+        control = SeqQueue.from_fd(os.dup(queue))
+        Switch(control, detour, self._setup.seed, addresses, network.take_detour, network.cut_cable).run()
         return 0
 
     # -- boxes --------------------------------------------------------------------------------------------------------
@@ -222,36 +186,30 @@ class _Server:
     def _box(self, address: str) -> int:
         """Return the network namespace for this address, and create it if necessary."""
         if address not in self.boxes:
-            self.boxes[address] = make_box(address)
+            self.boxes[address] = network.make_box(address)
         return self.boxes[address]
 
     def _close_box(self, address: str) -> None:
         if self._setup.network and address in self.boxes:
-            remove_cable(address)
+            network.remove_cable(address)
             os.close(self.boxes.pop(address))
 
     # -- processes ----------------------------------------------------------------------------------------------------
 
     def _start(self, request: Start) -> None:
-        setup = self._setup
-        node_setup = setup.nodes[request.node]
-        network = self._box(node_setup.address)
+        box = self._box(self._setup.nodes[request.node].address)
         streams = [fd for program in request.programs for fd in self._open_streams(request, program)]
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         near.setblocking(False)
         self.channels[near.fileno()] = _Channel(request.node, request.incarnation, near)
         self.poll.register(near, select.POLLIN)
-        unshare(Space.PROCESSES)
+        namespaces.unshare(Space.PROCESSES)
         try:
-            self._fork(
-                "node",
-                request.node,
-                request.incarnation,
-                {network, *streams, far.fileno(), self.control.fileno()},
-                lambda: run_node(setup, request, network, streams, self._notify, far),
-            )
+            keep = {box, *streams, far.fileno(), self.control.fileno()}
+            run = partial(run_node, self._setup, request, box, streams, self._notify, far)
+            self._fork("node", request.node, request.incarnation, keep, run)
         finally:
-            enter(self.processes, Space.PROCESSES)
+            namespaces.enter(self.processes, Space.PROCESSES)
             far.close()
             for fd in streams:
                 os.close(fd)
@@ -275,7 +233,7 @@ class _Server:
             return
         if data:
             notice = messages.decode_notice(data)
-            assert isinstance(notice, Exited)
+            assert isinstance(notice, messages.Exited)
             self._drain_output(channel.node, notice.process)
             self._notify(notice)
             return
@@ -306,7 +264,7 @@ class _Server:
         events = output.log_file.read()
         for event in events or ():
             self.sites.count(output.node, f"said:{event}")
-            self._notify(LogEvent(output.node, output.incarnation, event))
+            self._notify(messages.LogEvent(output.node, output.incarnation, event))
         if events is None:
             self.poll.unregister(output.log_file)
             del self.outputs[output.log_file.fileno()]
@@ -319,32 +277,32 @@ class _Server:
             while select.select([output.log_file], [], [], 0)[0] and self._read_output(output):
                 pass
 
-    def _start_helper(self, request: StartHelper, queue: int) -> None:
-        network = self._box(CLIENTS_ADDRESS)
+    def _start_helper(self, request: messages.StartHelper, queue: int) -> None:
+        box = self._box(CLIENTS_ADDRESS)
         environment = assertions.environment(Path(self._setup.directory), f"{CLIENTS}-{request.number + 1}", 1)
         self.assertion_files.guard(Path(environment[assertions.VARIABLE]))
 
         def run() -> int:
             os.environ.update(environment)
             sys.stdout = os.fdopen(1, "w", buffering=1, closefd=False)
-            enter(network, Space.NETWORK)
+            namespaces.enter(box, Space.NETWORK)
             socket.sethostname(CLIENTS)
-            self._notify(Started("helper", request.number, 1))
+            self._notify(messages.Started("helper", request.number, 1))
             self.control.close()
             function, arguments = pickle.loads(request.function)
             function(SeqQueue.from_fd(os.dup(queue)), *arguments)
             return 0
 
-        self._fork("helper", request.number, 1, {network, queue, self.control.fileno()}, run)
+        self._fork("helper", request.number, 1, {box, queue, self.control.fileno()}, run)
 
     def _fork(self, role: Role, number: int, incarnation: int, keep: set[int], run: Callable[[], int]) -> None:
         """Fork a child that calls ``run``, with only the descriptors in ``keep``."""
-        name = {"switch": "switch", "helper": f"{CLIENTS}-{number + 1}"}.get(role) or f"{role}-{number + 1}"
+        name = role if role == "switch" else f"{CLIENTS if role == 'helper' else role}-{number + 1}"
         log = "supervisor" if role == "node" else name
 
         def child() -> int:
             close_all_but(keep)
-            set_process_name(name)
+            namespaces.set_process_name(name)
             print_to(Path(self._setup.directory) / "logs" / f"{log}.log")
             return run()
 
@@ -354,7 +312,7 @@ class _Server:
         for _, child, code in self.children.reap():
             if child.role == "node":
                 self._drain_output(child.number)
-            self._notify(Exited(child.role, child.number, child.incarnation, code))
+            self._notify(messages.Exited(child.role, child.number, child.incarnation, code))
 
 
 class SupervisorError(HarnessFault):
@@ -387,10 +345,10 @@ class Supervisor(LauncherHandle):
 def main() -> None:
     control_fd, parent = (int(word) for word in sys.argv[1:3])
     os.set_inheritable(control_fd, False)
-    set_process_name("supervisor")
+    namespaces.set_process_name("supervisor")
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    unshare_all()
-    die_with_parent()
+    namespaces.unshare_all()
+    namespaces.die_with_parent()
     if os.getppid() != parent:
         return
     alive, _outer = os.pipe()
@@ -400,7 +358,7 @@ def main() -> None:
         os.close(alive)
         _, status = os.waitpid(inner, 0)
         os._exit(abs(os.waitstatus_to_exitcode(status)))
-    die_with_parent()
+    namespaces.die_with_parent()
     os.close(_outer)
     if select.select([alive], [], [], 0)[0]:
         return  # the outer process has already exited

@@ -106,7 +106,9 @@ class Switch:
     def _handle(self, command: list[Any]) -> None:
         word, number, *rest = command
         result = self._proxy.execute(word, *rest)
-        self._take_detour_if_needed()
+        if self.detour_active != bool(self.links.by_link):
+            self.detour_active = not self.detour_active
+            self.take_detour(self.detour_active)
         for answer in answer_frames(number, result):
             self.control.put(answer, timeout=5)
 
@@ -116,11 +118,6 @@ class Switch:
 
     def _counters(self) -> dict[str, int]:
         return {"packets_in_detour": self.forwarded, "delayed_now": len(self._proxy.delayed)}
-
-    def _take_detour_if_needed(self) -> None:
-        if self.detour_active != bool(self.links.by_link):
-            self.detour_active = not self.detour_active
-            self.take_detour(self.detour_active)
 
 
 def _number(address: str) -> int:

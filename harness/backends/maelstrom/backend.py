@@ -69,7 +69,6 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
     def __init__(self, plan: Plan, system: System, directory: Path, data: Path, note: Note) -> None:
         self.plan, self.system = plan, system
-        self.unsupported = UNSUPPORTED
         self._socket_directory = Path(tempfile.mkdtemp(prefix="torture-"))  # the path of a socket must be short
         clients = str(self._socket_directory / "clients")
         names = members(plan.cluster)
@@ -91,8 +90,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
         return UNSUPPORTED
 
     def _root_pid(self) -> int | None:
-        host = self._host
-        return None if host is None else host.pid
+        return None if (host := self._host) is None else host.pid
 
     # -- lifecycle ----------------------------------------------------------------------------------------------------
 
@@ -117,17 +115,16 @@ class MaelstromBackend(RealTimeBackend[Member]):
         evidence = self.restart([member.id for member in self._members])
         if errors := [seen["error"] for seen in evidence.values() if "error" in seen]:
             raise BackendError(errors[0])
-        self._await_answers()
+        self._await_init()
 
-    def _await_answers(self) -> None:
+    def _await_init(self) -> None:
         """Wait until all nodes are ready or one exits. Raises BackendError if a node clearly will never answer ``init``."""
         began_s = time.monotonic()
         detector, tried = IdleDetector(), False
-        while not self._wait(self._answered_or_ended, POLL_S, for_system=True):
-            if wrong := next(
-                (name for name, state in self.clients.nodes.items() if state not in ("ready", SILENT)), None
-            ):
-                raise BackendError(f"{wrong}: {self.clients.nodes[wrong]}")
+        while not self._wait(self._all_ready_or_exited, POLL_S, for_system=True):
+            for name, state in self.clients.nodes.items():
+                if state not in ("ready", SILENT):
+                    raise BackendError(f"{name}: {state}")
             waited_s = time.monotonic() - began_s
             silent = next(one for one in self._members if self.clients.nodes[one.name] != "ready")
             idle = isinstance(silent.victim, ProcessGroup) and detector.poll(silent.name, silent.victim.members())
@@ -149,10 +146,10 @@ class MaelstromBackend(RealTimeBackend[Member]):
         """Heal, then wait for restarted nodes to be ready. A node that never gets ready shows up as failed client requests."""
         evidence = super().heal_everything(broken, faults)
         with suppress(BackendError):
-            self._await_answers()
+            self._await_init()
         return evidence
 
-    def _answered_or_ended(self) -> bool:
+    def _all_ready_or_exited(self) -> bool:
         return set(self.clients.nodes.values()) == {"ready"} or not all(member.alive for member in self._members)
 
     def close(self) -> None:
@@ -200,9 +197,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
         if self._proxy is None:
             return
         if not self._proxy.pending:
-            select.select(
-                [self._proxy.queue, *([self.clients.load.queue] if self.clients.load else [])], [], [], timeout_s
-            )
+            load = [self.clients.load.queue] if self.clients.load else []
+            select.select([self._proxy.queue, *load], [], [], timeout_s)
         try:
             self._proxy.listen()
         except EOFError:
@@ -255,15 +251,13 @@ class MaelstromBackend(RealTimeBackend[Member]):
             member.begin_incarnation()
             self._call("start", member.id, member.incarnation, self.started_ns)
         self._wait(lambda: not any(member.alive and member.victim is None for member in down), STARTED_S)
-        return {
-            member.name: {"incarnation": member.incarnation}
-            | (
-                {"pid": member.victim.process.pid}
-                if member.victim is not None
-                else {"error": self.clients.nodes[member.name]}
+        evidence: Evidence = {}
+        for member in down:
+            outcome = (
+                {"pid": member.victim.process.pid} if member.victim else {"error": self.clients.nodes[member.name]}
             )
-            for member in down
-        }
+            evidence[member.name] = {"incarnation": member.incarnation, **outcome}
+        return evidence
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
         raise NotSupported(NO_DEVICE_FAULTS)

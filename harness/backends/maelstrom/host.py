@@ -22,8 +22,10 @@ import signal
 import socket
 import sys
 import time
+from bisect import bisect_left
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import accumulate
 from pathlib import Path
 from typing import Any
 
@@ -36,18 +38,8 @@ from harness.clients.processes import run_load
 from harness.ipc.children import print_to
 from harness.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
 from harness.ipc.seq_queue import SeqQueue
-from harness.maelstrom.messages import (
-    BAD_LINES,
-    HOST,
-    SERVICES,
-    UNREADABLE,
-    Envelope,
-    encode,
-    explain_malformed,
-    line_of,
-    read_envelope,
-    read_head,
-)
+from harness.maelstrom import messages
+from harness.maelstrom.messages import HOST, SERVICES, Envelope, encode, line_of, read_envelope, read_head
 from harness.maelstrom.services import Services
 from harness.maelstrom.setting import MESSAGES_LOG, Setting, read_setting
 from harness.maelstrom.topology import neighbours
@@ -114,26 +106,18 @@ class HostDelay:
 
     def __init__(self) -> None:
         self._steps = [0] * (DELAY_STEPS + 1)
-        self._count = 0
         self._longest_ns = 0
 
     def add(self, delay_ns: int) -> None:
         self._steps[min(max(delay_ns, 0) // DELAY_STEP_NS, DELAY_STEPS)] += 1
-        self._count += 1
         self._longest_ns = max(self._longest_ns, delay_ns)
 
     def quantiles(self) -> dict[str, float]:
         """Return the quantiles in milliseconds, rounded up to a tenth."""
-        shares = {"p50": 0.5, "p99": 0.99}
-        return {name: self._at(share) for name, share in shares.items()} | {"max": round(self._longest_ns / 1e6, 1)}
-
-    def _at(self, share: float) -> float:
-        left = math.ceil(share * self._count)
-        for step, count in enumerate(self._steps):
-            left -= count
-            if left <= 0:
-                return (step + 1) * DELAY_STEP_NS / 1e6 if self._count else 0.0
-        return self._longest_ns / 1e6
+        totals = list(accumulate(self._steps))
+        steps = {name: bisect_left(totals, share * totals[-1]) + 1 for name, share in (("p50", 0.5), ("p99", 0.99))}
+        quantiles = {name: step * DELAY_STEP_NS / 1e6 if totals[-1] else 0.0 for name, step in steps.items()}
+        return quantiles | {"max": round(self._longest_ns / 1e6, 1)}
 
 
 class Latencies:
@@ -160,7 +144,7 @@ class Host:
 
     def __init__(self, line: SeqQueue, setup: Setup) -> None:
         plan = decode_plan(setup.plan)
-        self.line, self.setup = line, setup
+        self.control, self.setup = line, setup
         self.setting = read_setting(system_used(plan).arguments)
         self.names = [node.name for node in setup.cluster.nodes]
         self.numbers = {name: number for number, name in enumerate(self.names)}
@@ -170,7 +154,7 @@ class Host:
         self.services = Services(plan.seed)
         commands: dict[str, Callable[..., Any]] = {
             "start": self._start,
-            "began": self._began,
+            "began": self._set_log_start,
             "counters": self._counters,
         }
         self._proxy: LinkProxy[None] = LinkProxy(plan.seed, commands)
@@ -180,7 +164,7 @@ class Host:
         self.counts = {"between_nodes": 0, "with_services": 0, "with_clients": 0, "lost": 0, "undeliverable": 0}
         self._reported: set[tuple[int, str]] = set()
         """The (node, kind) of the mistakes that have been reported."""
-        self._due: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
+        self._timers: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
         self._number = 0
         self._client_number = 0
         self._messages = 0
@@ -191,7 +175,7 @@ class Host:
         self._rows_left = MESSAGES_KEPT
         self._trace = RowWriter(Path(setup.directory) / "trace" / "network.1.rows")
         self._epoll = select.epoll()
-        self._on: dict[int, Callable[[], None]] = {}
+        self._handlers: dict[int, Callable[[], None]] = {}
         self._listener = socket.socket(socket.AF_UNIX)
         self._listener.bind(setup.clients)
         self._listener.listen(1000)
@@ -200,7 +184,7 @@ class Host:
         self._watch(line.fileno(), self._on_command)
 
     def run(self) -> None:
-        poll, on, due, clock = self._epoll.poll, self._on, self._due, time.monotonic_ns
+        poll, on, due, clock = self._epoll.poll, self._handlers, self._timers, time.monotonic_ns
         while True:
             before_ns = clock()
             events = poll(max(0.0, (due[0][0] - before_ns) / 1e9) if due else -1, EVENTS_AT_ONCE)
@@ -219,7 +203,7 @@ class Host:
         ended = os.pidfd_open(load_pid)
 
         def on_end() -> None:
-            self._ignore(ended)
+            self._unwatch(ended)
             _, status = os.waitpid(load_pid, 0)
             self._notify("load_ended", os.waitstatus_to_exitcode(status), 0)
 
@@ -232,32 +216,32 @@ class Host:
         self._trace.write(self._rows)
 
     def _watch(self, fd: int, action: Callable[[], None]) -> None:
-        self._on[fd] = action
+        self._handlers[fd] = action
         self._epoll.register(fd, select.EPOLLIN)
 
-    def _ignore(self, fd: int) -> None:
-        if self._on.pop(fd, None) is not None:
+    def _unwatch(self, fd: int) -> None:
+        if self._handlers.pop(fd, None) is not None:
             self._epoll.unregister(fd)
 
-    def _at(self, time_ns: int, action: Callable[..., None], *arguments: Any) -> None:
+    def _schedule(self, time_ns: int, action: Callable[..., None], *arguments: Any) -> None:
         self._number += 1
-        heapq.heappush(self._due, (time_ns, self._number, action, arguments))
+        heapq.heappush(self._timers, (time_ns, self._number, action, arguments))
 
     # -- commands ------------------------------------------------------------------------------------------------------
 
     def _notify(self, *notice: Any) -> None:
         for frame in encode_frames(0, 0, (CONTROL_ADDRESS,), notice):
-            self.line.put(frame)
+            self.control.put(frame)
 
     def _on_command(self) -> None:
-        word, number, *rest = decode_control(self.line.get())
+        word, number, *rest = decode_control(self.control.get())
         result = self._proxy.execute(word, *rest)
         if "untouched" in result and not self.counts["between_nodes"]:
             result[NOBODY_TALKS] = "the nodes have not sent each other any message yet"
         for frame in answer_frames(number, result):
-            self.line.put(frame)
+            self.control.put(frame)
 
-    def _began(self, started_ns: int) -> None:
+    def _set_log_start(self, started_ns: int) -> None:
         for program in self.nodes.values():
             program.log.started_ns = started_ns
 
@@ -273,11 +257,8 @@ class Host:
         try:
             program = Program(number, name, incarnation, self.setting.command, log, started_ns)
         except OSError as error:
-            reason = (
-                "it was built for another operating system or processor"
-                if error.errno == errno.ENOEXEC
-                else error.strerror
-            )
+            foreign = "it was built for another operating system or processor"
+            reason = foreign if error.errno == errno.ENOEXEC else error.strerror
             self._notify("failed", number, incarnation, f"{self.setting.command[0]} cannot be started: {reason}")
             return
         self.nodes[number] = program
@@ -285,18 +266,18 @@ class Host:
         self._watch(program.log.fileno(), lambda: self._on_log(program))
         self._watch(program.ended, lambda: self._on_end(program))
         self._notify("started", number, incarnation, program.process.pid)
-        self._send_line(program, self._line(HOST, name, init_body(name, self.names)))
+        self._send_line(program, self._encode_message(HOST, name, init_body(name, self.names)))
         self._await_reading(program)
 
     def _on_log(self, program: Program) -> None:
         if program.log.read() is None:
-            self._ignore(program.log.fileno())
+            self._unwatch(program.log.fileno())
 
     def _on_end(self, program: Program) -> None:
         for _ in range(FINAL_READS):
             self._on_output(program)
         for fd in (program.output, program.log.fileno(), program.ended):
-            self._ignore(fd)
+            self._unwatch(fd)
         with suppress(ProcessLookupError):  # its leftover children
             os.killpg(program.process.pid, signal.SIGKILL)
         program.close()
@@ -306,8 +287,8 @@ class Host:
             self._hang_up(client)  # waiting clients learn that no answer will come
         self._notify("exited", program.number, program.incarnation, program.process.returncode)
 
-    def _mistake(self, program: Program, kind: str, text: str) -> None:
-        if self.setting.one_mistake and kind in BAD_LINES:
+    def _report_mistake(self, program: Program, kind: str, text: str) -> None:
+        if self.setting.one_mistake and kind in messages.BAD_LINES:
             program.ignored = True
         if (program.number, kind) not in self._reported:
             self._reported.add((program.number, kind))
@@ -318,15 +299,15 @@ class Host:
         if self._log_received:
             self._log("recv", line)
         if program.send(line):
-            self._at(time.monotonic_ns() + program.poll_ns, self._send_backlog, program)
+            self._schedule(time.monotonic_ns() + program.poll_ns, self._send_backlog, program)
 
     def _send_backlog(self, program: Program) -> None:
         if self.nodes.get(program.number) is program and program.send_backlog():
-            self._at(time.monotonic_ns() + program.poll_ns, self._send_backlog, program)
+            self._schedule(time.monotonic_ns() + program.poll_ns, self._send_backlog, program)
 
     # -- messages -----------------------------------------------------------------------------------------------------
 
-    def _line(self, source: str, dest: str, body: bytes | msgspec.Raw) -> bytes:
+    def _encode_message(self, source: str, dest: str, body: bytes | msgspec.Raw) -> bytes:
         self._messages += 1
         line = line_of(self._messages, source, dest, body)
         if self._log_sent:
@@ -336,7 +317,7 @@ class Host:
     def _log_arrived(self, message: Envelope) -> None:
         """Log a message from a client or service as both sent and received."""
         if self._log_sent or self._log_received:
-            line = self._line(message.src, message.dest, message.body)
+            line = self._encode_message(message.src, message.dest, message.body)
             if self._log_received:
                 self._log("recv", line)
 
@@ -347,7 +328,7 @@ class Host:
     def _on_output(self, program: Program) -> None:
         lines = program.lines()
         if lines is None:
-            self._ignore(program.output)
+            self._unwatch(program.output)
             return
         if lines and program.held is not None:
             self._deliver_held(program)
@@ -357,28 +338,28 @@ class Host:
             try:
                 message = read_envelope(line)
                 head = read_head(message.body)
-            except UNREADABLE:
-                self._mistake(program, *explain_malformed(line))
+            except messages.UNREADABLE:
+                self._report_mistake(program, *messages.explain_malformed(line))
                 continue
             self._on_message(program, message, str(head.type), head.in_reply_to)
         if len(program.rest) > LONGEST_LINE:
-            self._mistake(program, "newline", "16 MB without a newline: every message must end with one")
+            self._report_mistake(program, "newline", "16 MB without a newline: every message must end with one")
             program.rest = b""
 
     def _on_message(self, program: Program, message: Envelope, kind: str, in_reply_to: Any) -> None:
         source, dest = program.name, message.dest
         if message.src != source and not is_client(message.src):  # it may forward a client's request
-            self._mistake(program, "src", f"src is {message.src!r}; it must be the node's own name, {source!r}")
+            self._report_mistake(program, "src", f"src is {message.src!r}; it must be the node's own name, {source!r}")
         if dest in self.numbers:
             self.counts["between_nodes"] += 1
-            line = self._line(message.src, dest, message.body)
+            line = self._encode_message(message.src, dest, message.body)
             self._route(program.number, self.numbers[dest], kind, line)
         elif dest in SERVICES:
             self.counts["with_services"] += 1
             self._log_arrived(message)
             caller = message.src if message.src in self.clients else source
             due_ns = self._arrived_ns + self.latencies.next_ns(source, dest)
-            self._at(due_ns, self._ask_service, caller, dest, message.body)
+            self._schedule(due_ns, self._call_service, caller, dest, message.body)
         elif dest in self.clients:
             self.counts["with_clients"] += 1
             self._log_arrived(message)
@@ -388,7 +369,7 @@ class Host:
             self._on_answer(program, kind, in_reply_to, message.body)
         elif not is_client(dest):  # a reply to a client that gave up is legal
             hint = f"valid destinations are {', '.join((*self.names, *SERVICES))} and clients"
-            self._mistake(program, "dest", f"it sent to the unknown destination {dest!r}; {hint}")
+            self._report_mistake(program, "dest", f"it sent to the unknown destination {dest!r}; {hint}")
 
     def _route(self, source: int, target: int, kind: str, line: bytes) -> None:
         sent_ns = self._arrived_ns
@@ -400,7 +381,7 @@ class Host:
         for extra_ns in fate:
             due_ns = sent_ns + latency_ns + extra_ns
             if due_ns > self._polled_ns:
-                self._at(due_ns, self._deliver, source, target, kind, line, sent_ns, due_ns)
+                self._schedule(due_ns, self._deliver, source, target, kind, line, sent_ns, due_ns)
             else:
                 self._deliver(source, target, kind, line, sent_ns, due_ns)
 
@@ -422,10 +403,10 @@ class Host:
         """Once the node has read ``init``, set a timer to deliver its held messages: it may be waiting for its peers."""
         if program.held is None or self.nodes.get(program.number) is not program:
             return
-        wait_ns, then = (
-            (FIRST_OUTPUT_NS, self._deliver_held) if program.has_read() else (READ_POLL_NS, self._await_reading)
-        )
-        self._at(time.monotonic_ns() + wait_ns, then, program)
+        if program.has_read():
+            self._schedule(time.monotonic_ns() + FIRST_OUTPUT_NS, self._deliver_held, program)
+        else:
+            self._schedule(time.monotonic_ns() + READ_POLL_NS, self._await_reading, program)
 
     def _deliver_held(self, program: Program) -> None:
         """Deliver the peer messages that were held until the node's first output."""
@@ -447,7 +428,7 @@ class Host:
             self._trace.write(self._rows)
             self._rows.clear()
 
-    def _ask_service(self, caller: str, service: str, body: msgspec.Raw) -> None:
+    def _call_service(self, caller: str, service: str, body: msgspec.Raw) -> None:
         asked = json.loads(bytes(body).decode(errors="replace"))
         answer = self.services.ask(service, caller, asked)
         self.counts["with_services"] += 1
@@ -456,8 +437,8 @@ class Host:
                 self._answer(self.clients[caller], json.dumps(answer).encode())
             return
         due_ns = time.monotonic_ns() + self.latencies.next_ns(service, caller)
-        line = self._line(service, caller, json.dumps(answer, separators=(",", ":")).encode())
-        self._at(due_ns, self._deliver_reply, self.numbers[caller], line)
+        line = self._encode_message(service, caller, json.dumps(answer, separators=(",", ":")).encode())
+        self._schedule(due_ns, self._deliver_reply, self.numbers[caller], line)
 
     def _deliver_reply(self, target: int, line: bytes) -> None:
         if target in self.nodes:
@@ -467,20 +448,20 @@ class Host:
         """Handle a reply to the host's ``init`` or ``topology``."""
         if program.ready or (program.initialized and (kind, in_reply_to) == ("init_ok", INIT_ID)):
             if kind in ("init_ok", "topology_ok"):
-                self._mistake(program, "again", f"it sent {kind} again; each request needs only one reply")
+                self._report_mistake(program, "again", f"it sent {kind} again; each request needs only one reply")
             return
         asked, msg_id = ("topology", TOPOLOGY_ID) if program.initialized else ("init", INIT_ID)
         if (kind, in_reply_to) != (f"{asked}_ok", msg_id):
             wanted = f'type "{asked}_ok" and the msg_id of the request, {msg_id}, as in_reply_to'
             answer = f"type {kind!r} and in_reply_to {in_reply_to}"
-            self._mistake(program, "init", f"{asked} was answered with {answer}; expected {wanted}")
+            self._report_mistake(program, "init", f"{asked} was answered with {answer}; expected {wanted}")
             return
         if asked == "topology" and (more := sorted(set(msgspec.json.decode(body)) - ENVELOPE)):
-            self._mistake(program, "answer", f"{kind} must have no extra fields, but it has {', '.join(more)}")
+            self._report_mistake(program, "answer", f"{kind} must have no extra fields, but it has {', '.join(more)}")
         program.initialized = True
         if asked == "init" and self.setting.workload == "broadcast":
             request = encode({"type": "topology", "msg_id": TOPOLOGY_ID, "topology": self.neighbours})
-            self._send_line(program, self._line(HOST, program.name, request))
+            self._send_line(program, self._encode_message(HOST, program.name, request))
             return
         program.ready = True
         self._notify("ready", program.number, program.incarnation)
@@ -512,17 +493,15 @@ class Host:
             program = self.nodes.get(client.node)
             if line[:1] == REMARK:
                 if program is not None:
-                    self._mistake(program, "value", line[1:].decode())
+                    self._report_mistake(program, "value", line[1:].decode())
                 continue
             self.counts["with_clients"] += 1
             if program is None or not program.ready:
-                code, why = (
-                    (NO_SUCH_NODE, "it is down") if program is None else (UNAVAILABLE, "it has not answered init yet")
-                )
+                code, why = (UNAVAILABLE, "it has not answered init yet") if program else (NO_SUCH_NODE, "it is down")
                 asked = read_head(line).msg_id
                 self._answer(client, encode({"type": "error", "in_reply_to": asked, "code": code, "text": why}))
                 continue
-            self._send_line(program, self._line(client.name, program.name, line))
+            self._send_line(program, self._encode_message(client.name, program.name, line))
             self.own_delay.add(time.monotonic_ns() - self._arrived_ns)
 
     def _answer(self, client: Client, body: bytes) -> None:
@@ -530,7 +509,7 @@ class Host:
             client.connection.sendall(body + b"\n")
 
     def _hang_up(self, client: Client) -> None:
-        self._ignore(client.connection.fileno())
+        self._unwatch(client.connection.fileno())
         client.connection.close()
         self.clients.pop(client.name, None)
 

@@ -14,6 +14,7 @@ from collections import deque
 from pathlib import Path
 
 from harness.backends.boxes.namespaces import die_with_parent
+from harness.backends.exits import EXIT_OUTPUT_LINES
 from harness.backends.output import NodeOutput
 from harness.record.log_lines import last_lines
 
@@ -25,7 +26,6 @@ FIRST_POLL_NS, LONGEST_POLL_NS = 200_000, 5_000_000
 """The initial and maximum intervals for polling an input pipe that the program has not emptied."""
 FINAL_READS = 16
 """The maximum number of reads from a dead program's output, since its children may keep printing."""
-EXIT_OUTPUT_LINES = 5
 SEARCHED_LINES = 200
 """How many lines from the end of a dead program's log are searched for the reason of its exit."""
 _STACK_FRAME = re.compile(r"\s+(at |\.\.\. \d+ more)")
@@ -48,13 +48,13 @@ class Program:
         """Peer messages that are held until the node's first output; None afterwards."""
         self.ignored = False
         """Whether the node's output is ignored from now on."""
-        log_read, say = os.pipe2(os.O_CLOEXEC)
+        log_read, log_write = os.pipe2(os.O_CLOEXEC)
         try:
             self.process = subprocess.Popen(
                 command,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
-                stderr=say,
+                stderr=log_write,
                 bufsize=0,
                 process_group=0,
                 preexec_fn=_prepare_child,
@@ -64,7 +64,7 @@ class Program:
             os.close(log_read)
             raise
         finally:
-            os.close(say)
+            os.close(log_write)
         assert self.process.stdin is not None and self.process.stdout is not None
         self.input, self.output = self.process.stdin.fileno(), self.process.stdout.fileno()
         os.set_blocking(self.input, False)
@@ -127,8 +127,7 @@ class Program:
                 break
         self.log.close()
         os.close(self.ended)
-        for pipe in (self.process.stdin, self.process.stdout):
-            assert pipe is not None
+        for pipe in filter(None, (self.process.stdin, self.process.stdout)):
             pipe.close()
 
     def log_note(self, text: str) -> None:

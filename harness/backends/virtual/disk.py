@@ -77,7 +77,7 @@ class Disk:
     def inode(self, number: int) -> Inode | None:
         """Return the model's inode for a real inode number; None if the file has no name and a power cut cannot restore one."""
         inode = self._inodes.get(number)
-        return inode if inode is not None and (inode.links or inode.held) else None
+        return inode if inode is not None and (inode.links or inode.undo_links) else None
 
     def open_file(self, own_fd: int, status: os.stat_result) -> DiskFile:
         return DiskFile(self, own_fd, status.st_ino)

@@ -98,7 +98,7 @@ class Mappings:
     def _chunks(self, inode: Inode, start: int, end: int) -> Iterator[tuple[int, bytes]]:
         """The offsets and bytes of these pages, without large holes. Yields nothing for a file that is permanently deleted."""
         start, end = start - start % PAGE, min(end + -end % PAGE, inode.size)
-        if inode.links or inode.held:
+        if inode.links or inode.undo_links:
             for low, high in [(start, end)] if end - start <= CHUNK else self._volume.written(inode, start, end):
                 for at in range(low, high, CHUNK):
                     yield at, self._volume.read(inode, at, min(CHUNK, high - at))
@@ -112,7 +112,7 @@ class Mappings:
         threads = [process.threads[0] for process in self._machine.processes] if self.copies else []
         mapped = {region.number for thread in threads for region in shared_regions(thread, self._device)}
         for inode in list(self.copies):
-            if not (inode.links or inode.held) or self._volume.path(inode).stat().st_ino not in mapped:
+            if not (inode.links or inode.undo_links) or self._volume.path(inode).stat().st_ino not in mapped:
                 self.collect(inode)
                 os.close(self.copies.pop(inode))
 

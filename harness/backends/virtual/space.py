@@ -29,7 +29,7 @@ class Space:
 
     def reclaimable(self, still_open: Callable[[], Collection[Inode]]) -> int:
         """The space of removed files that nobody has open."""
-        removed = {inode for inode in self._inodes() if inode.held and not inode.links and inode.size}
+        removed = {inode for inode in self._inodes() if inode.undo_links and not inode.links and inode.size}
         closed = removed.difference(still_open()) if removed else ()
         return sum(self._volume.path(inode).stat().st_blocks * 512 for inode in closed)
 

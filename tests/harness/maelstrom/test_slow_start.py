@@ -55,15 +55,15 @@ def test_starting_node_is_detected_as_busy_if_any_of_its_threads_is_running(prog
 def test_messages_to_a_node_are_held_until_it_has_read_init() -> None:
     """Their messages would overtake the name of the node where threads handle them."""
     host = object.__new__(Host)
-    program: Any = SimpleNamespace(number=0, early=[], has_read=lambda: False)
+    program: Any = SimpleNamespace(number=0, held=[], has_read=lambda: False)
     host.nodes = {0: program}
     planned: list[Any] = []
-    host._at = lambda time_ns, act, *arguments: planned.append(act)  # type: ignore[method-assign]
+    host._schedule = lambda time_ns, act, *arguments: planned.append(act)  # type: ignore[method-assign]
     host._await_reading(program)
     program.has_read = lambda: True
     host._await_reading(program)
     assert planned == [host._await_reading, host._deliver_held]
-    program.early = None
+    program.held = None
     host._await_reading(program)
     assert len(planned) == 2
 
@@ -87,9 +87,9 @@ def test_fault_ends_when_the_node_is_ready_again(tmp_path: Path) -> None:
 def test_program_that_flushes_gets_no_advice_to_flush(monkeypatch: pytest.MonkeyPatch) -> None:
     """Not even if the harness is so slow that it finds the program idle before it has seen the reply."""
 
-    def late_look(*_: object) -> bool:
+    def late_poll(*_: object) -> bool:
         time.sleep(1)
         return True
 
-    monkeypatch.setattr(silence.IdleDetector, "look", late_look)
+    monkeypatch.setattr(silence.IdleDetector, "poll", late_poll)
     assert silence.why_silent(["sh", "-c", "read line; sleep 0.15; echo init_ok; read line"], b"init\n") == ""

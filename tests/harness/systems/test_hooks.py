@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.systems.find import load
-from harness.systems.hooks import client_nodes, default_nodes, has_hook, near_misses
+from harness.systems.hooks import client_nodes, default_nodes, has_hook, misspelt_hooks
 from harness.systems.incarnation import incarnation, make_cluster
 from harness.systems.programs import find_program
 from harness.systems.system import Cluster, System
@@ -77,7 +77,7 @@ def test_malformed_hook_is_a_user_error_that_names_it(body: str, named: str) -> 
     ("name", "meant"), [("set_up", "setup"), ("proceses", "processes"), ("role", "roles"), ("is_ready", "ready")]
 )
 def test_a_misspelt_hook_gets_a_suggestion(name: str, meant: str) -> None:
-    (remark,) = near_misses(system(COMMAND + f"def {name}(self, cluster): ..."))
+    (remark,) = misspelt_hooks(system(COMMAND + f"def {name}(self, cluster): ..."))
     assert f"did you mean {meant}?" in remark
 
 
@@ -91,7 +91,7 @@ def test_helper_method_named_like_a_hook_is_not_called_as_one() -> None:
         def ready(self, node, cluster): return self.setup(node) or self.role(node)
         """)
     )
-    assert not has_hook(one, "setup") and default_nodes(one) == 3 and not list(near_misses(one))
+    assert not has_hook(one, "setup") and default_nodes(one) == 3 and not list(misspelt_hooks(one))
 
 
 def test_programs_are_found_on_the_path_first_and_else_in_the_newest_folder(

@@ -83,11 +83,8 @@ class DiskControl:
 
     def read_events(self) -> list[DiskEvent]:
         """Return the events since the last call, without waiting. Raises DiskGone."""
-        while (notice := self._read()) is not None:
-            if isinstance(notice, DiskEvent):
-                self._events.append(notice)
-            else:
-                self._unanswered -= 1
+        while self._next_answer() is not None:
+            self._unanswered -= 1
         events = list(self._events)
         self._events.clear()
         return events
@@ -114,14 +111,14 @@ class DiskControl:
 
     def power_cut(self, unsynced: str, seed: str) -> Evidence:
         """Undo unsynced changes in the mode ``unsynced`` (lost, torn, garbled, scattered, kept), and restore the power."""
-        return self._damage("power_cut", unsynced, seed)
+        return dict(self.ask("power_cut", unsynced, seed))
 
     def wipe(self) -> Evidence:
-        return self._damage("wipe")
+        return dict(self.ask("wipe"))
 
     def corrupt(self, seed: str, newest: bool = False) -> Evidence:
         """Flip one bit of synced data; with ``newest``, of the write that was synced last."""
-        return self._damage("corrupt", seed, newest)
+        return dict(self.ask("corrupt", seed, newest))
 
     def set_full(self, on: bool) -> None:
         """While this is on, operations that need space fail with ENOSPC."""
@@ -138,8 +135,7 @@ class DiskControl:
     def counts(self) -> dict[str, int]:
         """Return the totals of writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed and holds_expired,
         and the current unsynced_bytes and unsynced_names."""
-        counts: dict[str, int] = self.ask("counts")
-        return counts
+        return dict(self.ask("counts"))
 
     def close(self, within_s: float = CLOSE_S) -> bool:
         """Stop the server. Returns whether it responded within ``within_s`` and then exported its files."""
@@ -152,10 +148,6 @@ class DiskControl:
             self._socket.close()
         return True
 
-    def _damage(self, name: str, *arguments: Any) -> Evidence:
-        evidence: Evidence = self.ask(name, *arguments)
-        return evidence
-
     def ask(self, name: str, *arguments: Any, within_s: float = ANSWER_S) -> Any:
         """Carry out one of ``server.OPERATIONS``. Raises DiskGone."""
         try:
@@ -163,25 +155,25 @@ class DiskControl:
         except OSError as error:
             raise DiskGone(f"the disk server has exited ({error.strerror})") from error
         self._unanswered += 1
-        while self._unanswered > 1:  # an earlier wait was interrupted
-            self._answer(name, within_s)
+        while self._unanswered:  # more than one if an earlier wait was interrupted
+            answer = self._answer(name, within_s)
             self._unanswered -= 1
-        answer = self._answer(name, within_s)
-        self._unanswered -= 1
         if answer.error:
             raise DiskGone(f"the disk server failed to execute {name}: {answer.error}")
         return answer.value
 
     def _answer(self, name: str, within_s: float) -> Answer:
         until = time.monotonic() + within_s
-        while True:
-            notice = self._read()
-            if isinstance(notice, DiskEvent):
-                self._events.append(notice)
-            elif notice is not None:
-                return notice
-            elif not self.wait(until - time.monotonic()):
+        while (answer := self._next_answer()) is None:
+            if not self.wait(until - time.monotonic()):
                 raise DiskGone(f"the disk server did not answer {name} within {within_s:g} s")
+        return answer
+
+    def _next_answer(self) -> Answer | None:
+        """Buffer the events that have arrived before the next answer."""
+        while isinstance(notice := self._read(), DiskEvent):
+            self._events.append(notice)
+        return notice
 
     def wait(self, timeout_s: float) -> bool:
         poll = select.poll()

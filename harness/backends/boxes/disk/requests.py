@@ -20,7 +20,7 @@ VALID_S = 1 << 20
 """How long the kernel may cache names and attributes. A power cut, which changes them, invalidates the cache explicitly."""
 _ABILITIES = sum(Ability) - Ability.ASYNC_DIO
 """ASYNC_DIO is off: with it, ``io_submit`` on an O_DSYNC file sends no sync request, so sync faults could not affect it."""
-_SEEK_DATA_OR_HOLE = (os.SEEK_DATA, os.SEEK_HOLE)
+_ENTRY_BYTES = protocol.ENTRY.size + protocol.ATTRIBUTES.size
 
 Reply = bytes | None
 """None means that the request is answered later, or never."""
@@ -36,7 +36,7 @@ class Requests:
         self.listings: dict[int, list[tuple[bytes, Inode | None]]] = {}
         self.last_listing = 0
         self.handles = Handles()
-        self.answers: dict[int, Callable[[Inode, memoryview], Reply]] = {
+        self.handlers: dict[int, Callable[[Inode, memoryview], Reply]] = {
             Operation.LOOKUP: self.look_up,
             Operation.GETATTR: self.get_attributes,
             Operation.SETATTR: self.set_attributes,
@@ -245,7 +245,7 @@ class Requests:
 
     def seek(self, inode: Inode, body: memoryview) -> Reply:
         _, offset, whence, _ = protocol.SEEK.unpack_from(body)
-        if whence not in _SEEK_DATA_OR_HOLE:
+        if whence not in (os.SEEK_DATA, os.SEEK_HOLE):
             raise OSError(errno.EINVAL, "the kernel handles other seeks")
         return protocol.SOUGHT.pack(self.volume.seek(inode, offset, whence))
 
@@ -269,20 +269,8 @@ class Requests:
         space = os.statvfs(self.volume.store)
         self.volume.refused += self.volume.full  # a program may stop because it sees no free space
         free, available = (0, 0) if self.volume.full else (space.f_bfree, space.f_bavail)
-        return protocol.FILE_SYSTEM.pack(
-            space.f_blocks,
-            free,
-            available,
-            space.f_files,
-            space.f_ffree,
-            space.f_bsize,
-            NAME_BYTES_MAX,
-            space.f_frsize,
-            0,
-        )
-
-
-_ENTRY_BYTES = protocol.ENTRY.size + protocol.ATTRIBUTES.size
+        sizes = (space.f_bsize, NAME_BYTES_MAX, space.f_frsize)
+        return protocol.FILE_SYSTEM.pack(space.f_blocks, free, available, space.f_files, space.f_ffree, *sizes, 0)
 
 
 def _name(body: memoryview, start: int = 0) -> bytes:
@@ -294,21 +282,9 @@ def _attributes(inode: Inode) -> bytes:
     atime, atime_ns = divmod(inode.atime_ns, 10**9)
     mtime, mtime_ns = divmod(inode.mtime_ns, 10**9)
     ctime, ctime_ns = divmod(inode.ctime_ns, 10**9)
+    times = (atime, mtime, ctime, atime_ns, mtime_ns, ctime_ns)
+    blocks = -(-inode.size // 512)
+    links = 2 if inode.is_folder and inode.links else inode.links
     return protocol.ATTRIBUTES.pack(
-        inode.number,
-        inode.size,
-        -(-inode.size // 512),
-        atime,
-        mtime,
-        ctime,
-        atime_ns,
-        mtime_ns,
-        ctime_ns,
-        inode.mode,
-        2 if inode.is_folder and inode.links else inode.links,
-        inode.uid,
-        inode.gid,
-        inode.device,
-        4096,
-        0,
+        inode.number, inode.size, blocks, *times, inode.mode, links, inode.uid, inode.gid, inode.device, 4096, 0
     )

@@ -33,6 +33,7 @@ from nemesis.port import Evidence
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, Sighting, SiteWatcher
 
 HOLD_S = 2.0
+COUNTERS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed", "holds_expired")
 HOST_FAILURES = (errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 CHANGES = frozenset(
     Operation[name]
@@ -74,14 +75,11 @@ class Server:
         control.setblocking(True)
         os.set_blocking(fuse_fd, False)
         self.fuse_fd = fuse_fd
-        self.backing = backing
         self.control = control
         self.volume = import_folder(backing, uid, gid)
         self.unique = 0
         """The id of the current request."""
-        self.counts = dict.fromkeys(
-            ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed", "holds_expired"), 0
-        )
+        self.counts = dict.fromkeys(COUNTERS, 0)
         self.watched: frozenset[str] = frozenset()
         self.held: _Held | None = None
         """The request that is held for a trigger. No other request is handled meanwhile."""
@@ -92,14 +90,14 @@ class Server:
         self.slow_sync_ns = 0
         self.fail_sync = False
         self.power = True
-        self.ended = self.close_asked = False
+        self.ended = self.close_requested = False
         self.buffer = memoryview(bytearray(WRITE_BYTES_MAX + 4096))
         self._sites = SiteWatcher()
         self._reached: list[str] = []
         """The watched sites (trigger patterns, see ``nemesis.sites``) that the current operation has matched."""
         self.volume.observer = lambda *operation: self._reached.extend(self._sites.file_operation(0, *operation))
         self.requests = Requests(self.volume)
-        self.answers = self.requests.answers | {
+        self.handlers = self.requests.handlers | {
             Operation.WRITE: self.write,
             Operation.FSYNC: self.sync,
             Operation.FSYNCDIR: self.sync,
@@ -157,7 +155,7 @@ class Server:
         if operation in (Operation.FORGET, Operation.BATCH_FORGET, Operation.INTERRUPT):
             requests.forget(operation, node, body)
             return
-        answer = self.answers.get(operation)
+        answer = self.handlers.get(operation)
         try:
             if answer is None:
                 raise OSError(errno.ENOSYS, "not needed")
@@ -197,16 +195,15 @@ class Server:
     def write(self, inode: Inode, body: memoryview) -> Reply:
         _, offset, size, write_flags, _, flags, _ = protocol.WRITE.unpack_from(body)
         written = self.volume.write(inode, offset, body[protocol.WRITE.size : protocol.WRITE.size + size])
-        counts = self.counts
-        counts["writes"] += 1
-        counts["written_bytes"] += written
+        self.counts["writes"] += 1
+        self.counts["written_bytes"] += written
         synced = flags & os.O_DSYNC and not self.fail_sync
         # For O_DSYNC the kernel also sends a sync request, and that is the one that fails or is slow.
         reply = protocol.WRITTEN.pack(written, 0)
         if write_flags & protocol.WRITE_FROM_MAPPING:  # holding it would keep a page locked
             self._reached.clear()
         elif self._holds_at("appended"):
-            return self.hold("appended", counts["writes"], inode, reply, synced=bool(synced))
+            return self.hold("appended", self.counts["writes"], inode, reply, synced=bool(synced))
         if synced:
             self.volume.sync(inode, data_only=True)
         return reply
@@ -294,7 +291,7 @@ class Server:
             self.ended = True
 
     def confirm_closed(self) -> None:
-        if self.close_asked:
+        if self.close_requested:
             self.send(wire.Answer())
 
     def _holds_at(self, kind: str) -> bool:
@@ -411,7 +408,7 @@ class Server:
 
     def close(self) -> None:
         """Stop the server. The harness gets two replies: one immediately, and one after the files have been exported."""
-        self.ended = self.close_asked = True
+        self.ended = self.close_requested = True
 
     _commands: dict[str, Callable[..., Any]] = {  # noqa: RUF012
         "ping": lambda self: None,

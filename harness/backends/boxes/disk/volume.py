@@ -54,8 +54,6 @@ TOP = 1
 _PUNCH_HOLE, _KEEP_SIZE, _ZERO_RANGE = 0x02, 0x01, 0x10
 _NO_REPLACE, _EXCHANGE = 1, 2
 _ZEROS = bytes(1 << 20)
-
-
 DEPTH_MAX = 64
 """Reported paths are truncated to this many components."""
 
@@ -81,15 +79,15 @@ class Inode:
     """Its latest name and the folder of that name, for reports."""
     links: int = 0
     """The number of its current names."""
-    held: int = 0
+    undo_links: int = 0
     """The number of removed names that a power cut could restore."""
     node: int = 0
     lookups: int = 0
     """Its FUSE node id and lookup count."""
-    changed: int = 0
+    fsync_seq: int = 0
     """The sequence number of the disk's latest name change when this inode was last modified. fsync commits names up to it."""
-    reshaped: int = 0
-    """Like ``changed``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
+    fdatasync_seq: int = 0
+    """Like ``fsync_seq``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
     reserved: list[tuple[int, int]] = field(default_factory=list)
     """Ranges (start, end) for which ``fallocate`` has reserved space; sorted and disjoint."""
     lost_tail: Change | None = None
@@ -148,13 +146,13 @@ class Volume:
         self.full = False
         self.refused = 0
         """The number of changes refused because the disk was full."""
-        self.failures_left = self.operations_failed = self._failures_ordered = 0
+        self.failures_left = self.operations_failed = self._failures_requested = 0
         """Injected EIO failures: how many remain, how many have happened, and the total that the active faults request."""
         self.written_back = 0
         """The number of changes that became durable without a sync, because too much was unsynced."""
-        self._numbers = TOP
+        self._last_inode = TOP
         self._names: deque[NameChange] = deque()
-        self._names_changed = 0
+        self._name_seq = 0
         self._last_change = self._last_covered = 0
         """The sequence numbers of the latest file change, and of the latest change made before a sync began."""
         self._removed_bytes = 0
@@ -174,8 +172,7 @@ class Volume:
     # -- names --------------------------------------------------------------------------------------------------------
 
     def find(self, folder: Inode, name: bytes) -> Inode:
-        inode = folder.entries.get(name)
-        if inode is None:
+        if (inode := folder.entries.get(name)) is None:
             raise FileNotFoundError(errno.ENOENT, "no such name")
         return inode
 
@@ -192,8 +189,8 @@ class Volume:
             gid = folder.gid
             if stat.S_ISDIR(mode):
                 mode |= stat.S_ISGID
-        self._numbers += 1
-        return Inode(self._numbers, mode, uid, gid, self.now_ns())
+        self._last_inode += 1
+        return Inode(self._last_inode, mode, uid, gid, self.now_ns())
 
     def link(self, inode: Inode, folder: Inode, name: bytes) -> None:
         self._check_name_is_free(folder, name)
@@ -229,25 +226,25 @@ class Volume:
 
     def _change_names(self, *changes: tuple[Inode, bytes, Inode | None]) -> None:
         """Atomically set each (folder, name) to an inode or to None, and record how to undo that."""
-        self._names_changed += 1
+        self._name_seq += 1
         before = [(folder, name, folder.entries.get(name)) for folder, name, _ in changes]
         now = self.now_ns()
         for folder, name, inode in changes:
             self._set_name(folder, name, inode)
-            folder.changed = folder.reshaped = self._names_changed
+            folder.fsync_seq = folder.fdatasync_seq = self._name_seq
             folder.mtime_ns = folder.ctime_ns = now
         removed = 0
         for _, _, previous in before:
             if previous is not None:
-                previous.held += 1
-                previous.changed = previous.reshaped = self._names_changed
+                previous.undo_links += 1
+                previous.fsync_seq = previous.fdatasync_seq = self._name_seq
                 previous.ctime_ns = now
                 removed += 0 if previous.links else previous.size
         for _, _, inode in changes:
             if inode is not None:
-                inode.changed = inode.reshaped = self._names_changed
+                inode.fsync_seq = inode.fdatasync_seq = self._name_seq
                 inode.ctime_ns = now
-        self._names.append(NameChange(self._names_changed, before, removed, now))
+        self._names.append(NameChange(self._name_seq, before, removed, now))
         self._removed_bytes += removed
         while len(self._names) > NAMES_MAX or self._removed_bytes > REMOVED_BYTES_MAX:
             self.written_back += 1
@@ -272,7 +269,7 @@ class Volume:
             self._removed_bytes -= change.removed_bytes
             for _, _, previous in change.before:
                 if previous is not None:
-                    previous.held -= 1
+                    previous.undo_links -= 1
                     self._discard_unused(previous)
 
     def _undo_name_change(self) -> None:
@@ -282,7 +279,7 @@ class Volume:
             existing = folder.entries.get(name)
             self._set_name(folder, name, previous)
             if previous is not None:
-                previous.held -= 1
+                previous.undo_links -= 1
             if existing is not None:
                 self._discard_unused(existing)
 
@@ -292,7 +289,7 @@ class Volume:
         self._discard_unused(inode)
 
     def _discard_unused(self, inode: Inode) -> None:
-        if inode.links or inode.held or inode.lookups > 0 or not stat.S_ISREG(inode.mode):
+        if inode.links or inode.undo_links or inode.lookups > 0 or not stat.S_ISREG(inode.mode):
             return
         self._forget_changes(inode)
         self._close_backing(inode)
@@ -310,8 +307,8 @@ class Volume:
         end = offset + len(data)
         if self.full and end > size and not _is_reserved(inode, max(offset, size), end):
             self._check_space()
-        if inode.reshaped < self._names_changed and (end > size or os.lseek(fd, offset, os.SEEK_HOLE) < end):
-            inode.reshaped = self._names_changed
+        if inode.fdatasync_seq < self._name_seq and (end > size or os.lseek(fd, offset, os.SEEK_HOLE) < end):
+            inode.fdatasync_seq = self._name_seq
         old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
         written = os.pwrite(fd if through < 0 else through, data, offset)
         self.note_write(inode, offset, written, old, size)
@@ -322,16 +319,16 @@ class Volume:
         """Record a write that has already happened. ``old`` and ``size`` are the bytes and the size before it."""
         now = self.now_ns()
         last = inode.unsynced[-1] if inode.unsynced and offset == size else None
-        joins = last and last.is_append and last.number > self._last_covered and last.last_name == inode.reshaped
+        joins = last and last.is_append and last.number > self._last_covered and last.last_name == inode.fdatasync_seq
         if last and joins and now - last.time_ns < JOIN_NS:
             last.last = offset
             last.length = offset + written - last.offset
         else:
-            self._remember(inode, Change(offset, written, old, size, now))
+            self._record_change(inode, Change(offset, written, old, size, now))
         if offset + written > size:
             inode.size = offset + written
         inode.mtime_ns = inode.ctime_ns = now
-        inode.changed = self._names_changed
+        inode.fsync_seq = self._name_seq
 
     def resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> None:
         """``allowed`` runs after the old bytes are saved, so it may do the real resize. It returns False to cancel."""
@@ -342,12 +339,12 @@ class Volume:
             return
         if size <= inode.size:
             inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]
-        inode.changed = inode.reshaped = self._names_changed
+        inode.fsync_seq = inode.fdatasync_seq = self._name_seq
         if old is None:
             self._forget_changes(inode)
             self.written_back += 1
         else:
-            self._remember(inode, Change(size, 0, old, inode.size, now))
+            self._record_change(inode, Change(size, 0, old, inode.size, now))
         os.ftruncate(fd, size)
         inode.size = size
         inode.mtime_ns = inode.ctime_ns = now
@@ -381,11 +378,10 @@ class Volume:
         """SEEK_DATA and SEEK_HOLE."""
         return os.lseek(self._open_backing(inode), offset, whence)
 
-    def _remember(self, inode: Inode, change: Change) -> None:
-        if not inode.unsynced:
-            self._unsynced[inode] = None
+    def _record_change(self, inode: Inode, change: Change) -> None:
+        self._unsynced[inode] = None
         change.number = self._last_change = self._last_change + 1
-        change.last_name = inode.reshaped
+        change.last_name = inode.fdatasync_seq
         inode.unsynced.append(change)
         self._old_bytes += len(change.old) + CHANGE_BYTES
         while self._old_bytes > OLD_BYTES_MAX:
@@ -393,16 +389,14 @@ class Volume:
             self._forget_changes(oldest, (len(oldest.unsynced) + 1) // 2)
             self.written_back += 1
 
-    def _forget_changes(self, inode: Inode, count: int | None = None) -> None:
-        """Drop the undo information for a file's first ``count`` changes, or for all of them."""
+    def _forget_changes(self, inode: Inode, end: int | None = None, start: int = 0) -> None:
+        """Drop the undo information for this slice of a file's changes, by default for all of them."""
         changes = inode.unsynced
-        if not changes:
-            return
-        for change in changes[:count]:
+        for change in changes[start:end]:
             self._old_bytes -= len(change.old) + CHANGE_BYTES
-        del changes[:count]
+        del changes[start:end]
         if not changes:
-            del self._unsynced[inode]
+            self._unsynced.pop(inode, None)
 
     # -- syncs --------------------------------------------------------------------------------------------------------
 
@@ -417,8 +411,8 @@ class Volume:
         ``end`` limit the sync to those pages, as for msync(2) and O_DSYNC."""
         self._last_covered = self._last_change
         if inode is None:
-            return Coverage(list(self._unsynced), self._last_change, self._names_changed)
-        last_name = inode.reshaped if data_only else inode.changed
+            return Coverage(list(self._unsynced), self._last_change, self._name_seq)
+        last_name = inode.fdatasync_seq if data_only else inode.fsync_seq
         return Coverage([inode], self._last_change, last_name, start - start % PAGE, end + -end % PAGE)
 
     def end_sync(self, coverage: Coverage) -> None:
@@ -453,10 +447,10 @@ class Volume:
         fd = self._open_backing(inode)
         unsynced.undo(fd, failed)
         os.ftruncate(fd, inode.size)
-        self._drop_last_changes(inode, len(failed))
+        self._forget_changes(inode, start=first)
         if failed[0].size < inode.size:
             inode.lost_tail = Change(inode.size, 0, b"", failed[0].size, self.now_ns())
-            self._remember(inode, inode.lost_tail)
+            self._record_change(inode, inode.lost_tail)
 
     def evict(self, inode: Inode) -> bool:
         """Call this when the file's last descriptor is closed. If the file has not changed since a failed sync, it reverts to
@@ -465,22 +459,16 @@ class Volume:
         if tail is None or not inode.unsynced or inode.unsynced[-1] is not tail:
             return False
         unsynced.undo(self._open_backing(inode), [tail])
-        self._drop_last_changes(inode, 1)
+        self._forget_changes(inode, start=-1)
         inode.size = tail.size
         return True
-
-    def _drop_last_changes(self, inode: Inode, count: int) -> None:
-        self._old_bytes -= sum(len(change.old) + CHANGE_BYTES for change in inode.unsynced[-count:])
-        del inode.unsynced[-count:]
-        if not inode.unsynced:
-            del self._unsynced[inode]
 
     # -- I/O errors ---------------------------------------------------------------------------------------------------
 
     def fail_operations(self, count: int) -> None:
         """Inject EIO failures. ``count`` is the total over all active faults; an increase is added to ``failures_left``."""
-        self.failures_left = min(count, self.failures_left + max(0, count - self._failures_ordered))
-        self._failures_ordered = count
+        self.failures_left = min(count, self.failures_left + max(0, count - self._failures_requested))
+        self._failures_requested = count
 
     def take_failure(self) -> bool:
         """Return whether the current operation must fail, and if so, use up one injected failure."""
@@ -501,18 +489,16 @@ class Volume:
         """Undo unsynced changes in the mode ``how`` (lost, torn, garbled, scattered or kept; see ``unsynced.py``)."""
         self._expire()
         names = len(self._names)
-        lost_names = {"lost": names, "kept": 0}.get(how)
-        if lost_names is None:
-            lost_names = below(draw, names + 1)
-        last_name = self._names[-lost_names].number - 1 if lost_names else self._names_changed
+        lost_names = names if how == "lost" else 0 if how == "kept" else below(draw, names + 1)
+        last_name = self._names[-lost_names].number - 1 if lost_names else self._name_seq
         for _ in range(lost_names):
             self._undo_name_change()
-        self._sync_names(self._names_changed)
-        in_doubt = lost = garbled = 0
+        self._sync_names(self._name_seq)
+        unsynced_bytes = lost = garbled = 0
         for inode in list(self._unsynced):
             if inode.links:
                 fd, changes = self._open_backing(inode), inode.unsynced
-                in_doubt += sum(change.length for change in changes)
+                unsynced_bytes += sum(change.length for change in changes)
                 count = sum(change.last_name <= last_name for change in changes)
                 unsynced.undo(fd, changes[count:])
                 loss = unsynced.cut(fd, os.fstat(fd).st_size, changes[:count], how, draw)
@@ -524,7 +510,12 @@ class Volume:
                 lost += loss.lost + sum(change.length for change in changes[count:])
                 garbled += loss.garbled
             self._forget_changes(inode)
-        evidence = {"unsynced_bytes": in_doubt, "lost_bytes": lost, "garbled_bytes": garbled, "lost_names": lost_names}
+        evidence = {
+            "unsynced_bytes": unsynced_bytes,
+            "lost_bytes": lost,
+            "garbled_bytes": garbled,
+            "lost_names": lost_names,
+        }
         return evidence | ({"written_back": self.written_back} if self.written_back else {})
 
     def _expire(self) -> None:
@@ -537,7 +528,7 @@ class Volume:
                 self._forget_changes(inode, expired)
 
     def wipe(self) -> Evidence:
-        self._sync_names(self._names_changed)
+        self._sync_names(self._name_seq)
         files = self.files()
         evidence = {"wiped_files": len(files), "wiped_bytes": sum(inode.size for inode in files)}
         folders = [self.top]
@@ -576,8 +567,7 @@ class Volume:
         candidates = []
         for inode in self.files():
             until = min([inode.size, *(change.offset for change in inode.unsynced)])
-            ranges = written_ranges(self._open_backing(inode), until)
-            if ranges:
+            if ranges := written_ranges(self._open_backing(inode), until):
                 candidates.append((inode, ranges))
         return candidates
 
@@ -601,7 +591,7 @@ class Volume:
         return sum(change.length for inode in self._unsynced for change in inode.unsynced), len(self._names)
 
     def commit_names(self) -> None:
-        self._sync_names(self._names_changed)
+        self._sync_names(self._name_seq)
 
     def all_synced(self) -> None:
         self.commit_names()

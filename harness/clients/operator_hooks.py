@@ -1,4 +1,4 @@
-"""Calls the system's ``after_restart`` for each node that has restarted, in a thread of its own."""
+"""Calls the hooks that do an operator's work while the load goes on: ``actions`` and ``after_restart``, each in a thread."""
 
 import sys
 import threading
@@ -6,11 +6,31 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 
+from harness.clients.black_box import describe_exception
 from harness.systems.awaiting import awaited
 from harness.systems.find import describe_error
 from harness.systems.system import Cluster, Node, System
+from nemesis.faults.clients import DONE, RUNNING
 
 FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 0.5
+
+
+class Actions:
+    def __init__(self, system: System, cluster: Cluster) -> None:
+        self._system, self._cluster = system, cluster
+        self.outcomes: dict[str, str] = {}
+        """The state of each action, by the key given to ``begin``: running, done, or the error that the action raised."""
+
+    def begin(self, key: str, action: str, node: Node) -> None:
+        self.outcomes[key] = RUNNING
+        threading.Thread(target=self._perform, args=(key, action, node), name=action, daemon=True).start()
+
+    def _perform(self, key: str, action: str, node: Node) -> None:
+        try:
+            awaited(getattr(self._system, action)(node, self._cluster))
+            self.outcomes[key] = DONE
+        except BaseException as error:
+            self.outcomes[key] = describe_exception(error)
 
 
 class Restarts:
