@@ -35,15 +35,13 @@ def apply_completion(
     if f not in ECHOES:
         op.result = None if op.key is not None and value == op.key else value
         return ""
-    if f == "cas":
-        op.result = (False, event.seen) if event.applied is False else (True, None)
-    elif f == "append":
-        op.result = event.seen if isinstance(event.seen, int) else None
-    elif f in ("inc", "dec"):
+    if f in ("inc", "dec"):
         op.result = None if value == op.value else value
         return ""
+    if f == "cas":
+        op.result = (False, event.seen) if event.applied is False else (True, None)
     else:
-        op.result = None
+        op.result = event.seen if f == "append" and isinstance(event.seen, int) else None
     if value in (None, ()) or value == op.value:
         return ""
     if op.value is None:

@@ -7,7 +7,7 @@ It supports maps, vectors, lists, sets, strings, numbers (including ``1/2``, ``1
 
 import re
 from codecs import BOM_UTF8
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from fractions import Fraction
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -18,8 +18,8 @@ from harness.histories.events import FormatError, decode_utf8
 PIECE = 1 << 20
 TOKEN = re.compile(r'#\{|#_|[{}\[\]()]|"(?:[^"\\]|\\.)*"?|;[^\n]*|\\.[^\s,{}\[\]()";]*|[^\s,{}\[\]()";\\]+', re.DOTALL)
 _CLOSERS = {"{": "}", "[": "]", "(": ")", "#{": "}"}
-_NESTED = frozenset("{[(") | {"#{", "#_"}
 _NUMBER = re.compile(r"([+-]?)(?:(0|[1-9]\d*)|0[xX]([\da-fA-F]+)|0([0-7]+)|(\d\d?)[rR](\w+))N?$")
+_SPECIAL = frozenset({"##Inf", "##-Inf", "##NaN"})
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", '"': '"', "\\": "\\", "b": "\b", "f": "\f"}
 
@@ -62,9 +62,6 @@ def parse_atom(token: str) -> Any:
     return value
 
 
-_SPECIAL = frozenset({"##Inf", "##-Inf", "##NaN"})
-
-
 def _unescape(found: re.Match[str]) -> str:
     text = found[1]
     return chr(int(text[1:], 16)) if len(text) == 5 else _ESCAPES.get(text, text)
@@ -98,29 +95,34 @@ def parse(tokens: list[str], at: int) -> tuple[Any, int]:
     if at >= len(tokens):
         raise Incomplete
     token = tokens[at]
-    if token in _CLOSERS:
-        closer = _CLOSERS[token]
-        items: list[Any] = []
-        at += 1
-        while True:
-            if at >= len(tokens):
-                raise Incomplete
-            if tokens[at] == closer:
-                break
-            if tokens[at] == "#_":
-                _, at = parse(tokens, at + 1)
-                continue
-            item, at = parse(tokens, at)
-            items.append(freeze(item) if type(item) is dict and token != "{" else item)
-        if token == "{":
-            if len(items) % 2:
-                raise ParseError(at, "a map with an odd number of forms")
-            return dict(zip(map(freeze_map, items[0::2]), items[1::2], strict=True)), at + 1
-        return (frozenset(items) if token == "#{" else tuple(items)), at + 1
     if token in ("}", "]", ")"):
         raise ParseError(at, f"a {token!r} that closes nothing")
-    before = _skip_prefixes(tokens, at)
-    return (parse_atom(token), at + 1) if before == at else parse(tokens, before)
+    if token not in _CLOSERS:
+        after = _skip_prefixes(tokens, at)
+        return (parse_atom(token), at + 1) if after == at else parse(tokens, after)
+    closer, count = _CLOSERS[token], len(tokens)
+    items: list[Any] = []
+    at += 1
+    while at < count and (inner := tokens[at]) != closer:
+        if inner in _atoms:
+            items.append(_atoms[inner])
+            at += 1
+        elif inner[0] not in "#^{}[]()":
+            items.append(parse_atom(inner))
+            at += 1
+        elif inner == "#_":
+            _, at = parse(tokens, at + 1)
+        else:
+            item, at = parse(tokens, at)
+            is_map_value = token == "{" and len(items) % 2
+            items.append(freeze(item) if type(item) is dict and not is_map_value else item)
+    if at == count:
+        raise Incomplete
+    if token != "{":
+        return (frozenset(items) if token == "#{" else tuple(items)), at + 1
+    if len(items) % 2:
+        raise ParseError(at, "a map with an odd number of forms")
+    return dict(zip(items[0::2], items[1::2], strict=True)), at + 1
 
 
 def _skip_prefixes(tokens: list[str], at: int) -> int:
@@ -147,119 +149,49 @@ def freeze_map(value: Any) -> Any:
     return freeze(value) if type(value) is dict else value
 
 
-def _parse_flat_map(tokens: list[str], at: int, wanted: Container[str]) -> tuple[dict[Any, Any], int]:
-    """Parse a map's ``wanted`` fields. This is fast if all its values are atoms or vectors of atoms."""
-    try:
-        end = tokens.index("}", at)
-    except ValueError:
-        raise Incomplete from None
-    found: dict[Any, Any] = {}
-    here = at + 1
-    while here < end:
-        key = tokens[here]
-        here += 1
-        token = tokens[here]
-        if token in _NESTED or token[0] in "#^" or key in _NESTED or key[0] in '#^"':
-            if token == "[" and key[0] == ":":
-                value, here = parse(tokens, here)
-                found[key] = value
-                if here > end:
-                    return parse(tokens, at)
-                continue
-            return parse(tokens, at)
-        if key in wanted:
-            found[key] = _atoms[token] if token in _atoms else parse_atom(token)
-        here += 1
-    if here != end:
-        return parse(tokens, at)
-    return found, end + 1
-
-
 def forms(
-    file: BinaryIO,
-    path: Path | str,
-    notes: list[str],
-    wanted: Container[str],
-    *,
-    carry: bytes = b"",
-    line: int = 1,
+    file: BinaryIO, path: Path | str, notes: list[str], wanted: object = None, *, carry: bytes = b"", line: int = 1
 ) -> Iterator[tuple[dict[Any, Any], int]]:
     """Every top-level map, or map in a top-level vector or list, with its first line. Raises FormatError.
 
     ``carry``: text already read from the file, starting at ``line``. A truncated last form is skipped, with a note.
+    ``wanted`` is ignored: maps have all their fields.
     """
-    pending: list[str] = []
-    pending_line = 0
     if line == 1:
         carry += file.read(len(BOM_UTF8)).removeprefix(BOM_UTF8)
     while True:
-        data = file.read(PIECE)
+        data = file.read(max(PIECE, len(carry)))  # doubling keeps the time for one huge form linear
         piece = carry + data
-        if data:
-            cut = piece.rfind(b"\n") + 1 or piece.rfind(b"}") + 1
-            if not cut:
-                carry = piece
-                continue
-            piece, carry = piece[:cut], piece[cut:]
-        else:
-            carry = b""
-        text = decode_utf8(piece, path, line)
-        start = 0
-        while start < len(text) and not pending:
-            end = text.find("\n", start) + 1
-            maps = maps_on_line(text[start:end], wanted) if end else None
-            if maps is None:
-                break
-            for found in maps:
-                yield found, line
-            line += 1
-            start = end
-        text = text[start:]
-        matches = [match for match in TOKEN.finditer(text) if match[0][0] != ";"]
-        tokens = pending + [match[0] for match in matches]
-        if matches and data and _is_unclosed_string(tokens[-1]):
-            carry = tokens.pop().encode() + carry
-            text = text[: matches[-1].start()]
-        lines = _LineCounter(text, line)
-        carried = len(pending)
+        cut = max(piece.rfind(b"\n"), piece.rfind(b"}")) + 1 if data else len(piece)  # never within a character
+        text = decode_utf8(piece[:cut], path, line)
+        matches = list(TOKEN.finditer(text))
+        end = matches.pop().start() if matches and data else len(text)  # the last token may continue in the next chunk
+        matches = [match for match in matches if match[0][0] != ";"] if ";" in text else matches
+        counted = 0
         try:
-            for at, found in _maps(tokens, wanted):
-                yield found, lines.line_at(matches[at - carried].start()) if at >= carried else pending_line
-            pending = []
+            for at, found in _maps([match[0] for match in matches]):
+                line += text.count("\n", counted, counted := matches[at].start())
+                yield found, line
         except Incomplete as open_form:
-            if not pending or open_form.at >= carried:
-                pending_line = lines.line_at(matches[open_form.at - carried].start())
-            pending = tokens[open_form.at :]
+            end = matches[open_form.at].start()
         except ParseError as bad:
-            where = lines.line_at(matches[bad.token - carried].start()) if bad.token >= carried else pending_line
-            raise FormatError(path, where, str(bad)) from None
-        line += text.count("\n")
+            raise FormatError(path, line + text.count("\n", counted, matches[bad.token].start()), str(bad)) from None
+        line += text.count("\n", counted, end)
+        carry = text[end:].encode() + piece[cut:]
         if not data:
-            if pending:
-                notes.append(f"line {pending_line}: the last operation is incomplete and was skipped")
-            return
+            break
+    if carry:
+        notes.append(f"line {line}: the last operation is incomplete and was skipped")
 
 
-class _LineCounter:
-    """Converts offsets in a text to line numbers. Offsets must be passed in ascending order."""
-
-    def __init__(self, text: str, first: int) -> None:
-        self.text, self.line, self.position = text, first, 0
-
-    def line_at(self, position: int) -> int:
-        self.line += self.text.count("\n", self.position, max(position, self.position))
-        self.position = max(position, self.position)
-        return self.line
-
-
-def _maps(tokens: list[str], wanted: Container[str]) -> Iterator[tuple[int, dict[Any, Any]]]:
+def _maps(tokens: list[str]) -> Iterator[tuple[int, dict[Any, Any]]]:
     """Yield (index of its first token, map) for each top-level map. Raises Incomplete at an unfinished form."""
     at = 0
     while at < len(tokens):
         start, token = at, tokens[at]
         try:
             if token == "{":
-                found, at = _parse_flat_map(tokens, at, wanted)
+                found, at = parse(tokens, at)
                 yield start, found
             elif token in "[]()":
                 at += 1
@@ -272,18 +204,12 @@ def _maps(tokens: list[str], wanted: Container[str]) -> Iterator[tuple[int, dict
             raise Incomplete(start) from None
 
 
-def maps_on_line(text: str, wanted: Container[str]) -> list[dict[Any, Any]] | None:
+def maps_on_line(text: str) -> list[dict[Any, Any]] | None:
     """The maps on a line that has only complete maps, possibly in brackets; otherwise None."""
     tokens = [token for token in TOKEN.findall(text) if token[0] != ";"]
-    if "#_" in tokens or any(_is_unclosed_string(token) for token in tokens):
+    if "#_" in tokens:
         return None
     try:
-        return [found for _, found in _maps(tokens, wanted)]
+        return [found for _, found in _maps(tokens)]
     except (Incomplete, ParseError):
         return None
-
-
-def _is_unclosed_string(token: str) -> bool:
-    if token[0] != '"':
-        return False
-    return len(token) < 2 or token[-1] != '"' or (len(token) - 1 - len(token[:-1].rstrip("\\"))) % 2 == 1

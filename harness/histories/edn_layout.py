@@ -65,9 +65,8 @@ class Layout:
             at, quote = found.end(), opening_quote
         if line[at:] != "}" or not {"type", "f", "process", "value"} <= set(fields) or len(set(fields)) < len(fields):
             return None
-        if replacements[fields.index("type")][1][-1] != '"' or replacements[fields.index("f")][1][-1] != '"':
-            return None
-        if replacements[fields.index("value")][1][-1] == '"':
+        keywords = {name for name, (_, json) in zip(fields, replacements, strict=True) if json.endswith('"')}
+        if not {"type", "f"} <= keywords or "value" in keywords:
             return None
         return cls([*replacements, ("}\n", f"{quote}]\n")], fields)
 
@@ -75,9 +74,8 @@ class Layout:
         """Parse ``text``, which consists of whole lines, into events. Returns None if any line has a different layout."""
         if '"' in text or "\\" in text:
             return None
+        text += "" if text.endswith("\n") else "\n"
         lines = text.count("\n")
-        if not text.endswith("\n"):
-            text, lines = text + "\n", lines + 1
         for edn, json in self.replacements:
             text = text.replace(edn, json)
         if "[:" in text:
@@ -93,9 +91,7 @@ class Layout:
             return None
         if len(events) != lines:
             return None
-        for function in {event.f for event in events}:
-            if names[function] != function:
-                for event in events:
-                    event.f = names[event.f]
-                break
+        if any(names[function] != function for function in {event.f for event in events}):
+            for event in events:
+                event.f = names[event.f]
         return events

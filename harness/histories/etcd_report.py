@@ -60,11 +60,8 @@ def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
     if kind in ("range", "get"):
         is_range = part.get("End") or part.get("WithPrefix")
         return ("unsupported" if is_range else "read"), part.get("Start", part.get("Key", "")), None
-    return (
-        {"put": "write", "delete": "delete"}.get(kind, "unsupported"),
-        part.get("Key", ""),
-        _value_or_hash(part.get("Value")),
-    )
+    f = {"put": "write", "delete": "delete"}.get(kind, "unsupported")
+    return f, part.get("Key", ""), _value_or_hash(part.get("Value"))
 
 
 def _values_by_revision(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], Any]:
@@ -75,11 +72,9 @@ def _values_by_revision(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], 
         transaction = row["Input"].get("Txn") or {}
         answer = output.get("Txn") or {}
         steps = transaction.get("OperationsOnFailure" if answer.get("Failure") else "OperationsOnSuccess") or []
-        if output.get("Revision"):
-            for step in steps:
-                f, key, value = _operation(step)
-                if f == "write":
-                    found[key, output["Revision"]] = value
+        for f, key, value in map(_operation, steps if output.get("Revision") else ()):
+            if f == "write":
+                found[key, output["Revision"]] = value
         for pair in _reply_pairs(output):
             found[pair["Key"], pair["ModRevision"]] = _value_or_hash(pair["Value"])
     return found

@@ -91,9 +91,8 @@ _INVISIBLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x08\x0b-\x1f\x7f\u200b-\u200f\u20
 def tidy(word: Any) -> str:
     """The word without terminal colours and zero-width characters, and with full-width letters as ASCII."""
     text = str(word)
-    return (
-        text.strip() if text.isascii() and text.isprintable() else _INVISIBLE.sub("", normalize("NFKC", text)).strip()
-    )
+    is_clean = text.isascii() and text.isprintable()
+    return (text if is_clean else _INVISIBLE.sub("", normalize("NFKC", text))).strip()
 
 
 IGNORED = "ignore"
@@ -119,9 +118,8 @@ class FunctionNames(dict[Any, str]):
         return known
 
 
-KNOWN_FUNCTIONS = frozenset(ALIASES.values()) | frozenset(
-    {"read", "write", "cas", "append", "delete", "txn", "add", "enqueue", "dequeue", "drain", "transfer"}
-    | {"generate", "send", "poll", "watch", "leader", "assign", "subscribe"}
+KNOWN_FUNCTIONS = frozenset(ALIASES.values()).union(
+    {"append", "txn", "drain", "transfer", "generate", "send", "poll", "watch", "leader", "assign", "subscribe"}
 )
 """Functions that are recognised in any capitalisation."""
 

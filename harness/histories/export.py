@@ -106,13 +106,9 @@ def export_run(directory: Path, target: Path) -> None:
     ]
     workload, metadata = note(case, "workload"), dict[str, Any](model=plugin_for(case.plan).history_model)
     if metadata["model"] is None:
-        metadata = {
-            "model": workload.get("model"),
-            "level": workload.get("level"),
-            "final_reads_ns": final_reads_ns(case),
-        }
-    writers = {".edn": write_edn, ".jsonl": write_native}
-    writer = writers.get(target.suffix)
+        metadata = {"model": workload.get("model"), "level": workload.get("level")}
+        metadata["final_reads_ns"] = final_reads_ns(case)
+    writer = {".edn": write_edn, ".jsonl": write_native}.get(target.suffix)
     if writer is None:
         raise UserError(f"--export {target}: the name must end in .edn (for Jepsen's tools) or .jsonl (native)")
     try:

@@ -38,11 +38,10 @@ class Faults:
         for at, name in self._events:
             if _HARMLESS.match(name):
                 continue
-            ended = self._faults_ended_by(name, active, kills)
-            if ended is not None:
+            if (ended := self._faults_ended_by(name, active, kills)) is None:
+                active.setdefault(name, at)
+            else:
                 found += [(active.pop(kind), at, kind) for kind in ended]
-                continue
-            active.setdefault(name, at)
         found += [(begin, NEVER, kind) for kind, begin in active.items()]
         return sorted(found)
 

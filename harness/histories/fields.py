@@ -121,10 +121,12 @@ class Fields(msgspec.Struct):
 
     def unknown(self, rows: Iterable[Mapping[str, Any]]) -> list[str]:
         """The non-empty fields without a role."""
-        known = {*self.names.values(), *(name for names in self.more.values() for name in names)}
-        return list(
-            dict.fromkeys(name for row in rows for name in row if name not in known and row[name] not in (None, ""))
-        )
+        known = self.assigned()
+        filled = (name for row in rows for name in row if name not in known and row[name] not in (None, ""))
+        return list(dict.fromkeys(filled))
+
+    def assigned(self) -> set[str]:
+        return set(self.names.values()).union(*self.more.values())
 
     @property
     def whole_operations(self) -> bool:
@@ -132,14 +134,14 @@ class Fields(msgspec.Struct):
         return len(self.names.keys() & {"call", "ret", "duration"}) >= 2
 
 
+@lru_cache(maxsize=4096)
+def _normalized(name: str) -> str:
+    return re.sub(r"[\s_:./()\[\]?-]", "", tidy(name)).lower()
+
+
 def normalize_name(name: Any) -> str:
     """``Start Time`` and ``:start-time`` -> ``starttime``"""
-    return _plain(str(name))
-
-
-@lru_cache(maxsize=4096)
-def _plain(name: str) -> str:
-    return re.sub(r"[\s_:./()\[\]?-]", "", tidy(name)).lower()
+    return _normalized(str(name))
 
 
 def without_unit(name: Any) -> tuple[str, int | None]:
@@ -172,7 +174,7 @@ def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | N
     columns = list(dict.fromkeys(name for row in rows for name in row))
     fields = _explicit_fields(columns, given or {})
     names, units = fields.names, fields.units
-    taken = {*names.values(), *(name for more in fields.more.values() for name in more)}
+    taken = fields.assigned()
     # A field that holds a status for writes may still hold the value for reads.
     shared = {name for role in ("ok", "applied", "seen") for name in fields.all(role)}
     chosen = set(names)
@@ -180,20 +182,16 @@ def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | N
         if column in taken and not (role in ("result", "value") and column in shared and role not in names):
             continue
         shareable = role in _SHARED_ROLES or ("." in str(column) and role in ("value", "key"))
-        if (role in names and (not shareable or (role in chosen and role == "result"))) or not _fits(
-            role, column, rows
-        ):
+        is_filled = role in names and (not shareable or (role in chosen and role == "result"))
+        if is_filled or not _fits(role, column, rows):
             continue
         taken.add(column)
         if names.setdefault(role, column) != column:
             fields.more.setdefault(role, []).append(column)
         elif role in TIMES and (unit := without_unit(column)[1]) is not None:
             units[role] = unit
-    if (
-        {"call", "ret", "duration"} <= names.keys()
-        and "result" not in names
-        and normalize_name(names["ret"]) in _AMBIGUOUS_TIME_NAMES
-    ):
+    overdetermined = {"call", "ret", "duration"} <= names.keys()
+    if overdetermined and "result" not in names and normalize_name(names["ret"]) in _AMBIGUOUS_TIME_NAMES:
         names["result"] = names.pop("ret")  # the end time follows from the start and the duration
         units.pop("ret", None)
     return fields
@@ -245,12 +243,9 @@ _NATIVE_EXTRAS = frozenset({"node", "intended_ns"})
 
 def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callable[[str], None]) -> None:
     """Add a note that lists the non-empty fields that have no role and are therefore ignored."""
-    unused = [str(name) for name in fields.unknown(rows) if name not in _NATIVE_EXTRAS]
-    if unused:
-        note(
-            f"not used: {', '.join(unused[:8])}{', …' if len(unused) > 8 else ''} (use --fields to say what a field "
-            "means)"
-        )
+    if unused := [str(name) for name in fields.unknown(rows) if name not in _NATIVE_EXTRAS]:
+        more = ", …" if len(unused) > 8 else ""
+        note(f"not used: {', '.join(unused[:8])}{more} (use --fields to say what a field means)")
 
 
 EVENT_TYPES: dict[str, str] = {
@@ -297,13 +292,11 @@ def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
 def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:
     """Parse ``a=b,c=d`` into a dict. In ``--fields``, the fields of a repeated role are joined by ``+``. Raises ValueError."""
     found: dict[str, str] = {}
-    for text in texts:
-        for pair in filter(None, map(str.strip, text.split(","))):
-            left, equals, right = pair.partition("=")
-            if not equals or not left.strip() or not right.strip():
-                raise ValueError(f"{option} {pair}: expected NAME=OTHER, such as {option} start=call_ms,op=kind")
-            left, right = left.strip(), right.strip()
-            if left in found and option != "--fields" and found[left] != right:
-                raise ValueError(f"{option}: {left} is given twice, as {found[left]} and as {right}")
-            found[left] = f"{found[left]}+{right}" if left in found and option == "--fields" else right
+    for pair in filter(None, map(str.strip, ",".join(texts).split(","))):
+        left, _, right = map(str.strip, pair.partition("="))
+        if not left or not right:
+            raise ValueError(f"{option} {pair}: expected NAME=OTHER, such as {option} start=call_ms,op=kind")
+        if left in found and option != "--fields" and found[left] != right:
+            raise ValueError(f"{option}: {left} is given twice, as {found[left]} and as {right}")
+        found[left] = f"{found[left]}+{right}" if left in found and option == "--fields" else right
     return found

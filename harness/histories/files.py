@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from harness.checkers.consistency.check import HINT_OPERATIONS, weaker_levels
 from harness.checkers.linearizability.check import Engine, check, find_mistake
 from harness.checkers.linearizability.choice import (
@@ -67,20 +69,14 @@ def check_file(
     options = _Options(model, init, nothing, engine, steps, configurations, level)
     with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
         stream = Stream(stored, given)
-        no_options = (
-            not (key_field or fails or nothing or fields or names) and order == "auto" and len(stored.parts) == 1
-        )
-        if no_options and (export := read_export(stored.parts[0])) is not None:
+        reading_options = key_field or fails or nothing or fields or names or order != "auto"
+        if not reading_options and len(stored.parts) == 1 and (export := read_export(stored.parts[0])) is not None:
             return _check_export(export, stream, options._replace(nothing="strict"))
         if model in ("auto", Register.name) and engine == order == "auto" and not (level or names) and init != ANY:
             fast = check_registers(stream, init, guessed=model == "auto")
             if isinstance(fast, CheckResult):
                 return fast
-            if (
-                fast is not None
-                and nothing in (None, "strict")
-                and (failure := _explain_illegal_key(fast, stream, options))
-            ):
+            if fast and nothing in (None, "strict") and (failure := _explain_illegal_key(fast, stream, options)):
                 return failure
         result = _check_history(stream.history(), stream, options)
         if stream.task.unclear_cas and result.verdict is Verdict.PASS:
@@ -147,7 +143,7 @@ def _check_history(
     """Check a history. ``known``: the model, if the file names it. ``whole``: False if this is only part of the file."""
     model, init, level = options.model, options.init, options.level
     model = known.name if known else model
-    if not any(not op.pending for op in history.ops):
+    if all(op.pending for op in history.ops):
         return _nothing_to_check(history, model)
     name = guess_model(history) if model == "auto" else model
     chosen = known or make_model(name, init_of(name, init, history), level)
@@ -174,14 +170,12 @@ def _check_history(
     if result.legal is False:
         result = shrink_result(history, chosen, result)
         result.mistake = find_mistake(history, chosen, result)
-        alternatives = legal_interpretations(history, chosen, result, init_given=init is not None)
-        if alternatives:
+        if alternatives := legal_interpretations(history, chosen, result, init_given=init is not None):
             details["legal_if"] = alternatives
         details |= weaker_levels(history, chosen) if whole else {}
     if model == "auto":
         result.stats["model_guessed"] = True
-    during = faults.summarize(history.faults, history.ops)
-    if during is not None:
+    if during := faults.summarize(history.faults, history.ops):
         result.stats["faults"] = during
     return to_check_result(result, history, chosen, details)
 
@@ -206,9 +200,8 @@ def _expect_supported(history: History, name: str, model: Model) -> None:
 
 def _nothing_to_check(history: History, model: str) -> CheckResult:
     """INCONCLUSIVE, because a history without a successful operation proves nothing."""
-    invoked = len(history.ops) + len(history.failed)
     sentence = "the history has no client operations, so nothing was checked"
-    if invoked:
+    if history.ops or history.failed:
         failed = f"{len(history.failed)} failed, {len(history.ops)} without an answer"
         sentence = f"no operation succeeded ({failed}), so nothing was checked"
     return to_check_result(
@@ -223,9 +216,7 @@ def _retry_nil_as_unknown(history: History, model: Model, strict: Result, option
     nil_reads = sum(op.f == "read" and op.result is None and not op.pending for op in history.ops)
     if not nil_reads:
         return history, strict
-    relaxed = History(
-        list(map(nil_read_as_unknown, history.ops)), history.failed, history.times_are_ns, history.notes, history.faults
-    )
+    relaxed = replace(history, ops=list(map(nil_read_as_unknown, history.ops)))
     result = options.check(relaxed, model)
     if result.legal:
         relaxed.notes.append(

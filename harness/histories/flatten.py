@@ -29,10 +29,11 @@ _ERRORS = _names_of("error")
 _STATUS = _names_of("ok", "applied", "found") | _ERRORS
 _FUNCTION_FIELDS = _names_of("f")
 _CONTENTS = frozenset({"value", "val", "v"})
-_ACCOUNT_FIELDS = (
-    ("from", "source", "src", "sender", "debit"),
-    ("to", "target", "dest", "destination", "receiver", "credit"),
-)
+_TRANSFER_FIELDS = {
+    "from": ("from", "source", "src", "sender", "debit"),
+    "to": ("to", "target", "dest", "destination", "receiver", "credit"),
+    "amount": ("amount",),
+}
 _ARGUMENT_COUNT = {"read": 0, "delete": 0, "dequeue": 0, "write": 1, "append": 1, "add": 1, "enqueue": 1, "cas": 2}
 """How many arguments functions take, besides the key."""
 
@@ -81,11 +82,8 @@ class _Flattener:
         self.paths = {name[:at] for name in self.given for at, letter in enumerate(name) if letter == "."}
         values = [row["value"] for row in rows if row.get("value") is not None]
         maps = [{normalize_name(part) for part in value} for value in values if isinstance(value, Mapping)]
-        if (
-            len(maps) == len(values)
-            and all(parts <= _REQUEST_PARTS for parts in maps)
-            and any(parts & {"key", "k"} for parts in maps)
-        ):
+        are_requests = len(maps) == len(values) and all(parts <= _REQUEST_PARTS for parts in maps)
+        if are_requests and any(parts & {"key", "k"} for parts in maps):
             self.paths.add("value")
         self.documents: set[frozenset[Any]] = set()
         """The sets of keys of the maps that are written as values."""
@@ -95,12 +93,8 @@ class _Flattener:
         """Flatten the records, requests first: a map in a reply that has the same keys as a written map is a value."""
         flat = [self.flatten(row, "", replies=False) for row in self.nested]
         for row in flat:
-            words = {
-                self.names[word]
-                for name, word in row.items()
-                if isinstance(word, str) and leaf(name) in _FUNCTION_FIELDS
-            }
-            if words & {"write", "cas", "append"}:
+            words = [word for name, word in row.items() if isinstance(word, str) and leaf(name) in _FUNCTION_FIELDS]
+            if {self.names[word] for word in words} & {"write", "cas", "append"}:
                 self.registers = True
                 maps = (value for name, value in row.items() if isinstance(value, Mapping) and leaf(name) in _DATA)
                 self.documents.update(() if _is_completion(row) else map(frozenset, maps))
@@ -122,14 +116,10 @@ class _Flattener:
 
     def request(self, path: str, inner: Record) -> dict[str, Any]:
         word, parts = leaf(path), {normalize_name(part) for part in inner}
-        if (
-            word in _TAGGED_FUNCTION_FIELDS
-            and len(inner) == 1
-            and self.names[function := next(iter(inner))] in KNOWN_FUNCTIONS
-        ):
-            return {path if word not in _REQUESTS else "op": function} | self.flatten(
-                {"args": inner[function]}, "", replies=False
-            )
+        function: Any = next(iter(inner), None)
+        if word in _TAGGED_FUNCTION_FIELDS and len(inner) == 1 and self.names[function] in KNOWN_FUNCTIONS:
+            arguments = self.flatten({"args": inner[function]}, "", replies=False)
+            return {"op" if word in _REQUESTS else path: function} | arguments
         if word in _REQUESTS:
             data = word not in ("input", "request") and not parts & _REQUEST_PARTS
         else:
@@ -163,9 +153,8 @@ class _Flattener:
                 content is None or (tag[:1].isupper() and isinstance(content, Mapping))
             )
             if variant or (word not in _STATUS | _CONTENTS and outcome_of(tag, self.names.own) not in (None, "ok")):
-                return {f"{path}.type": tag} | self.flatten(
-                    content if isinstance(content, Mapping) else {}, f"{path}.", replies=True
-                )
+                fields = content if isinstance(content, Mapping) else {}
+                return {f"{path}.type": tag} | self.flatten(fields, f"{path}.", replies=True)
         return self.flatten(inner, f"{path}.", replies=True)
 
 
@@ -174,15 +163,10 @@ def _is_completion(row: Record) -> bool:
     return next(filter(None, types), "invoke") != "invoke"
 
 
-def _is_function(word: Any) -> bool:
-    return FunctionNames()[word] in KNOWN_FUNCTIONS
-
-
 def _unpack_steps(rows: list[Record], name: str) -> list[Record]:
     """Steps that are maps, such as ``{"op": "w", "key": 1, "value": 5}``, become ``[w 1 5]``."""
-    if not any(
-        isinstance(step, Mapping) for row in rows[:100] if isinstance(row.get(name), list) for step in row[name]
-    ):
+    sample = (step for row in rows[:100] if isinstance(row.get(name), list) for step in row[name])
+    if not any(isinstance(step, Mapping) for step in sample):
         return rows
     flat: list[Record] = []
     for row in rows:
@@ -199,7 +183,8 @@ def _step(step: Any) -> list[Any] | None:
     """Convert a map to ``[f key value]``. Returns None if it is not a transaction step."""
     if not isinstance(step, Mapping):
         return None
-    if len(step) == 1 and _is_function(function := next(iter(step))) and isinstance(step[function], Mapping):
+    canonical, function = FunctionNames(), next(iter(step), None)
+    if len(step) == 1 and canonical[function] in KNOWN_FUNCTIONS and isinstance(step[function], Mapping):
         step = {"f": function, **step[function]}
     words = {normalize_name(name): name for name in step}
     found = []
@@ -208,11 +193,8 @@ def _step(step: Any) -> list[Any] | None:
         if at is None and role != "value":
             return None
         found.append(None if at is None else step[at])
-    function = FunctionNames()[found[0]]
-    return [function, *found[1:]] if function in _STEPS else None
-
-
-_STEPS = ("read", "write", "append")
+    function = canonical[found[0]]
+    return [function, *found[1:]] if function in ("read", "write", "append") else None
 
 
 def _field_named(row: Record, names: tuple[str, ...]) -> str | None:
@@ -220,16 +202,15 @@ def _field_named(row: Record, names: tuple[str, ...]) -> str | None:
 
 
 def _is_transfer(row: Record) -> bool:
-    return any(
-        isinstance(value, str) and normalize_name(value).startswith("transfer") for value in row.values()
-    ) and all(_field_named(row, names) for names in (*_ACCOUNT_FIELDS, ("amount",)))
+    named = any(isinstance(value, str) and normalize_name(value).startswith("transfer") for value in row.values())
+    return named and all(_field_named(row, names) for names in _TRANSFER_FIELDS.values())
 
 
 def _combine_transfer(row: Record) -> Record:
-    parts = [_field_named(row, names) for names in (*_ACCOUNT_FIELDS, ("amount",))]
+    parts = [_field_named(row, names) for names in _TRANSFER_FIELDS.values()]
     flat = {name: value for name, value in row.items() if name not in parts}
     if _is_transfer(row):
-        flat["value"] = {word: row[part] for word, part in zip(("from", "to", "amount"), parts, strict=True) if part}
+        flat["value"] = {word: row[part] for word, part in zip(_TRANSFER_FIELDS, parts, strict=True) if part}
     return flat
 
 
@@ -239,21 +220,15 @@ def _unpack_arguments(rows: list[Record], name: str, names: FunctionNames) -> li
     function = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
     if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):
         return rows
-    extra_counts = set()
-    for row in rows:
-        if row.get(name) is not None:
-            count = _ARGUMENT_COUNT.get(names[tidy(row.get(function))])
-            if count is None:
-                return rows
-            extra_counts.add(len(row[name]) - count)
-    if not extra_counts <= {0, 1} or len(extra_counts) != 1:
+    calls = [(names[tidy(row.get(function))], row[name]) for row in rows if row.get(name) is not None]
+    extra_counts = {len(given) - _ARGUMENT_COUNT[f] if f in _ARGUMENT_COUNT else None for f, given in calls}
+    if extra_counts not in ({0}, {1}):
         return rows
-    keyed = extra_counts == {1}
     flat: list[Record] = []
     for row in rows:
         given = list(row.get(name) or ())
         rest = {field: value for field, value in row.items() if field != name}
-        if keyed and given:
+        if extra_counts == {1} and given:
             rest["key"] = given.pop(0)
         rest["value"] = given[0] if len(given) == 1 else given or None
         flat.append(rest)

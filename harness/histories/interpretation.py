@@ -10,6 +10,7 @@ from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import COUNTER_FUNCTIONS
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, freeze, show_value
 from harness.checkers.linearizability.models import Counter, Model, MultiRegister
+from harness.checkers.linearizability.registers import has_append
 from harness.checkers.linearizability.result import Result
 from harness.consistency_levels import WEAK
 from harness.histories import edn
@@ -40,7 +41,7 @@ def legal_interpretations(
         relaxed = History([nil_read_as_unknown(op) for op in part.ops])
         if check(relaxed, model, steps=steps).legal:
             return ["an empty read means that the value is unknown (--nothing unknown)"]
-    if isinstance(model, MultiRegister) and any(_appends(op) for op in part.ops):
+    if isinstance(model, MultiRegister) and any(map(has_append, part.ops)):
         return []  # lists always start empty, so no other initial value can explain the history
     if init_given or not model.allows_unknown_init:
         return []
@@ -58,10 +59,6 @@ def legal_interpretations(
     return ["the keys had initial values (--init any)"]
 
 
-def _appends(op: Op) -> bool:
-    return isinstance(op.value, tuple) and any(step and step[0] in (":append", "append") for step in op.value)
-
-
 def _returns_number(op: Op) -> bool:
     return op.f in COUNTER_FUNCTIONS and isinstance(op.result, (int, float))
 
@@ -70,7 +67,7 @@ def _as_fetch_and_add(op: Op) -> Op:
     """Reinterpret an operation whose result is the counter's previous value."""
     if not _returns_number(op):
         return op
-    return replace(op, result=op.result + Counter.signs[op.f] * (1 if op.value is None else op.value))
+    return replace(op, result=op.result + Counter.amount(op))
 
 
 def nil_read_as_unknown(op: Op) -> Op:

@@ -10,13 +10,14 @@ from __future__ import annotations
 import itertools
 import re
 from codecs import BOM_UTF8
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO
 
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, Truth
+from harness.checkers.linearizability.models.fields import is_map, plain
 from harness.checkers.linearizability.registers import is_transaction
 from harness.histories import edn, records
 from harness.histories.edn_layout import Layout
@@ -50,8 +51,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     chunk = file.read(PIECE).removeprefix(BOM_UTF8)
     chunk += file.readline()
     line = 1
-    fields = (*FIELDS, f":{task.key_field}" if task.key_field else ":key")
-    reader = None if task.fields or task.general_reader else _LineReader.of(chunk, fields, task)
+    reader = None if task.fields or task.general_reader else _LineReader.of(chunk, task)
     while reader is not None and chunk:
         if _may_have_custom_fields(chunk):
             raise NeedsGeneralReader
@@ -69,8 +69,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
 
 def _parse_fully(file: BinaryIO, chunk: bytes, line: int, task: ReadTask) -> Iterator[Block]:
     """Read the rest of the file, starting with ``chunk``, with the full EDN parser."""
-    forms = edn.forms(file, task.path, task.notes, _ALL_FIELDS, carry=chunk, line=line)
-    maps = _operations(forms)
+    maps = _operations(edn.forms(file, task.path, task.notes, carry=chunk, line=line))
     first = next(maps, None)
     if first is None:
         return
@@ -79,23 +78,15 @@ def _parse_fully(file: BinaryIO, chunk: bytes, line: int, task: ReadTask) -> Ite
         raise task.error(first[1], f"{what}; pass the test's history.edn")
     maps = itertools.chain([first], maps)
     if task.fields or task.general_reader or not _is_event(first[0]):
-        rows = (
-            ({name.removeprefix(":"): _strip_colon(value) for name, value in form.items()}, at) for form, at in maps
-        )
-        yield from records.blocks(rows, task)
-        return
-    key = f":{task.key_field}" if task.key_field else ":key"
-    yield from in_blocks(
-        event for index, (form, at) in enumerate(maps) if (event := to_event(form, at, index, key, task))
-    )
+        yield from records.blocks(((_without_colons(form), at) for form, at in maps), task)
+    else:
+        key = _key_field(task)
+        events = (to_event(form, at, index, key, task) for index, (form, at) in enumerate(maps))
+        yield from in_blocks(filter(None, events))
 
 
-class _AllFields:
-    def __contains__(self, name: object) -> bool:
-        return True
-
-
-_ALL_FIELDS = _AllFields()
+def _key_field(task: ReadTask) -> str:
+    return f":{task.key_field or 'key'}"
 
 
 def _has_custom_fields(form: dict[Any, Any]) -> bool:
@@ -115,7 +106,7 @@ def _may_have_custom_fields(piece: bytes) -> bool:
         line = piece[piece.rfind(b"\n", 0, found.start()) + 1 : piece.find(b"\n", found.end()) + 1 or None]
         if b":ok" in line and found[0] not in tried:
             tried.add(found[0])
-            if any(map(_has_custom_fields, edn.maps_on_line(line.decode(errors="replace"), _ALL_FIELDS) or ())):
+            if any(map(_has_custom_fields, edn.maps_on_line(line.decode(errors="replace")) or ())):
                 return True
     return False
 
@@ -133,8 +124,8 @@ def _is_event(form: dict[str, Any]) -> bool:
     return str(form[":type"]).removeprefix(":").lower() in TYPES or ":f" in form
 
 
-def _strip_colon(value: Any) -> Any:
-    return value.removeprefix(":") if isinstance(value, str) else value
+def _without_colons(form: dict[str, Any]) -> dict[str, Any]:
+    return {plain(name): value.removeprefix(":") if isinstance(value, str) else value for name, value in form.items()}
 
 
 def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTask) -> Event | None:
@@ -167,11 +158,9 @@ def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTa
 
 def _split_key_and_value(value: Any) -> tuple[Any, Any]:
     """Split ``{:key x, :value 1}`` into key and value. Other values are unchanged."""
-    if not isinstance(value, tuple) or not all(isinstance(pair, tuple) and len(pair) == 2 for pair in value):
+    if not is_map(value):
         return None, value
-    parts = {
-        ROLE_BY_NAME.get(normalize_name(name), "") if isinstance(name, str) else "": inner for name, inner in value
-    }
+    parts = {ROLE_BY_NAME.get(normalize_name(name)): inner for name, inner in value if isinstance(name, str)}
     if len(parts) < len(value) or not parts.keys() <= {"key", "value", "expected", "new"}:
         return None, value
     if "key" not in parts and parts.keys() != {"value"}:
@@ -194,7 +183,7 @@ def _operations(found: Iterator[tuple[dict[Any, Any], int]]) -> Iterator[tuple[d
             continue
         operations = _nested_operations(form)
         for operation in [form] if operations is None else operations:
-            named = ((name, value) for name, value in operation.items() if isinstance(name, str))
+            named = ((str(name), value) for name, value in operation.items() if operation is form or type(name) is str)
             yield {name if name[:1] == ":" else f":{name}": value for name, value in named}, line
 
 
@@ -253,20 +242,20 @@ class _LineReader:
         other = rf"(?::(?!(?:{'|'.join(re.escape(name[1:]) for name in fields)})[ \t]){_WORD}[ \t]+{_PLAIN}[ \t,]*+)*+"
         wanted = "".join(rf"{re.escape(name)}[ \t]++({_PLAIN})[ \t,]*+{other}" for name in fields)
         self.pattern = re.compile(rf"^{_OPENING}{other}{wanted}{_CLOSING}$|^(.+)$", re.MULTILINE)
-        self.column_of = {name: fields.index(name) for name in fields}
+        self.fields = fields
         self.values = _Values()
         self.task = task
-        self.key = next((name for name in fields if name not in FIELDS), "")
+        self.key = _key_field(task) if _key_field(task) in set(fields) - set(FIELDS) else ":key"
         self.layout = Layout.of(first, task.key_field)
 
     @classmethod
-    def of(cls, text: bytes, fields: tuple[str, ...], task: ReadTask) -> _LineReader | None:
+    def of(cls, text: bytes, task: ReadTask) -> _LineReader | None:
         """Build a reader for the field order of the text's first map. Returns None if that map needs the full parser."""
         first = next((line for line in text.splitlines() if line.strip() and line.lstrip()[:1] != b";"), b"")
         opened = re.match(_OPENING, line := first.decode(errors="replace"))
         if opened is None:
             return None
-        found = [field for field in _FIELD.findall(line, opened.end()) if field in fields]
+        found = [field for field in _FIELD.findall(line, opened.end()) if field in (*FIELDS, _key_field(task))]
         if len(set(found)) < len(found) or not {":type", ":f", ":value", ":process"} <= set(found):
             return None
         return cls(found, task, line)
@@ -281,7 +270,7 @@ class _LineReader:
                 return Block(events), b""
         rows = self.pattern.findall(text)
         columns = list(zip(*rows, strict=True))
-        if columns and not set(map(_type, set(columns[self.column_of[":type"]]) - {""})) <= set(TYPES):
+        if columns and not set(map(_type, set(columns[self.fields.index(":type")]) - {""})) <= set(TYPES):
             return Block([]), data  # the full parser reports the error
         if len(rows) == text.count("\n") + (not text.endswith("\n")) and not any(columns[-1]):
             return Block(self.events(columns), line), b""
@@ -317,44 +306,32 @@ class _LineReader:
                 event.line = number
                 events.append(event)
                 continue
-            maps = edn.maps_on_line(text, _ALL_FIELDS)
+            maps = edn.maps_on_line(text)
             if maps is None or not all(map(_is_event, maps)):
                 return events, number
-            events += filter(None, (to_event(form, number, number - 1, self.key or ":key", self.task) for form in maps))
+            events += filter(None, (to_event(form, number, number - 1, self.key, self.task) for form in maps))
         return events, 0
 
     def events(self, columns: list[tuple[str, ...]]) -> list[Event]:
         """Build events from the regular expression's matches, which are given as one column of tokens per field."""
         if not columns:
             return []
-        count = len(columns[0])
-
-        def column(name: str, function: Callable[[str], Any]) -> Iterable[Any]:
-            return (
-                map(function, columns[self.column_of[name]])
-                if name in self.column_of
-                else itertools.repeat(None, count)
-            )
-
-        def numbers(name: str) -> Iterable[int | None]:
-            return (name in self.column_of and _numbers(columns[self.column_of[name]])) or column(name, _to_int)
-
-        value_of = self.values.__getitem__
-        types = {token: _type(token) for token in set(columns[self.column_of[":type"]])}
-        processes = {token: _process(value_of(token)) for token in set(columns[self.column_of[":process"]])}
+        tokens, value_of = dict(zip(self.fields, columns, strict=False)), self.values.__getitem__
+        types = {token: _type(token) for token in set(tokens[":type"])}
+        processes = {token: _process(value_of(token)) for token in set(tokens[":process"])}
         found = map(
             Event,
-            column(":type", types.__getitem__),
-            column(":process", processes.__getitem__),
-            column(":f", self.task.names.__getitem__),
-            column(":value", value_of),
+            map(types.__getitem__, tokens[":type"]),
+            map(processes.__getitem__, tokens[":process"]),
+            map(self.task.names.__getitem__, tokens[":f"]),
+            map(value_of, tokens[":value"]),
             itertools.repeat(0),
-            numbers(":time"),
-            column(self.key, value_of),
+            _numbers(tokens.get(":time")),
+            map(value_of, tokens[self.key]) if self.key in tokens else itertools.repeat(None),
             itertools.repeat(None),
             itertools.repeat(UNKNOWN),
             itertools.repeat(False),
-            numbers(":index"),
+            _numbers(tokens.get(":index")),
         )
         events = list(found)
         if NEMESIS in processes.values():
@@ -377,15 +354,13 @@ def _process(value: Any) -> Any:
 _integers = msgspec.json.Decoder(list[int])
 
 
-def _numbers(tokens: tuple[str, ...]) -> list[int] | None:
+def _numbers(tokens: tuple[str, ...] | None) -> Iterable[int | None]:
+    if tokens is None:
+        return itertools.repeat(None)
     try:
         return _integers.decode(f"[{','.join(tokens)}]")
     except msgspec.DecodeError:
-        return None
-
-
-def _to_int(token: str) -> int | None:
-    return int(token) if token.isdecimal() else None
+        return [int(token) if token.isdecimal() else None for token in tokens]
 
 
 def client_events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | None = None) -> Iterator[Event]:

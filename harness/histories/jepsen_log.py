@@ -83,9 +83,8 @@ def _events(file: BinaryIO, task: ReadTask) -> Iterator[Event]:
         rest = found[4] or ""
         if len(rest) > MAX_VALUE_BYTES:
             raise task.error(number, VALUE_TOO_LARGE)
-        for process, type_, f, tokens in _split_events(
-            [found[1], f":{found[2]}", f":{found[3]}", *TOKEN.findall(rest)]
-        ):
+        words = [found[1], f":{found[2]}", f":{found[3]}", *TOKEN.findall(rest)]
+        for process, type_, f, tokens in _split_events(words):
             if not process.isdigit():
                 yield Event("info", NEMESIS, f, None, number)
                 continue

@@ -6,26 +6,23 @@ unusual (faults, mismatched replies, contradictory orders) it returns None, and 
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 import numpy as np
-import numpy.typing
 
 from harness.checkers.linearizability.history import NEVER as PENDING
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
 from harness.checkers.linearizability.models import Register
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
-from harness.checkers.linearizability.zones import NEVER, READ, WRITE, Columns, ambiguous, check_columns
+from harness.checkers.linearizability.zones import NEVER, READ, WRITE, Columns, Ints, ambiguous, check_columns
 from harness.histories.events import Event
 from harness.histories.keys import values_have_keys
 from harness.histories.reader import KEYS_IN_VALUES, Stream, peek
 from harness.histories.source import HEAD
 from harness.record.results import CheckResult
 
-Ints = np.typing.NDArray[np.int64]
 _TYPES = {"invoke": 0, "ok": 1, "fail": 2, "info": 3}
 _INVOKE, _OK, _FAIL, _INFO = range(4)
 
@@ -59,7 +56,8 @@ def _check(stream: Stream, init: Any, guessed: bool) -> CheckResult | IllegalKey
     keys_detected = not keys_requested and stream.given.key_field is None and values_have_keys(first)
     table = _Table(keys_requested or keys_detected, stream.task.clock == "time")
     for block in blocks:
-        table.add(block.events)
+        if block.events:
+            table.add(block.events)
     columns, counts = table.columns(init)
     if counts["failed"] and (stream.given.fails or stream.format.fails) != "did-not-happen":
         return None  # a failed operation may have happened after all
@@ -105,8 +103,8 @@ class _Table:
         self.kinds: list[Ints] = []
         self.writes: list[Any] = []
         self.processes: list[Ints] = []
-        self.times: list[Ints | None] = []
-        self.indices: list[Ints | None] = []
+        self.times: list[Ints] = []
+        self.indices: list[Ints] = []
         self.keys: list[Any] = []
         self.values: list[Any] = []
 
@@ -118,9 +116,9 @@ class _Table:
         self.kinds.append(np.frombuffer(bytes([_TYPES[event.type] for event in events]), np.int8))
         self.writes.append(np.frombuffer(bytes([event.f == "write" for event in events]), np.bool_))
         self.processes.append(_numbers([event.process for event in events], count))
-        self.times.append(_ascending([event.time for event in events]))
+        _extend_ascending(self.times, [event.time for event in events])
         if not self.by_time:
-            self.indices.append(_ascending([event.index for event in events]))
+            _extend_ascending(self.indices, [event.index for event in events])
         values = [event.value for event in events]
         if self.in_values:
             keys, values = map(list, zip(*values, strict=True))  # raises ValueError unless each is a pair
@@ -132,28 +130,23 @@ class _Table:
     def columns(self, init: Any) -> tuple[Columns, dict[str, Any]]:
         """Return the input columns for the zones algorithm (Gibbons and Korach's register check), and operation counts."""
         kinds, processes = np.concatenate(self.kinds), np.concatenate(self.processes)
-        times = _concatenate(self.times)
-        _concatenate(self.indices)
-        if self.by_time and times is None:
-            raise _Unsupported
-        event_times = times if self.by_time and times is not None else np.arange(len(kinds))
+        if not {len(self.times), len(self.indices)} <= {0, len(self.kinds)} or (self.by_time and not self.times):
+            raise _Unsupported  # only some events have a time or an index
+        event_times = np.concatenate(self.times) if self.by_time else np.arange(len(kinds))
         invoked, ended = _pairs(kinds, processes)
         values, value_of = _numbered(self.values)
         if not {type(value) for value in value_of} <= {int, str, type(None)} or "" in value_of:
             raise _Unsupported
         nil = value_of.setdefault(None, len(value_of))
         initial_value = value_of.setdefault(init, len(value_of))
-        writes = np.concatenate(self.writes)[invoked]
-        completed = ended >= 0
+        is_write = np.concatenate(self.writes)
+        writes, completed = is_write[invoked], ended >= 0
         returned = np.where(completed, values[ended], nil)
         requested = values[invoked]
         outcome = np.where(completed, kinds[ended], _INFO)
         if (writes & (outcome == _OK) & (returned != requested) & (returned != nil)).any():
             raise _Unsupported
-        if (
-            not (outcome == _OK).any()
-            or (writes != np.concatenate(self.writes)[np.where(completed, ended, invoked)]).any()
-        ):
+        if not (outcome == _OK).any() or (completed & (writes != is_write[ended])).any():
             raise _Unsupported
         happened = outcome != _FAIL
         kept = happened & (writes | (outcome == _OK))
@@ -197,24 +190,14 @@ class _Table:
         return history
 
 
-def _ascending(numbers: list[Any]) -> Ints | None:
-    """The times or indexes as an array, which must ascend; None if there are none."""
+def _extend_ascending(parts: list[Ints], numbers: list[Any]) -> None:
+    """Add a block's times or indexes, if it has any, to the parts of their column. They must ascend."""
     if numbers[0] is None and numbers.count(None) == len(numbers):
-        return None
+        return
     found = _numbers(numbers, len(numbers))
-    if (found[1:] < found[:-1]).any():
+    if (found[1:] < found[:-1]).any() or (parts and found[0] < parts[-1][-1]):
         raise _Unsupported
-    return found
-
-
-def _concatenate(parts: list[Ints | None]) -> Ints | None:
-    """Concatenate the parts of a column, which must ascend across parts too."""
-    if all(part is None for part in parts):
-        return None
-    known = [part for part in parts if part is not None]
-    if len(known) < len(parts) or any(after[0] < before[-1] for before, after in itertools.pairwise(known)):
-        raise _Unsupported
-    return np.concatenate(known)
+    parts.append(found)
 
 
 def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:

@@ -25,7 +25,7 @@ from harness.histories.frozen_types import Frozen
 from harness.histories.outcomes import is_flag, outcome_of
 from harness.histories.pairing import Block, client_events_of
 from harness.histories.task import ReadTask, read_all
-from harness.histories.times import scale_of, to_ns
+from harness.histories.times import scale_of
 
 
 class NativeEvent(msgspec.Struct, omit_defaults=True):
@@ -132,9 +132,7 @@ def _chunks(file: BinaryIO) -> Iterator[bytes]:
 def _event_fields(head: bytes, task: ReadTask) -> Fields | None:
     """The field names, if every line is one event; None if the file must be read record by record."""
     rows: list[dict[str, Any]] = []
-    for line in head.splitlines():
-        if not line.strip():
-            continue
+    for line in filter(bytes.strip, head.splitlines()):
         try:
             row = msgspec.json.decode(line)
         except (msgspec.DecodeError, UnicodeDecodeError):
@@ -147,7 +145,7 @@ def _event_fields(head: bytes, task: ReadTask) -> Fields | None:
     if not rows or not any("type" in row for row in rows) or flatten_records(rows, task.names, lambda _: None) != rows:
         return None
     try:
-        fields = infer_fields(rows, dict(task.fields) | ({"key": task.key_field} if task.key_field else {}))
+        fields = infer_fields(rows, task.given_fields)
     except ValueError:
         return None  # the field may be nested, or appear later
     types = {tidy(row["type"]).removeprefix(":").lower() for row in rows if "type" in row}
@@ -172,13 +170,13 @@ _GENERAL_READER_ROLES = frozenset({"result", "expected", "new", "id", "ok", "dur
 
 def _struct(fields: Fields, *, plain: bool = False) -> type[msgspec.Struct]:
     """An ``Event`` type with this file's field names. ``plain``: accept only values that need no normalisation."""
-    kinds = {"type": Literal["invoke", "ok", "fail", "info"], "process": int, "f": str, "value": Frozen, "key": Frozen}
-    kinds |= {"time": int | None, "index": int | None, "applied": bool | None, "seen": Frozen} if plain else {}
+    kinds = {"process": int, "f": str, "value": Frozen, "key": Frozen, "seen": Frozen}
+    kinds |= {"time": int | None, "index": int | None, "applied": bool | None}
     defaults = {"type": "", "f": "", "line": 0, "seen": UNKNOWN}
     names = Event.__struct_fields__
     columns: list[Any] = [(name, kinds.get(name, Any) if plain else Any, defaults.get(name)) for name in names]
     if plain:
-        columns[0] = ("type", kinds["type"])  # required
+        columns[0] = ("type", Literal["invoke", "ok", "fail", "info"])  # required
     ignored = {f"ignored_{at}": name for at, name in enumerate(fields.more[IGNORE])}
     return msgspec.defstruct(
         "JsonEvent",
@@ -213,8 +211,7 @@ class _Normalizer:
             row.process = int(process)
         row.line = line
         if row.type not in TYPES:
-            what = f"unknown type {row.type!r}; expected one of {', '.join(TYPES)}, as in {EXAMPLE}"
-            raise task.error(line, what)
+            raise task.error(line, f"unknown type {row.type!r}; expected one of {', '.join(TYPES)}, as in {EXAMPLE}")
         row.value, row.key = frozen(row.value), frozen(row.key)
         if row.seen is not UNKNOWN:
             row.seen = frozen(row.seen)
@@ -224,18 +221,11 @@ class _Normalizer:
         if type(row.index) is not int:
             row.index = None
         if row.time is not None:
-            row.time = self.time(row.time, line)
+            if self.scale == 1 and type(row.time) is not int and scale_of([row.time]) > 1:
+                what = f"{row.time} has a fraction, but earlier times have none; give the unit: --fields time_s=…"
+                raise task.error(line, what)
+            row.time = task.time_ns(row.time, self.scale, line)
         return True
-
-    def time(self, value: Any, line: int) -> int:
-        try:
-            if self.scale == 1 and scale_of([value]) > 1:
-                raise ValueError(
-                    f"{value} has a fraction, but earlier times have none; give the unit: --fields time_s=…"
-                )
-            return to_ns(value, self.scale)
-        except ValueError as error:
-            raise self.task.error(line, str(error)) from None
 
 
 def _decode_line_by_line(
@@ -258,45 +248,45 @@ def _decode_line_by_line(
             yield row
 
 
-_BETWEEN = re.compile(r"(?:[\s,\[\]]|//[^\n]*(?:\n|$)|#[^\n]*(?:\n|$))*")
-"""Separators between objects, including comment lines."""
+_NEXT_VALUE = re.compile(r"(?:[\s,\[\]]|//[^\n]*|#[^\n]*)*+(?=.)")
+"""Matches up to the next object, if there is one: separators and comment lines."""
 
 
 def rows_of_text(pieces: Iterable[bytes], task: ReadTask) -> Iterator[records.Row]:
     """Every record in a JSON text: one per line, in arrays, in a map with an array, or spread over several lines."""
     text = decode_utf8(b"".join(pieces), task.path)
-    if PYTHON.match(text):
-        yield from _python_rows(text, task)
-        return
+    for found, line in _python_values(text, task) if PYTHON.match(text) else _json_values(text, task):
+        if not isinstance(found, dict):
+            raise task.error(
+                line, f"expected an object such as {EXAMPLE}, found {json.dumps(found, default=repr)[:60]}"
+            )
+        for record in _nested_records(found):
+            yield record, line
+
+
+def _json_values(text: str, task: ReadTask) -> Iterator[tuple[Any, int]]:
     decoder = json.JSONDecoder()
     at = counted = 0
     line = 1
-    while True:
-        between = _BETWEEN.match(text, at)
-        at = at if between is None else between.end()
-        if at == len(text):
-            return
-        line += text.count("\n", counted, at)
-        counted = at
+    while between := _NEXT_VALUE.match(text, at):
+        line += text.count("\n", counted, between.end())
+        counted = between.end()
         try:
-            found, at = decoder.raw_decode(text, at)
+            found, at = decoder.raw_decode(text, counted)
         except json.JSONDecodeError as error:
             if error.pos >= len(text.rstrip()) or error.msg.startswith("Unterminated string"):
                 task.notes.append(f"line {line}: the last operation is incomplete and was skipped")
                 return
             bad = line + text.count("\n", counted, error.pos)
             raise task.error(bad, f"{error.msg}; expected an object such as {EXAMPLE}") from None
-        for record in _nested_records(found):
-            if not isinstance(record, dict):
-                raise task.error(line, f"expected an object such as {EXAMPLE}, found {json.dumps(record)[:60]}")
-            yield record, line
+        yield found, line
 
 
 PYTHON = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
 """The start of a record that Python printed, with single-quoted names."""
 
 
-def _python_rows(text: str, task: ReadTask) -> Iterator[records.Row]:
+def _python_values(text: str, task: ReadTask) -> Iterator[tuple[Any, int]]:
     """Records as Python prints them, one a line or all in a list."""
     lines = [(text, 1)] if text.lstrip()[0] == "[" else [(line, at) for at, line in enumerate(text.split("\n"), 1)]
     for one, line in lines:
@@ -308,16 +298,12 @@ def _python_rows(text: str, task: ReadTask) -> Iterator[records.Row]:
             bad = line + (getattr(error, "lineno", None) or 1) - 1
             what = "expected a Python literal with plain values; write the records with json.dumps instead"
             raise task.error(bad, what) from None
-        for record in found if isinstance(found, list) else [found]:
-            if not isinstance(record, dict):
-                raise task.error(line, f"expected an object such as {EXAMPLE}, found {record!r}"[:200])
-            for inner in _nested_records(record):
-                yield inner, line
+        yield from ((record, line) for record in (found if isinstance(found, list) else [found]))
 
 
-def _nested_records(found: Any) -> list[Any]:
+def _nested_records(found: dict[str, Any]) -> list[dict[str, Any]]:
     """The records in a map that has an array of them, or one array per client; otherwise the map itself."""
-    if not isinstance(found, dict) or "type" in found:
+    if "type" in found:
         return [found]
     lists = {name: value for name, value in found.items() if isinstance(value, list) and _is_record_list(name, value)}
     if _suggests_role(found, "call", "ret") and not any(
@@ -339,9 +325,8 @@ def _nested_records(found: Any) -> list[Any]:
     client = {name: value for name, value in found.items() if _suggests_role([name], "process")}
     if not client and "id" in found:
         client = {"client": found["id"]}
-    return [
-        {**client, **record} for one in lists[history_field or next(iter(lists))] for record in _nested_records(one)
-    ]
+    history = lists[history_field or next(iter(lists))]
+    return [client | record for one in history for record in _nested_records(one)]
 
 
 def _suggests_role(names: Iterable[str], *roles: str) -> bool:

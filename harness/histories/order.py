@@ -55,10 +55,8 @@ class OrderTracker:
         if numbers[0] >= last and sorted(numbers) == numbers:
             return True
         at = next((at for at, (one, two) in enumerate(itertools.pairwise([last, *numbers])) if two < one), 0)
-        self.first_inversion = (
-            self.first_inversion
-            or f"line {block.line + at if block.line else block.events[at].line}: the {what} run backwards"
-        )
+        line = block.line + at if block.line else block.events[at].line
+        self.first_inversion = self.first_inversion or f"line {line}: the {what} run backwards"
         return False
 
     @property
@@ -78,16 +76,18 @@ class OrderTracker:
 
 def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
     """Return what orders the events ("time", or "place" for their position in the list), and the events sorted by it."""
-    by_index = (
-        sorted(events, key=lambda event: -1 if event.index is None else event.index) if tally.has_indices else events
-    )
+    by_index = events
+    if tally.has_indices:
+        by_index = sorted(events, key=lambda event: -1 if event.index is None else event.index)
     distinct = tally.has_indices and len({event.index for event in events}) == len(events)
     if order == "auto":
         if not distinct:
             order = "time" if tally.has_times and not tally.times_ascend else "lines"
         else:
             order = "lines" if tally.has_times and (tally.times_ascend or tally.indices_ascend) else "index"
-        agree = _agreement_note(by_index, tally, distinct, order)
+        agree = ""
+        if distinct and tally.has_times and (order == "lines" or _times_are_sorted(by_index, reverse=False)):
+            agree = f", with which the {'indices' if order == 'lines' and not tally.times_ascend else 'times'} agree"
         notes.append(f"{tally.first_inversion}; the order of the {order} was used{agree} (choose another with --order)")
     if order == "index":
         return "place", by_index
@@ -101,11 +101,3 @@ def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: 
 def _times_are_sorted(events: list[Event], *, reverse: bool) -> bool:
     times = [event.time or 0 for event in events]
     return times == sorted(times, reverse=reverse)
-
-
-def _agreement_note(by_index: list[Event], tally: OrderTracker, distinct: bool, order: Order) -> str:
-    if order == "index" and tally.has_times and _times_are_sorted(by_index, reverse=False):
-        return ", with which the times agree"
-    if order == "lines" and distinct and tally.has_times:
-        return ", with which the times agree" if tally.times_ascend else ", with which the indices agree"
-    return ""

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
+from harness.checkers.linearizability.models.fields import is_map
 from harness.histories.answers import ECHOES, apply_completion, step_mismatch
 from harness.histories.events import KNOWN_FUNCTIONS, MAX_NOTES, NEMESIS, Event, Fails, FormatError, Nothing
 from harness.histories.faults import Faults
@@ -117,8 +118,7 @@ class Pairing:
         self._rank = rank
 
     def _times(self, events: list[Event]) -> Iterable[int]:
-        clock = self.reading.clock
-        if clock == "place":
+        if self.reading.clock == "place":
             return range(self._rank, self._rank + len(events))
         times = [event.time for event in events]
         if None in times:
@@ -134,10 +134,9 @@ class Pairing:
                 self._in_flight[process] = found
             self.faults.add(event, at)
             return
+        found = found or self._late_completion(event, self._crashed.pop(process, None))
         if found is None:
-            found = self._late_completion(event, self._crashed.pop(process, None))
-            if found is None:
-                return
+            return
         if found.f != event.f:
             raise self.error(event, f"client {process} completes {event.f}, but it had invoked {found.f}")
         if type_ == "info" or (type_ == "fail" and self.reading.fails == "unknown"):
@@ -145,23 +144,18 @@ class Pairing:
             return
         if at < found.call:
             raise self.error(event, f"client {process} completes {event.f} at {at}, before it began at {found.call}")
-        if type_ == "ok":
-            found.ret = at
-            if self.reading.key_in_value:
-                self._complete_keyed(found, event)
-            else:
-                self._complete(found, event)
-        elif self.reading.fails == "differed" and not event.error and event.f != "read":
-            if isinstance(event.value, str) and event.value[:1] == ":" and event.value != found.value:
-                self.note(event, f"{event.f} failed with {event.value}; it counts as unknown")
-                return
-            found.ret = at
-            if event.f == "cas":
-                found.result = (False, event.seen)
-            else:
-                self.history.failed.append(found)
+        ran = type_ != "ok" and self.reading.fails == "differed" and not event.error and event.f != "read"
+        if ran and isinstance(event.value, str) and event.value[:1] == ":" and event.value != found.value:
+            self.note(event, f"{event.f} failed with {event.value}; it counts as unknown")
+            return
+        found.ret = at
+        if type_ == "ok" and self.reading.key_in_value:
+            self._complete_keyed(found, event)
+        elif type_ == "ok":
+            self._complete(found, event)
+        elif ran and event.f == "cas":
+            found.result = (False, event.seen)
         else:
-            found.ret = at
             self.history.failed.append(found)
 
     def _complete(self, op: Op, event: Event) -> None:
@@ -213,7 +207,7 @@ class Pairing:
         if isinstance(value, str):
             self._named_locks = True
             return value, None
-        if isinstance(value, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 for pair in value):
+        if is_map(value):
             for name, inner in value:
                 if name in (":lock", "lock", ":name", "name"):
                     return inner, tuple(pair for pair in value if pair[0] != name) or None
@@ -261,13 +255,10 @@ def _matches(invocation: Event, event: Event) -> bool:
 
 def _process_of(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
     """Find the process of a completion that names none: that of the only operation in flight, or of the only matching one."""
-    fitting = in_flight
-    if len(in_flight) > 1:
-        fitting = [one for one in in_flight if _matches(one[1], event)]
+    fitting = [one for one in in_flight if len(in_flight) == 1 or _matches(one[1], event)]
     if len(fitting) == 1:
-        found = fitting[0]
-        in_flight.remove(found)
-        return found[0]
+        in_flight.remove(fitting[0])
+        return fitting[0][0]
     what = "this completion matches no operation in flight" if not in_flight else "several operations are in flight"
     raise FormatError(path, event.line, f"{what}, and no event names its process")
 
@@ -277,31 +268,22 @@ def assign_processes(events: Iterable[Event], path: Path | str, notes: list[str]
 
     Overlapping transactions are distinguished by their steps. Raises FormatError if a completion is ambiguous.
     """
-    anonymous: list[Event] = []
-    events = iter(events)
-    for event in events:
-        if event.process is not None and event.process != NEMESIS:
-            yield event
-            break
-        anonymous.append(event)
-    else:
-        faults = [event for event in anonymous if event.process == NEMESIS]
-        anonymous = [event for event in anonymous if event.process != NEMESIS]
-        if anonymous:
-            notes.append("no operation names its process; all are attributed to one client")
+    events = list(events)
+    anonymous = [event for event in events if event.process is None]
+    others = [event for event in events if event.process is not None]
+    if anonymous and all(event.process == NEMESIS for event in others):
+        notes.append("no operation names its process; all are attributed to one client")
         in_flight: list[tuple[int, Event]] = []
         free: list[int] = []
         for event in anonymous:
             if event.type == "invoke":
-                in_flight.append((free.pop() if free else len(in_flight), event))
-                event.process = in_flight[-1][0]
+                event.process = free.pop() if free else len(in_flight)
+                in_flight.append((event.process, event))
             else:
                 event.process = _process_of(event, in_flight, path)
                 free.append(event.process)
             yield event
-        yield from faults
-        return
-    yield from (event for event in events if event.process is not None)
+    yield from others
 
 
 def collect(
@@ -316,7 +298,11 @@ def collect(
 ) -> History:
     """Pair consecutive events into operations. ``times``: order them by time (ns) instead of position."""
     clock: Clock = "time" if times else "place"
-    pairing = Pairing(Reading(path, fails, nothing, clock, key_in_value, completed_value))
-    for block in in_blocks(events):
+    return pair_blocks(in_blocks(events), Reading(path, fails, nothing, clock, key_in_value, completed_value))
+
+
+def pair_blocks(blocks: Iterable[Block], reading: Reading) -> History:
+    pairing = Pairing(reading)
+    for block in blocks:
         pairing.feed(block)
     return pairing.finished()

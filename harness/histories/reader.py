@@ -24,7 +24,7 @@ from harness.histories.keys import first_events, values_have_keys
 from harness.histories.limits import report_exhaustion
 from harness.histories.order import Order, OrderTracker, choose_order
 from harness.histories.outcomes import BY_SPECIFICITY
-from harness.histories.pairing import Block, Clock, Pairing, Reading, assign_processes
+from harness.histories.pairing import Block, Clock, Reading, assign_processes, pair_blocks
 from harness.histories.registry import FORMATS as READERS
 from harness.histories.source import HistorySource, Part
 from harness.histories.task import ReadTask
@@ -51,9 +51,7 @@ def detect_format(part: Part) -> Format:
     for name, reader in READERS.items():
         if reader.tells(head):
             return name  # type: ignore[return-value]
-    number, line = next(
-        (number, line) for number, line in enumerate(head.split("\n"), 1 + part.blank_lines) if line.strip()
-    )
+    number, line = next(one for one in enumerate(head.split("\n"), 1 + part.blank_lines) if one[1].strip())
     if _PAGE.match(head):
         what = (
             "this is a visualization, not a history; pass the file that it was made from (client-*/operations.json "
@@ -126,15 +124,9 @@ class Stream:
     def new_task(self) -> ReadTask:
         given = self.given
         field = None if given.key_field == "value" else given.key_field
-        return ReadTask(
-            self.stored.name,
-            [],
-            FunctionNames(given.names),
-            given.fields,
-            field,
-            given.fails,
-            general_reader=self.general_reader,
-        )
+        task = ReadTask(self.stored.name, [], FunctionNames(given.names), given.fields, field, given.fails)
+        task.general_reader = self.general_reader
+        return task
 
     def blocks(self) -> Iterator[Block]:
         self.task = task = self.new_task()
@@ -150,10 +142,9 @@ class Stream:
         except NeedsGeneralReader:
             self.general_reader = True
             history = self._history()
-        used = {str(name).removeprefix(":") for name in self.task.names}
-        unused = [
-            name for name, meaning in self.task.names.own.items() if name not in used and meaning not in BY_SPECIFICITY
-        ]
+        names = self.task.names
+        used = {str(name).removeprefix(":") for name in names}
+        unused = [name for name, meaning in names.own.items() if name not in used and meaning not in BY_SPECIFICITY]
         if unused:
             history.notes.append(f"--names had no effect for {', '.join(unused)}: no operation has that function")
         return history
@@ -163,7 +154,7 @@ class Stream:
         task, given = self.task, self.given
         if not any(event.process != NEMESIS for event in first) and (task.notes or given.format == "jepsen-log"):
             raise task.error(1, f"found no operation of a client (read as {given.format})")
-        has_keys = given.key_field is None and bool(first) and values_have_keys(first)
+        has_keys = given.key_field is None and values_have_keys(first)
         self.key_in_value = self.key_in_value or has_keys
         clock = task.clock
         if given.order != "auto":
@@ -193,12 +184,8 @@ class Stream:
         jepsen, given = self.format.jepsen, self.given
         fails = given.fails or self.format.fails
         regular = given.format in ("native", "log") and not self.general_reader
-        pairing = Pairing(
-            Reading(self.task.path, fails, given.nothing, clock, self.key_in_value, jepsen, regular=regular)
-        )
-        for block in blocks:
-            pairing.feed(block)
-        return pairing.finished()
+        reading = Reading(self.task.path, fails, given.nothing, clock, self.key_in_value, jepsen, regular=regular)
+        return pair_blocks(blocks, reading)
 
     def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
         """Reread the file and sort its events. ``wrong``, the first read's error, is raised again if sorting does not help."""
@@ -239,28 +226,16 @@ def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bo
     named = False
     held: list[Event] = []
     for block in blocks:
-        if None not in [event.process for event in block.events]:
-            named = named or any(event.process != NEMESIS for event in block.events)
-        else:
-            block = Block(block.numbered_events())
-            named = named or any(event.process not in (None, NEMESIS) for event in block.events)
-            if named:
-                if strict:
-                    _expect_clients(block.events, task)
-                block = Block([event for event in block.events if event.process is not None])
-        if named:
-            if strict:
-                _expect_clients(held, task)
-            held.clear()
-            yield block
-        else:
+        named = named or any(event.process not in (None, NEMESIS) for event in block.events)
+        if not named:
             held += block.numbered_events()
-    if not named and held:
+        elif held or None in [event.process for event in block.events]:
+            events, held = held + block.numbered_events(), []
+            if strict and (lone := next((one for one in events if one.process is None and one.type != "info"), None)):
+                what = f"the {lone.type} event of {lone.f} names no client, but other events do"
+                raise task.error(lone.line, f"{what}; name the client in every event")
+            yield Block([event for event in events if event.process is not None])
+        else:
+            yield block
+    if held:
         yield Block(list(assign_processes(held, task.path, task.notes)))
-
-
-def _expect_clients(events: list[Event], task: ReadTask) -> None:
-    anonymous = next((event for event in events if event.process is None and event.type != "info"), None)
-    if anonymous is not None:
-        what = f"the {anonymous.type} event of {anonymous.f} names no client, but other events do"
-        raise task.error(anonymous.line, f"{what}; name the client in every event")

@@ -12,7 +12,7 @@ from harness.histories.outcomes import Outcome, is_flag, present
 from harness.histories.pairing import Block, in_blocks
 from harness.histories.replies import RETURN_STATUS, Reply, ReplyParser
 from harness.histories.task import ReadTask
-from harness.histories.times import ambiguous_comma, date_scale, scale_of, to_ns
+from harness.histories.times import ambiguous_comma, date_scale, scale_of
 from harness.histories.unknown_fields import WRITES, Success, reject_ambiguous_fields
 
 Row = tuple[Mapping[str, Any], int]
@@ -29,8 +29,7 @@ def blocks(rows: Iterable[Row], task: ReadTask) -> Iterator[Block]:
     if not kept:
         return
     if not is_flat(row for row, _ in kept):
-        given = [*task.fields.values(), *filter(None, [task.key_field])]
-        flat = flatten_records([row for row, _ in kept], task.names, task.note, given)
+        flat = flatten_records([row for row, _ in kept], task.names, task.note, task.given_fields.values())
         kept = [(row, line) for row, (_, line) in zip(flat, kept, strict=True)]
     sample = _sample(kept)
     fields = require_fields(sample, task, kept[0][1])
@@ -62,8 +61,7 @@ def _decode_function_codes(rows: list[Row], fields: Fields, task: ReadTask) -> N
     if name is None or not fields.whole_operations or not {"key", "value", "result"} <= fields.names.keys():
         return
     numbers = {str(row.get(name)) for row, _ in rows}
-    decoded = {number: _FUNCTION_CODES.get(int(number)) for number in numbers if str(number).isdecimal()}
-    if not numbers or len(decoded) < len(numbers) or None in decoded.values() or task.names.own.keys() & numbers:
+    if not numbers <= set(map(str, _FUNCTION_CODES)) or task.names.own.keys() & numbers:
         return
     reads = [row for row, _ in rows if str(row.get(name)) == "0"]
     if reads and all(row.get(fields.names["value"]) in (None, "") for row in reads):
@@ -76,11 +74,8 @@ def _decode_function_codes(rows: list[Row], fields: Fields, task: ReadTask) -> N
 
 def require_fields(rows: list[Mapping[str, Any]], task: ReadTask, line: int) -> Fields:
     """The roles of the fields. Raises FormatError if they cannot be inferred."""
-    given = dict(task.fields)
-    if task.key_field:
-        given["key"] = task.key_field
     try:
-        fields = infer_fields(rows, given)
+        fields = infer_fields(rows, task.given_fields)
     except ValueError as error:
         raise task.error(line, str(error)) from None
     _expect_types(fields, rows, task, line)
@@ -102,19 +97,14 @@ def _expect_types(fields: Fields, rows: list[Mapping[str, Any]], task: ReadTask,
     """If the type field was not recognised because of one bad value, report that value rather than a missing field."""
     if "type" in fields.names or fields.whole_operations:
         return
-    for name in dict.fromkeys(
-        name for row in rows for name in row if normalize_name(name) in ("type", "event", "eventtype")
-    ):
-        types = [row.get(name) for row in rows]
+    for name in dict.fromkeys(name for row in rows for name in row):
+        types = [row.get(name) for row in rows] if normalize_name(name) in ("type", "event", "eventtype") else []
         known = [value for value in types if normalize_name(value) in EVENT_TYPES]
-        if known:
-            unknown = next((value for value in types if value not in known), None)
-            if unknown is None:
-                raise task.error(
-                    line, f"the history has no invocations: the field {name!r} is never invoke, call or start"
-                )
+        if known and (unknown := next((value for value in types if value not in known), None)) is not None:
             what = f"unknown type {unknown!r} in the field {name!r}; expected one of invoke, ok, fail, info"
             raise task.error(line + types.index(unknown), what)
+        if known:
+            raise task.error(line, f"the history has no invocations: the field {name!r} is never invoke, call or start")
 
 
 def _expect_start_or_end(fields: Fields, task: ReadTask, line: int) -> None:
@@ -191,8 +181,7 @@ class _Reader:
     def operations(self, rows: list[Row]) -> Iterator[Event]:
         self.task.clock = "time"
         for position, ((row, line), (call, ret)) in enumerate(zip(rows, self.intervals(rows), strict=True)):
-            value = frozen(self.get(row, "value"))
-            f = self.function(row, value)
+            f = self.function(row, frozen(self.get(row, "value")))
             if not f:
                 raise self.task.error(line, "the record names no function")
             process = self.process(row)
@@ -211,15 +200,8 @@ class _Reader:
             answer = argument if f in RETURN_STATUS else self.answer(row, f, reply)
             if type_ == "ok" and ret is not None:
                 self.successes.append(Success(f, argument, answer, {}, row, line))
-            yield Event(
-                "invoke",
-                process,
-                f,
-                None if f == "read" and not isinstance(argument, tuple) else argument,
-                line,
-                call,
-                key,
-            )
+            has_argument = f != "read" or isinstance(argument, tuple)
+            yield Event("invoke", process, f, argument if has_argument else None, line, call, key)
             if ret is None:
                 type_, ret = "info", call
             elif ret < call:
@@ -236,14 +218,16 @@ class _Reader:
         if calls is None or rets is None:
             scale, duration_scale = self.duration_units(timestamps, durations or [], unit, scale, rows[0][1])
         self.task.in_ns = unit is not None or scale > 1 or not all(isinstance(time, int) for time in timestamps)
+        time_ns = self.task.time_ns
         for at, (_, line) in enumerate(rows):
-            call = None if calls is None or calls[at] is None else self.time(calls[at], scale, line)
-            ret = None if rets is None or rets[at] is None else self.time(rets[at], scale, line)
+            call = None if calls is None or calls[at] is None else time_ns(calls[at], scale, line)
+            ret = None if rets is None or rets[at] is None else time_ns(rets[at], scale, line)
             if durations is not None and (calls is None or rets is None) and durations[at] is not None:
-                duration = self.time(durations[at], duration_scale, line)
-                call, ret = (
-                    (call, call + duration) if call is not None else (None if ret is None else ret - duration, ret)
-                )
+                duration = time_ns(durations[at], duration_scale, line)
+                if call is not None:
+                    ret = call + duration
+                elif ret is not None:
+                    call = ret - duration
             if call is None:
                 raise self.task.error(line, "the operation has no start time")
             never = ret is None or ret >= NEVER or ret in (-scale, -1) or (ret == 0 and call > 0)
@@ -272,15 +256,10 @@ class _Reader:
         if unit is None and all(isinstance(time, int) for time in times):
             role = "call" if "call" in self.fields.names else "ret"
             name, option = self.fields.names[role], "start" if role == "call" else "end"
-            what = f"in which unit is {name!r}? Specify --fields {option}_ms={name} (or s, us, ns)"
-            raise self.task.error(line, what)
+            raise self.task.error(
+                line, f"in which unit is {name!r}? Specify --fields {option}_ms={name} (or s, us, ns)"
+            )
         return unit or scale, known
-
-    def time(self, value: Any, scale: int, line: int) -> int:
-        try:
-            return to_ns(value, scale)
-        except ValueError as error:
-            raise self.task.error(line, str(error)) from None
 
     # -- records that hold one event
 
@@ -305,7 +284,7 @@ class _Reader:
             if not f:
                 raise self.task.error(line, "the event names no function")
             last[process] = f
-            at = None if time is None else self.time(time, scale, line)
+            at = None if time is None else self.task.time_ns(time, scale, line)
             index = self.get(row, "index")
             if isinstance(index, str) and index.strip().isdecimal():
                 index = int(index)
@@ -330,11 +309,8 @@ class _Reader:
             seen = UNKNOWN if seen is None else frozen(seen)
             return Reply("ok", value, False, seen) if differed else Reply(type_, value, None, seen)
         in_value = value is not None and argument != value and self.get(row, "result") is None
-        if (
-            in_value
-            and (f in RETURN_STATUS or self.replies.status_in(value, f))
-            and (argument is not None or f not in WRITES)
-        ):
+        in_value = in_value and (argument is not None or f not in WRITES)
+        if in_value and (f in RETURN_STATUS or self.replies.status_in(value, f)):
             name = next(name for name in self.fields.all("value") if row.get(name) is not None)
             reply, answer = self.replies.parse(row, f, argument, line, name=name), None
         else:

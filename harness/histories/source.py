@@ -132,19 +132,12 @@ class _Recoded(io.RawIOBase):
     def __init__(self, file: IO[bytes], encoding: str, name: str) -> None:
         self._file = file
         self._pending = b""
-        self._pieces = self._recode(encoding, name)
+        self._pieces = filter(None, self._recode(encoding, name))
 
     def _recode(self, encoding: str, name: str) -> Iterator[bytes]:
-        if encoding == "utf-8":  # the format's reader reports bad bytes, with their line
-            held = b""
-            while piece := self._file.read(PIECE):
-                piece = held + piece
-                held = b"\r" if piece.endswith(b"\r") else b""
-                yield _FENCE.sub(b"", piece.removesuffix(held).replace(b"\r\n", b"\n").replace(b"\r", b"\n"))
-            if held:
-                yield b"\n"
-            return
-        decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(), translate=True)
+        # UTF-8 passes through byte by byte, so that the format's reader reports bad bytes with their line.
+        source, target = ("latin-1", "latin-1") if encoding == "utf-8" else (encoding, "utf-8")
+        decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(source)(), translate=True)
         line = 1
         while True:
             piece = self._file.read(PIECE)
@@ -153,8 +146,7 @@ class _Recoded(io.RawIOBase):
             except UnicodeDecodeError as error:
                 raise FormatError(name, line, f"the file is not valid {encoding}: {error.reason}") from None
             line += text.count("\n")
-            if text:
-                yield _FENCE.sub(b"", text.encode("utf-8", "replace"))
+            yield _FENCE.sub(b"", text.encode(target, "replace"))
             if not piece:
                 return
 
@@ -162,11 +154,7 @@ class _Recoded(io.RawIOBase):
         return True
 
     def readinto(self, buffer: bytearray) -> int:  # type: ignore[override]
-        while not self._pending:
-            piece = next(self._pieces, None)
-            if piece is None:
-                return 0
-            self._pending = piece
+        self._pending = self._pending or next(self._pieces, b"")
         count = min(len(buffer), len(self._pending))
         buffer[:count] = self._pending[:count]
         self._pending = self._pending[count:]
@@ -216,11 +204,10 @@ class HistorySource:
     def __init__(self, path: Path, encoding: str | None = None) -> None:
         self.path, self.encoding = path, encoding
         self._files = ExitStack()
-        try:
+        with ExitStack() as on_error:
+            on_error.push(self._files)
             self.parts = self._parts()
-        except BaseException:
-            self._files.close()
-            raise
+            on_error.pop_all()
 
     def __enter__(self) -> HistorySource:
         return self
@@ -237,7 +224,7 @@ class HistorySource:
         if path.is_dir():
             files = {str(file.relative_to(path)): file for file in sorted(path.rglob("*")) if file.is_file()}
             names = choose_files(list(files), path, "the folder")
-            return [self._part(str(files[name]), _opener(files[name])) for name in names]
+            return [self._file_part(files[name]) for name in names]
         with path.open("rb") as file:
             head = file.read(512)
         _refuse_known_binary(path, head)
@@ -245,13 +232,16 @@ class HistorySource:
             return self._zip_parts()
         if _is_tar(path):
             return self._tar_parts()
-        part = self._part(str(path), _opener(path))
+        part = self._file_part(path)
         _refuse_known_binary(path, part.head)
         return [part]
 
-    def _part(self, name: str, opened: Callable[[], IO[bytes]]) -> Part:
-        stored = Path(name) if self.path.is_dir() else self.path
-        return Part(name, opened, self.encoding, self._files, stored.stat().st_size)
+    def _file_part(self, file: Path) -> Part:
+        return Part(str(file), lambda: file.open("rb"), self.encoding, self._files, file.stat().st_size)
+
+    def _member_part(self, name: str, open_member: Callable[[str], Any]) -> Part:
+        size = self.path.stat().st_size
+        return Part(f"{self.path}/{name}", partial(open_member, name), self.encoding, self._files, size)
 
     def _zip_parts(self) -> list[Part]:
         path = self.path
@@ -262,7 +252,7 @@ class HistorySource:
                 raise FormatError(path, 1, "this is an Office workbook or document; save it as CSV UTF-8")
             names = choose_files(names, path, "the archive")
             expect_unpacked_size(path, sum(archive.getinfo(name).file_size for name in names), path.stat().st_size)
-            return [self._part(f"{path}/{name}", partial(archive.open, name)) for name in names]
+            return [self._member_part(name, archive.open) for name in names]
         except (zipfile.BadZipFile, RuntimeError, NotImplementedError) as error:
             raise FormatError(path, 1, f"the zip cannot be read: {error}") from None
 
@@ -275,16 +265,9 @@ class HistorySource:
                 size += item.size + tarfile.BLOCKSIZE
                 expect_unpacked_size(path, size, path.stat().st_size)
                 names += [item.name] if item.isfile() else []
-            return [
-                self._part(f"{path}/{name}", lambda name=name: cast("IO[bytes]", archive.extractfile(name)))  # type: ignore[misc]
-                for name in choose_files(names, path, "the archive")
-            ]
+            return [self._member_part(name, archive.extractfile) for name in choose_files(names, path, "the archive")]
         except (tarfile.TarError, EOFError, OSError) as error:
             raise FormatError(path, 1, f"the archive cannot be read: {error}") from None
-
-
-def _opener(path: Path) -> Callable[[], IO[bytes]]:
-    return lambda: path.open("rb")
 
 
 def _refuse_known_binary(path: Path | str, head: bytes) -> None:
@@ -300,22 +283,19 @@ def _is_tar(path: Path) -> bool:
         return False
 
 
+_HIDDEN = re.compile(r"(?:^|/)(?:\.|__MACOSX)")
 _CLIENT = re.compile(r"(?:^|/)client-\d+/operations\.json$")
 """A client's file in an etcd robustness report."""
 
 
 def choose_files(names: list[str], path: Path, what: str) -> list[str]:
     """The history files of a folder or archive. Prefers Jepsen's file names, and among those the least nested."""
-    names = [
-        name for name in names if not any(part.startswith((".", "__MACOSX")) for part in PurePosixPath(name).parts)
-    ]
-    clients = [name for name in names if _CLIENT.search(name)]
-    if clients:
+    names = [name for name in names if not _HIDDEN.search(str(PurePosixPath(name)))]
+    if clients := [name for name in names if _CLIENT.search(name)]:
         tests = {_CLIENT.split(name)[0] for name in clients}
         return _expect_one(sorted(tests), path, what) and clients
     for wanted in HISTORIES:
-        found = [name for name in names if _base_name(name) == wanted]
-        if found:
+        if found := [name for name in names if _base_name(name) == wanted]:
             least = min(name.count("/") for name in found)
             return _expect_one([name for name in found if name.count("/") == least], path, what)
     texts = [name for name in names if PurePosixPath(_base_name(name)).suffix in _SUFFIXES]

@@ -3,12 +3,13 @@
 import io
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 import msgspec
 
 from harness.histories.events import Fails, FormatError, FunctionNames, NeedsGeneralReader
 from harness.histories.pairing import Block, Clock
+from harness.histories.times import to_ns
 
 
 class ReadTask(msgspec.Struct):
@@ -33,12 +34,22 @@ class ReadTask(msgspec.Struct):
     clients_unordered: bool = False
     """Set by the reader: the lines are grouped by client, so line order is ignored, even among one client's transactions."""
 
+    @property
+    def given_fields(self) -> dict[str, str]:
+        return self.fields | ({"key": self.key_field} if self.key_field else {})
+
     def note(self, text: str) -> None:
         if text not in self.notes:
             self.notes.append(text)
 
     def error(self, line: int, what: str) -> FormatError:
         return FormatError(self.path, line, what)
+
+    def time_ns(self, value: Any, scale: int, line: int) -> int:
+        try:
+            return to_ns(value, scale)
+        except ValueError as error:
+            raise self.error(line, str(error)) from None
 
     def skip_if_last_line(self, text: bytes, line: int, what: str) -> None:
         """Raise FormatError for an unreadable line, unless it is a truncated last line, which is skipped with a note."""

@@ -31,16 +31,10 @@ def scale_of(values: Iterable[Any], unit: int | None = None) -> int:
     """
     if unit is not None:
         return unit
-    largest = Fraction(0)
-    fractions = False
-    for value in values:
-        if type(value) is int:
-            largest = max(largest, Fraction(value))
-        elif (amount := _amount(value)) is not None:
-            largest = max(largest, amount)
-            fractions = fractions or amount.denominator != 1
-    if not fractions:
+    amounts = [amount for value in values if (amount := value if type(value) is int else _amount(value)) is not None]
+    if all(amount.denominator == 1 for amount in amounts):
         return 1
+    largest = max(amounts)
     return 10**3 if largest >= 10**14 else 10**6 if largest >= 10**11 else 10**9
 
 
@@ -50,7 +44,7 @@ _COMMA_AND_THREE_DIGITS = re.compile(r"[+-]?[1-9]\d{0,2},\d{3}$")
 def ambiguous_comma(values: Iterable[Any]) -> str | None:
     """The first ``1,234`` in a column that does not reveal whether its commas are decimal or thousands separators."""
     texts = [text for value in values if isinstance(value, str) and "," in (text := _text(value))]
-    return next(iter(texts), None) if texts and all(map(_COMMA_AND_THREE_DIGITS.match, texts)) else None
+    return texts[0] if texts and all(map(_COMMA_AND_THREE_DIGITS.match, texts)) else None
 
 
 def date_scale(values: Iterable[Any]) -> int | None:
@@ -64,10 +58,8 @@ def date_scale(values: Iterable[Any]) -> int | None:
 
 def _amount(value: Any) -> Fraction | None:
     """The value as a number, if it has no unit."""
-    if type(value) is int:
-        return Fraction(value)
-    if isinstance(value, (float, Fraction)):
-        return Fraction(value) if isinstance(value, Fraction) or math.isfinite(value) else None
+    if type(value) is int or isinstance(value, (float, Fraction)):
+        return None if isinstance(value, float) and not math.isfinite(value) else Fraction(value)
     found = _NUMBER.match(_text(value))
     return None if found is None or found[2] else Fraction(found[1].replace(",", "."))
 

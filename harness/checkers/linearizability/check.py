@@ -49,8 +49,7 @@ def check(
         result = model.check_history(history) if engine == "auto" else None
     if result is None and isinstance(model, MultiRegister):
         result = _check_transactions(history, model, engine, steps)
-    if result is None:
-        result = _run_engines(history, model, engine, steps, configurations, certify, stats)
+    result = result or _run_engines(history, model, engine, steps, configurations, certify, stats)
     result.stats = stats | result.stats
     return result
 
@@ -143,8 +142,7 @@ def _register_result(history: History, model: MultiRegister) -> Result | None:
         found = check(part, register_model, engine="zones")
         if found.legal is False:
             return found
-    lost = lost_append(lists)
-    if lost is None:
+    if (lost := lost_append(lists)) is None:
         return None
     append, read = lost
     because = (
@@ -157,8 +155,7 @@ def _register_result(history: History, model: MultiRegister) -> Result | None:
 
 def _sets_result(history: History, model: SetModel) -> Result | None:
     for key, ops in by_key(history.ops).items():
-        finding = check_set(ops, model.init)
-        if finding is not None:
+        if finding := check_set(ops, model.init):
             sentence = explain.sentence(finding.rule, key, finding.ops)
             return Result(False, sentence, "levels", finding.rule, key, finding.ops, finding.because)
     return None
@@ -186,25 +183,19 @@ def _check_zones(ops: list[Op], model: Model) -> tuple[Encoded, Zones]:
 
 
 def _zones_result(zones: Zones, encoded: Encoded, history: History) -> Result | None:
-    if zones.finding is None and not encoded.findings:
-        return None
-    in_ns = history.times_are_ns
     if zones.finding is not None:
-        finding = zones.finding
-        key = encoded.keys[finding.key]
-        rule, ops, because, sentence = explain.zones_violation(finding, encoded, in_ns)
+        key = encoded.keys[zones.finding.key]
+        rule, ops, because, sentence = explain.zones_violation(zones.finding, encoded, history.times_are_ns)
+    elif encoded.findings:
+        rule, key = encoded.findings[0].rule, encoded.findings[0].key
+        ops, because, sentence = explain.encoding_violation(encoded.findings[0])
     else:
-        direct = encoded.findings[0]
-        rule, key = direct.rule, direct.key
-        ops, because, sentence = explain.encoding_violation(direct)
-    if rule == "phantom-read":
-        aborted = next((op for op in history.failed if op.key == key and _produces(op, ops[0])), None)
-        if aborted is not None:
-            rule, ops = "aborted-read", (ops[0], aborted)
-            because = (
-                f"the only operation that could have written this value is {show(aborted)}, which was reported as failed",
-            )
-            sentence = explain.sentence(rule, key, ops)
+        return None
+    writers = (op for op in history.failed if op.key == key and _produces(op, ops[0]))
+    if rule == "phantom-read" and (aborted := next(writers, None)):
+        why = f"the only operation that could have written this value is {show(aborted)}, which was reported as failed"
+        rule, ops, because = "aborted-read", (ops[0], aborted), (why,)
+        sentence = explain.sentence(rule, key, ops)
     return Result(False, sentence, "zones", rule, key, ops, because)
 
 
@@ -262,7 +253,7 @@ def find_mistake(history: History, model: Model, result: Result, *, steps: int =
 
     if not failed_changes or not legal(None):
         return ""
-    none_suffices = True
+    which = "several failures"
     for op in sorted(failed_changes, key=lambda op: (op not in result.ops, -op.index))[:50]:
         suffices = legal(op)
         if suffices:
@@ -271,7 +262,6 @@ def find_mistake(history: History, model: Model, result: Result, *, steps: int =
                 "does the client report timeouts as failures?"
             )
         if suffices is None:
-            none_suffices = False
+            which = "one or more of the failures"
             break
-    which = "several failures" if none_suffices else "one or more of the failures"
     return f"if {which} were timeouts, the history is legal: does the client report timeouts as failures?"

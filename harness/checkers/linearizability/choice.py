@@ -20,14 +20,8 @@ from nemesis.suggest import did_you_mean
 ANY = "any"
 """The ``init`` for an unknown initial value."""
 COUNTER_FUNCTIONS = Counter.functions - {"read", "add"}
-_MODEL_OF_FUNCTION = {
-    "transfer": "bank",
-    "generate": "unique-ids",
-    "leader": "leader",
-    "watch": "watch",
-    "echo": "echo",
-}
-"""Functions that only one model has."""
+_OWN_FUNCTION = {"bank": "transfer", "unique-ids": "generate", "leader": "leader", "watch": "watch", "echo": "echo"}
+"""Model -> a function that only this model has."""
 _LOG_FUNCTIONS = frozenset({"send", "poll"})
 
 
@@ -35,7 +29,7 @@ def guess_model(history: History) -> str:
     """Infer the model from the history's functions and results, or raise ValueError. See also ``compare_other_models``."""
     ops = [*history.ops, *history.failed]
     used = {op.f for op in ops}
-    for f, name in _MODEL_OF_FUNCTION.items():
+    for name, f in _OWN_FUNCTION.items():
         if f in used and used <= MODELS[name].functions:
             return name
     if used <= MODELS["log"].functions and (used & _LOG_FUNCTIONS or any(map(_is_log_transaction, ops))):
@@ -68,8 +62,7 @@ def guess_model(history: History) -> str:
         if used <= MODELS[name].functions:
             return name
     known = frozenset[str]().union(*(model.functions for model in MODELS.values()))
-    unsupported = sorted(used - known)
-    if unsupported:
+    if unsupported := sorted(used - known):
         raise ValueError(
             f"no model supports the function {', '.join(unsupported)}; the known functions are "
             f"{', '.join(sorted(known))}. Translate it or skip it: --names {unsupported[0]}=read or --names "
@@ -125,12 +118,8 @@ def malformed_transaction(every: list[Op]) -> Op | None:
 
 def _has_versions(ops: list[Op]) -> bool:
     """Whether reads are invoked with ``[nil nil]``, and other operations with ``[nil value]``."""
-    reads = [op.value for op in ops if op.f == "read"]
-    return (
-        bool(reads)
-        and all(value == (None, None) for value in reads)
-        and all(isinstance(op.value, tuple) and len(op.value) == 2 for op in ops)
-    )
+    reads = {op.value for op in ops if op.f == "read"}
+    return reads == {(None, None)} and all(isinstance(op.value, tuple) and len(op.value) == 2 for op in ops)
 
 
 def _begins_as_empty_text(ops: list[Op]) -> bool:
@@ -165,9 +154,8 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
     if level in consistency_levels.LEVELS:
         instance.consistency = consistency_levels.LEVELS[level]
         if instance.consistency in consistency_levels.WEAK and name not in consistency_levels.MODELS:
-            raise ValueError(
-                f"the level {level} applies only to the models {', '.join(consistency_levels.MODELS)}, not to {name}"
-            )
+            models = ", ".join(consistency_levels.MODELS)
+            raise ValueError(f"the level {level} applies only to the models {models}, not to {name}")
     elif level is not None:
         if not hasattr(instance, "level"):
             raise ValueError(
@@ -186,8 +174,7 @@ def init_of(name: str, init: Any, history: History) -> Any:
     if not isinstance(init, dict):
         return dict.fromkeys(keys, init)
     written = {str(key).removeprefix(":"): key for key in keys}
-    unused = [str(key) for key in init if key not in keys and str(key) not in written]
-    if unused:
+    if unused := [str(key) for key in init if key not in keys and str(key) not in written]:
         history.notes.append(f"--init had no effect for {', '.join(unused[:8])}: no transaction uses that key")
     return {key if key in keys else written.get(str(key), key): value for key, value in init.items()}
 
@@ -198,22 +185,18 @@ class _Alternative(msgspec.Struct, frozen=True):
     name: str
     after_verdict: bool
     """Try this model only if the inferred model's ``Result.legal`` has this value. Otherwise the two cannot disagree."""
-    another_object: bool
-    """Whether it models another kind of object, rather than a stronger or weaker guarantee."""
-    guarantee: str
+    guarantee: str = ""
+    """Its stronger or weaker guarantee; empty if it models another kind of object."""
 
 
 _ALTERNATIVES = {
-    "mutex": (
-        _Alternative("semaphore", False, True, ""),
-        _Alternative("owned-lock", True, False, "only the holder may release a lock"),
-    ),
-    "unordered-queue": (_Alternative("fifo-queue", True, True, ""),),
-    "set": (_Alternative("stale-set", False, False, "reads may be stale"),),
-    "counter": (_Alternative("stale-counter", False, False, "reads may be stale"),),
+    "mutex": (_Alternative("semaphore", False), _Alternative("owned-lock", True, "only the holder may release a lock")),
+    "unordered-queue": (_Alternative("fifo-queue", True),),
+    "set": (_Alternative("stale-set", False, "reads may be stale"),),
+    "counter": (_Alternative("stale-counter", False, "reads may be stale"),),
     "bank": (
-        _Alternative("solvent-bank", True, False, "no balance may be negative"),
-        _Alternative("current-bank", True, False, "each read must show all completed transfers"),
+        _Alternative("solvent-bank", True, "no balance may be negative"),
+        _Alternative("current-bank", True, "each read must show all completed transfers"),
     ),
 }
 OTHER_MODEL_STEPS = 500_000
@@ -233,7 +216,7 @@ def compare_other_models(history: History, name: str, result: Result) -> Result:
         if found.legal is None or found.legal is result.legal:
             continue
         verdicts = {True: "legal", False: "illegal"}
-        if other.another_object:
+        if not other.guarantee:
             sentence = (
                 f"the verdict depends on the model: the history is {verdicts[result.legal]} as {name} "
                 f"({result.sentence}), but {verdicts[found.legal]} as {other.name} ({found.sentence}); choose --model "

@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 from harness.checkers.linearizability import queues
 from harness.checkers.linearizability.counting import check_counter
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, freeze, show_value
+from harness.checkers.linearizability.registers import diverge
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.sequential import Illegal, Model
 
@@ -39,12 +40,7 @@ class AppendList(Model):
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
         """In an append-only list, every state is a prefix or an extension of the longest read."""
         longest = max((op.result or () for op in ops if _is_completed_read(op)), key=len, default=())
-
-        def dead(state: Any) -> bool:
-            shorter = min(len(state), len(longest))
-            return bool(state[:shorter] != longest[:shorter])
-
-        return dead
+        return lambda state: diverge(state, longest)
 
 
 class SetModel(Model):
@@ -82,9 +78,7 @@ class SetModel(Model):
 
         def dead(state: Any) -> bool:
             at = bisect.bisect_left(sizes, len(state))
-            if at < len(reads) and not state <= reads[at]:
-                return True
-            return at > 0 and not reads[at - 1] <= state
+            return (at < len(reads) and not state <= reads[at]) or (at > 0 and not reads[at - 1] <= state)
 
         return dead
 
@@ -102,28 +96,29 @@ class Counter(Model):
     def __init__(self, init: Any = 0) -> None:
         self.init = init or 0
 
+    @classmethod
+    def amount(cls, op: Op) -> Any:
+        """What an operation other than a read adds to the counter."""
+        return cls.signs[op.f] * (1 if op.value is None else op.value)
+
     def check_history(self, history: History) -> Result | None:
         """Use the counting engine, which applies if only reads return values and the counter is monotonic."""
         decided = True
         for key, ops in by_key(history.ops).items():
-            changes = [(op, self.signs[op.f] * (1 if op.value is None else op.value)) for op in ops if op.f != "read"]
-            amounts = {amount for _, amount in changes}
-            if any(op.result not in (None, UNKNOWN) for op, _ in changes) or min(amounts | {0}) < 0 < max(
-                amounts | {0}
-            ):
+            changes = [(op, self.amount(op)) for op in ops if op.f != "read"]
+            amounts = {amount for _, amount in changes} | {0}
+            if any(op.result not in (None, UNKNOWN) for op, _ in changes) or min(amounts) < 0 < max(amounts):
                 decided = False
                 continue
             decided = decided and len(amounts - {0}) <= 1
-            found = check_counter(changes, [op for op in ops if op.f == "read"], self.init)
-            if found is not None:
+            if found := check_counter(changes, [op for op in ops if op.f == "read"], self.init):
                 involved = (found.read,) if found.other is None else (found.read, found.other)
                 return Result.violation("counting", "wrong-count", key, found.why, involved)
         return Result.linearizable(history, "counting") if decided else None
 
     def step(self, state: Any, op: Op) -> Any:
-        sign = self.signs.get(op.f)
-        if sign is not None:
-            new = state + sign * (1 if op.value is None else op.value)
+        if op.f in self.signs:
+            new = state + self.amount(op)
             if op.result in (None, UNKNOWN) or op.result == new:
                 return new
             return Illegal(f"cannot return {op.result!r}: it changes the counter from {state} to {new}")
@@ -134,15 +129,18 @@ class Counter(Model):
         return Illegal(f"cannot read {op.result!r} from a counter of {state}")
 
 
-class FifoQueue(Model):
-    """A first-in, first-out queue. A dequeue that returns None means that the queue was empty."""
-
-    name = "fifo-queue"
-    about = "a queue: enqueue, dequeue, drain (until it is empty); first in, first out"
+class _Queue(Model):
     queries = frozenset()
     uses_process = False
     functions = frozenset({"enqueue", "dequeue", "drain"})
     keyed = True
+
+
+class FifoQueue(_Queue):
+    """A first-in, first-out queue. A dequeue that returns None means that the queue was empty."""
+
+    name = "fifo-queue"
+    about = "a queue: enqueue, dequeue, drain (until it is empty); first in, first out"
 
     def __init__(self, init: Any = ()) -> None:
         self.init = freeze(init) if init is not None else ()
@@ -210,7 +208,7 @@ def _check_queues(
     return Result.linearizable(history, "values")
 
 
-class UnorderedQueue(Model):
+class UnorderedQueue(_Queue):
     """A queue that delivers each value once, in any order.
 
     An empty dequeue proves nothing, so a pending dequeue can be ignored: no operation needs a value to be gone.
@@ -218,10 +216,6 @@ class UnorderedQueue(Model):
 
     name = "unordered-queue"
     about = "a queue: enqueue, dequeue, drain (until it is empty); in any order, each value once"
-    queries = frozenset()
-    uses_process = False
-    functions = frozenset({"enqueue", "dequeue", "drain"})
-    keyed = True
 
     init: frozenset[tuple[Any, int]]
 

@@ -61,21 +61,20 @@ class _Violation(Exception):
         self.finding = EncodingViolation(rule, ops[0].key, ops, detail)
 
 
-class _Encoder:
+class _Encoder(msgspec.Struct):
     """Collects the rows of the columns key by key. A *cluster* is the number of a (key, value) pair."""
 
-    def __init__(self, init: Any, lists: bool, texts: bool, list_bound: int) -> None:
-        self.init = init
-        self.texts = texts
-        self.lists = lists
-        self.list_bound = list_bound
-        self.rows: list[tuple[int, int, int, int, int]] = []
-        self.ops: list[Op] = []
-        self.keys: list[Any] = []
-        self.key_of: list[int] = []
-        self.initial: list[bool] = []
-        self.values: list[Any] = []
-        self.settled: set[Any] = set()
+    init: Any
+    lists: bool
+    texts: bool
+    list_bound: int
+    rows: list[tuple[int, int, int, int, int]] = []
+    ops: list[Op] = []
+    keys: list[Any] = []
+    key_of: list[int] = []
+    initial: list[bool] = []
+    values: list[Any] = []
+    settled: set[Any] = set()
 
     def cluster(self, known: dict[Any, int], value: Any, *, initial: bool = False) -> int:
         number = known.get(value)
@@ -147,11 +146,8 @@ class _Encoder:
         """An unknown initial value is the one value that was seen but never written."""
         produced = {tombstone(op.value) if op.f == "delete" else op.value for op in ops if op.f in ("write", "delete")}
         produced |= {op.value[1] for op in ops if op.f == "cas" and (op.result is UNKNOWN or op.result[0])}
-        seen = sorted((op for op in ops if not op.pending), key=lambda op: op.ret)
-        for op in seen:
-            value = op.result if op.f == "read" else op.value[0] if op.f == "cas" and op.result[0] else UNKNOWN
-            if op.f == "cas" and not op.result[0]:
-                value = op.result[1]
+        for op in sorted((op for op in ops if op.f in ("read", "cas") and not op.pending), key=lambda op: op.ret):
+            value = op.result if op.f == "read" else op.value[0] if op.result[0] else op.result[1]
             if value is not UNKNOWN and value not in produced:
                 self.initial[known[value]] = True
                 self.settled.add(self.keys[-1])
@@ -162,18 +158,12 @@ class _Encoder:
         appends: dict[Any, Op] = {}
         for op in ops:
             if op.f == "append":
-                if op.value in appends:
+                if appends.setdefault(op.value, op) is not op:
                     raise _Unsuitable("a value is appended twice")
-                appends[op.value] = op
-            elif op.f == "read":
-                if op.result is UNKNOWN:
-                    continue
-                content = () if op.result is None else op.result
-                if not is_list(content):
-                    raise _Unsuitable("a key is used as a register and as a list")
-                reads.append((op, content))
-            else:
+            elif op.f != "read" or not (op.result in (None, UNKNOWN) or is_list(op.result)):
                 raise _Unsuitable("a key is used as a register and as a list")
+            elif op.result is not UNKNOWN:
+                reads.append((op, op.result or ()))
         if self.init not in (None, ()):
             raise _Unsuitable("the list is not initially empty")
         if len(appends) > self.list_bound:
@@ -247,13 +237,11 @@ class _Encoder:
                 raise _Violation("append-place", "another value is at that position", op, appends[taken[op.result]])
             positions[value] = op.result
         unplaced.sort(key=lambda op: op.call, reverse=True)
-        for at in range(1, max(taken, default=0)):
-            if at not in taken:
-                if not unplaced:
-                    raise _Violation(
-                        "missing-append", f"no append can account for position {at}", appends[taken[max(taken)]]
-                    )
-                positions[unplaced.pop().value] = at
+        for at in (at for at in range(1, max(taken, default=0)) if at not in taken):
+            if not unplaced:
+                last = appends[taken[max(taken)]]
+                raise _Violation("missing-append", f"no append can account for position {at}", last)
+            positions[unplaced.pop().value] = at
         return positions
 
 
@@ -264,9 +252,8 @@ def split_text(read: Op, text: str, pieces: dict[str, Op], lengths: list[int], b
     while at < len(text):
         piece = next((text[at : at + length] for length in lengths if text[at : at + length] in pieces), None)
         if piece is None:
-            raise _Violation(
-                "phantom-read", f"nobody wrote or appended the part that starts with {text[at : at + 40]!r}", read
-            )
+            detail = f"nobody wrote or appended the part that starts with {text[at : at + 40]!r}"
+            raise _Violation("phantom-read", detail, read)
         op = pieces[piece]
         if op.f == "append":
             if before.setdefault(piece, last) != last:
@@ -314,12 +301,11 @@ def encode(
         except _Violation as violation:
             findings.append(violation.finding)
     columns = _columns(encoder)
-    duplicate_keys = ambiguous(columns)
-    if len(duplicate_keys):
-        unsuitable |= {
-            encoder.keys[number]: "a value was produced more than once" for number in duplicate_keys.tolist()
-        }
-        columns, kept = _without(columns, duplicate_keys)
+    if len(duplicate_keys := ambiguous(columns)):
+        unsuitable |= {encoder.keys[number]: "a value was produced more than once" for number in duplicate_keys}
+        kept = np.flatnonzero(~np.isin(columns.key_of[columns.cluster], duplicate_keys))
+        per_operation = {name: getattr(columns, name)[kept] for name in ("kind", "cluster", "source", "call", "ret")}
+        columns = msgspec.structs.replace(columns, **per_operation)
         encoder.ops = [encoder.ops[at] for at in kept.tolist()]
     return Encoded(columns, encoder.ops, encoder.keys, encoder.values, unsuitable, findings, encoder.settled)
 
@@ -338,10 +324,3 @@ def _columns(encoder: _Encoder) -> Columns:
         key_of=np.array(encoder.key_of, dtype=np.int64),
         initial=np.array(encoder.initial, dtype=np.bool_),
     )
-
-
-def _without(columns: Columns, keys: np.typing.NDArray[np.int64]) -> tuple[Columns, np.typing.NDArray[np.int64]]:
-    """The columns without the operations of those keys, and the positions that remain."""
-    kept = np.flatnonzero(~np.isin(columns.key_of[columns.cluster], keys))
-    per_operation = {name: getattr(columns, name)[kept] for name in ("kind", "cluster", "source", "call", "ret")}
-    return msgspec.structs.replace(columns, **per_operation), kept

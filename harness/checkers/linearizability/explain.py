@@ -9,6 +9,7 @@ import numpy as np
 
 from harness.checkers.linearizability.encode import Encoded, EncodingViolation
 from harness.checkers.linearizability.history import NEVER, Op, key_prefix, show, show_value
+from harness.checkers.linearizability.registers import written_value
 from harness.checkers.linearizability.search import SearchResult
 from harness.checkers.linearizability.zones import Finding
 
@@ -145,7 +146,7 @@ def add_witnesses(
     """Return ``ops`` and reasons. If ``ops`` alone are legal, add operations whose results prove that they took effect."""
     if illegal(ops):
         return ops, ()
-    values = [value for value in map(_produces, ops) if value is not None]
+    values = [value for op in ops if op.f != "read" and (value := written_value(op)) is not None]
     reasons: list[str] = []
     for value in values:  # grows by the values of pending compare-and-sets that must have happened
         op = _witness(value, every)
@@ -166,13 +167,6 @@ def _witness(value: Any, ops: Sequence[Op]) -> Op | None:
     if shown:
         return ops[min(shown)[1]]
     return next((op for op in ops if op.f == "cas" and op.pending and op.value[0] == value), None)
-
-
-def _produces(op: Op) -> Any:
-    """The value that an operation writes or appends, or None."""
-    if op.f == "cas":
-        return op.value[1]
-    return None if op.f == "read" else op.value
 
 
 def _size_of_result_with(op: Op, value: Any) -> int:
@@ -207,9 +201,7 @@ def search_violation(
         for state, reason in zip(result.states, result.reasons, strict=True)
     ]
     if result.in_flight:
-        because.append(
-            "concurrent operations, tried in every order: " + "; ".join(show(op) for op in result.in_flight[:10])
-        )
+        because.append("concurrent operations, tried in every order: " + "; ".join(map(show, result.in_flight[:10])))
     if result.used_pending:
         because.append(f"up to {result.used_pending} operations without a reply were assumed to have taken effect")
     return tuple(because), f"{key_prefix(key)}{RULES['no-state-left']}: {show(result.op)}"

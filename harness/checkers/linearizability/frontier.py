@@ -95,9 +95,7 @@ class Frontier:
         return not (self.queries or self.overwrites or self.changes or self.pending)
 
     def in_flight(self) -> Iterator[InFlight]:
-        yield from self.queries
-        yield from self.overwrites
-        yield from self.changes
+        return iter(self.queries + self.overwrites + self.changes)
 
     def snapshot(self) -> Snapshot:
         return Snapshot(
@@ -247,14 +245,10 @@ class Frontier:
                 for kind, bits, overwrites_all in pending:
                     new_state = after(kind, state)
                     hides = overwrites_all and debts & hiding
-                    if (
-                        new_state == ILLEGAL
-                        or (new_state == state and not hides)
-                        or not self._is_useful(new_state, done, debts)
-                    ):
+                    has_effect = new_state != ILLEGAL and (new_state != state or hides)
+                    if not has_effect or not self._is_useful(new_state, done, debts):
                         continue
-                    bit = next((bit for bit in bits if not debts & bit), 0)
-                    if bit:
+                    if bit := next((bit for bit in bits if not debts & bit), 0):
                         moves.append((new_state, done, (debts & ~hiding if overwrites_all else debts) | bit))
                 self.spend(len(moves) + 1)
                 for new_state, new_done, new_debts in moves:
@@ -290,12 +284,9 @@ class Frontier:
         for change in self.changes:
             if after(change.kind, state) != ILLEGAL:
                 fitting_changes |= change.bit
-        pending_can_change = False
-        if self.init_unknown:
-            for one in self.queries:
-                pending_can_change = pending_can_change or after(one.kind, state) != ILLEGAL
         chained = (kind for kind in self.pending if self.transitions.kinds[kind].f not in self.model.overwrites)
-        pending_can_change = pending_can_change or any(after(kind, state) not in (ILLEGAL, state) for kind in chained)
+        revealed = self.init_unknown and any(after(query.kind, state) != ILLEGAL for query in self.queries)
+        pending_can_change = revealed or any(after(kind, state) not in (ILLEGAL, state) for kind in chained)
         enabled = self._enabled[state] = _Enabled(fitting_queries, hides, fitting_changes, pending_can_change)
         return enabled
 

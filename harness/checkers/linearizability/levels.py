@@ -10,6 +10,8 @@
 """
 
 from collections.abc import Iterable
+from functools import partial
+from operator import attrgetter
 from typing import Any
 
 import msgspec
@@ -28,13 +30,13 @@ class SetFinding(msgspec.Struct):
 class _Level(msgspec.Struct):
     """The operations that bound the interval before a level's reads."""
 
-    returned_first: Op | None = None
-    """The read of this level, or a higher one, that returned first."""
-    called_last: Op | None = None
-    """The read of this level, or a lower one, that was called last."""
-    added_first: Op | None = None
+    returned_first: Op | None
+    """The read of this level that returned first."""
+    called_last: Op | None
+    """The read of this level that was called last."""
+    added_first: Op | None
     """The add of a new element that returned first."""
-    needed_last: Op | None = None
+    needed_last: Op | None
     """Take the earliest add of each new element: this is the one among them that was called last."""
 
 
@@ -58,8 +60,7 @@ def check_set(ops: Iterable[Op], init: frozenset[Any]) -> SetFinding | None:
     level_of = dict.fromkeys(init, 0)
     for number in range(1, len(chain)):
         level_of |= dict.fromkeys(chain[number] - chain[number - 1], number)
-    phantom = set(level_of) - init - {op.value for op in adds}
-    if phantom:
+    if phantom := set(level_of) - init - {op.value for op in adds}:
         element = min(phantom, key=repr)
         read = next(read for read in reads if element in content[id(read)])
         return SetFinding("phantom-read", (read,), (f"nobody added {show_value(element)}",))
@@ -68,74 +69,48 @@ def check_set(ops: Iterable[Op], init: frozenset[Any]) -> SetFinding | None:
 
 def _levels(numbered: list[tuple[int, Op]], adds: list[Op], level_of: dict[Any, int], count: int) -> list[_Level]:
     """The bounds of each level. The last level holds the unread elements."""
-    levels = [_Level() for _ in range(count + 1)]
+    reads: list[list[Op]] = [[] for _ in range(count + 1)]
     for number, read in numbered:
-        level = levels[number]
-        if level.returned_first is None or read.ret < level.returned_first.ret:
-            level.returned_first = read
-        if level.called_last is None or read.call > level.called_last.call:
-            level.called_last = read
-    first: dict[Any, Op] = {}
+        reads[number].append(read)
+    added: list[list[Op]] = [[] for _ in reads]
+    earliest: list[dict[Any, Op]] = [{} for _ in reads]
     for op in adds:
-        level = levels[level_of.get(op.value, count)]
-        if not op.pending and (level.added_first is None or op.ret < level.added_first.ret):
-            level.added_first = op
-        if op.value in level_of and (op.value not in first or op.call < first[op.value].call):
-            first[op.value] = op
-    for op in first.values():
-        level = levels[level_of[op.value]]
-        if level.needed_last is None or op.call > level.needed_last.call:
-            level.needed_last = op
-    return levels
+        number = level_of.get(op.value, count)
+        if not op.pending:
+            added[number].append(op)
+        if number < count and op.call < earliest[number].setdefault(op.value, op).call:
+            earliest[number][op.value] = op
+    first, last = partial(min, key=attrgetter("ret"), default=None), partial(max, key=attrgetter("call"), default=None)
+    return [
+        _Level(first(reads[n]), last(reads[n]), first(added[n]), last(earliest[n].values())) for n in range(count + 1)
+    ]
 
 
 def _check_intervals(levels: list[_Level], content: dict[int, frozenset[Any]]) -> SetFinding | None:
     """Give each interval the earliest position that its bounds allow."""
     latest: Op | None = None
     for level in levels:
-        if _precedes(level.added_first, latest):
-            return _explain(level.added_first, latest, levels, content)
-        latest = _later(latest, level.needed_last)
-        if _precedes(level.returned_first, latest):
-            return _explain(level.returned_first, latest, levels, content)
-        latest = _later(latest, level.called_last)
+        for early, late in ((level.added_first, level.needed_last), (level.returned_first, level.called_last)):
+            if early and latest and early.ret < latest.call:
+                return _explain(early, latest, levels, content)
+            if late and (latest is None or late.call > latest.call):
+                latest = late
     return None
 
 
-def _precedes(early: Op | None, late: Op | None) -> bool:
-    return early is not None and late is not None and early.ret < late.call
-
-
-def _later(one: Op | None, other: Op | None) -> Op | None:
-    if one is None or other is None:
-        return one or other
-    return other if other.call > one.call else one
-
-
-def _explain(early: Op | None, late: Op | None, levels: list[_Level], content: dict[int, frozenset[Any]]) -> SetFinding:
+def _explain(early: Op, late: Op, levels: list[_Level], content: dict[int, frozenset[Any]]) -> SetFinding:
     """``early`` returned before ``late`` was called, yet the reads put ``late`` first."""
-    assert early is not None
-    assert late is not None
     if late.f == "read" and early.f == "add":
-        missing = show_value(early.value)
-        why = f"{missing} was added before the read began, but the read lacks it"
+        why = f"{show_value(early.value)} was added before the read began, but the read lacks it"
         return SetFinding("lost-element", (early, late), (why,))
     if late.f == "read":
-        missing = _one_of(content[id(early)] - content[id(late)])
-        return SetFinding(
-            "lost-element", (early, late), (f"an earlier read contained {missing}, but a later read does not",)
-        )
+        why = f"an earlier read contained {_one_of(content[id(early)] - content[id(late)])}, but a later read does not"
+        return SetFinding("lost-element", (early, late), (why,))
     if early.f == "read":
-        return SetFinding(
-            "read-from-future", (early, late), (f"{show_value(late.value)} was read before it was added",)
-        )
-    between = next(
-        level.returned_first
-        for level in levels
-        if level.returned_first is not None
-        and late.value in content[id(level.returned_first)]
-        and early.value not in content[id(level.returned_first)]
-    )
+        why = f"{show_value(late.value)} was read before it was added"
+        return SetFinding("read-from-future", (early, late), (why,))
+    reads = [level.returned_first for level in levels if level.returned_first]
+    between = next(read for read in reads if late.value in content[id(read)] and early.value not in content[id(read)])
     reason = (
         f"a read contains {show_value(late.value)} but not {show_value(early.value)}, whose add had completed before "
         "the other add began"

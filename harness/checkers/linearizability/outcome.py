@@ -26,16 +26,14 @@ def to_check_result(
     if model.consistency in WEAK:
         name, about, stats["level"] = consistency.NAME, consistency.ABOUT, model.consistency
     if result.legal is not False:
-        return CheckResult(
-            name, Verdict.PASS if result.legal else Verdict.INCONCLUSIVE, result.sentence, (), stats, about
-        )
+        verdict = Verdict.PASS if result.legal else Verdict.INCONCLUSIVE
+        return CheckResult(name, verdict, result.sentence, (), stats, about)
     more: dict[str, Any] = dict(details or {})
     if result.states:
         more["possible_states"] = list(result.states)
     if result.in_flight:
         more["in_flight"] = [op_dict(op) for op in result.in_flight[:20]]
-    pending = assumed(result.ops, history.times_are_ns)
-    if pending:
+    if pending := assumed(result.ops, history.times_are_ns):
         more["assumed"] = list(pending)
     if result.mistake:
         more["probable_client_mistake"] = result.mistake
@@ -66,7 +64,7 @@ def op_dict(op: Op) -> dict[str, Any]:
         "f": op.f,
         "key": op.key,
         "value": plain(op.value),
-        "result": "unknown" if op.result is UNKNOWN else plain(op.result),
+        "result": plain(op.result),
         "call": op.call,
         "ret": None if op.ret >= NEVER else op.ret,
     }

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
-from harness.checkers.linearizability.registers import STEPS_THAT_READ, STEPS_THAT_WRITE, MultiRegister
+from harness.checkers.linearizability.registers import READS, WRITES, MultiRegister, steps_of
 
 
 def projections(history: History, model: MultiRegister) -> tuple[History, History]:
@@ -22,9 +22,8 @@ def projections(history: History, model: MultiRegister) -> tuple[History, Histor
     lists, registers = appended - written - initialized - not_lists, written - appended - initialized
 
     def only(keys: set[object]) -> History:
-        return History(
-            [op for op in ops if op.key in keys], [op for op in failed if op.key in keys], history.times_are_ns
-        )
+        kept, aborted = ([op for op in some if op.key in keys] for some in (ops, failed))
+        return History(kept, aborted, history.times_are_ns)
 
     return only(lists), only(registers)
 
@@ -57,12 +56,11 @@ def lost_append(history: History) -> tuple[Op, Op] | None:
 def _steps(transactions: Iterable[Op]) -> Iterable[Op]:
     for op in transactions:
         answered = op.result not in (None, UNKNOWN)
-        for f, key, *values in (op.result if answered else op.value) or ():
-            kind = str(f).removeprefix(":")
-            if kind in STEPS_THAT_READ:
+        for f, key, *values in steps_of(op):
+            if f in READS:
                 if answered and values and values[0] is not UNKNOWN:
                     yield Op(op.index, op.process, "read", key, None, values[0], op.call, op.ret)
             else:
-                kind = "write" if kind in STEPS_THAT_WRITE else kind
+                kind = "write" if f in WRITES else str(f).removeprefix(":")
                 result = UNKNOWN if op.pending else None
                 yield Op(op.index, op.process, kind, key, values[0] if values else None, result, op.call, op.ret)

@@ -34,19 +34,19 @@ def expand_drains(ops: Sequence[Op], *, only_shared: bool = False) -> list[Op]:
     dequeues = [op for op in ops if op.f != "enqueue"]
     found: list[Op] = []
     for op in ops:
-        if op.f == "drain" and only_shared and not op.pending and op.result is not UNKNOWN:
-            shared = any(other is not op and other.call <= op.ret and op.call <= other.ret for other in dequeues)
-            if not shared:
-                found.append(op)
-                continue
         if op.f != "drain":
             found.append(op)
         elif op.pending or op.result is UNKNOWN:
             found.append(replace(op, f="dequeue", value=None, result=UNKNOWN, ret=NEVER))
+        elif only_shared and not _overlaps(op, dequeues):
+            found.append(op)
         else:
-            taken = (*(op.result or ()), None)
-            found += [replace(op, f="dequeue", value=None, result=value) for value in taken]
+            found += [replace(op, f="dequeue", value=None, result=value) for value in (*(op.result or ()), None)]
     return found
+
+
+def _overlaps(op: Op, others: list[Op]) -> bool:
+    return any(other is not op and other.call <= op.ret and op.call <= other.ret for other in others)
 
 
 def values_are_unique(ops: Iterable[Op]) -> bool:
@@ -59,8 +59,7 @@ def fifo_applies(ops: Sequence[Op]) -> bool:
     dequeues = [op for op in ops if op.f != "enqueue"]
     if any(op.pending or op.result is UNKNOWN for op in dequeues) or not values_are_unique(ops):
         return False
-    drains = [op for op in dequeues if op.f == "drain"]
-    return not any(op is not one and one.call <= op.ret and op.call <= one.ret for one in drains for op in dequeues)
+    return not any(_overlaps(op, dequeues) for op in dequeues if op.f == "drain")
 
 
 def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
@@ -113,31 +112,25 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
                 why = "whose enqueue failed" if others else "which nobody enqueued"
                 return QueueFinding("phantom", f"{show_value(value)} came out, {why}", (op, *others))
             if enqueue is not None and op.ret < enqueue.call:
-                return QueueFinding(
-                    "too-early", f"{show_value(value)} was dequeued before it was enqueued", (op, enqueue)
-                )
+                why = f"{show_value(value)} was dequeued before it was enqueued"
+                return QueueFinding("too-early", why, (op, enqueue))
     drains = [op for op in ops if op.f == "drain"]
     return _impossible_empty(drains, enqueued, dequeued, sorted(pending_calls), first)
 
 
 def check_fifo(ops: list[Op], failed: Iterable[Op]) -> QueueFinding | None:
     """Check one FIFO queue that began empty. All dequeues must have completed."""
-    found = check_unordered(ops, failed, frozenset())
-    if found is not None:
+    if found := check_unordered(ops, failed, frozenset()):
         return found
     enqueued = {op.value: op for op in ops if op.f == "enqueue"}
-    dequeued: dict[Any, Op] = {}
-    for op in ops:
-        if op.f == "drain":
-            latest: Op | None = None
-            for value in op.result or ():
-                if latest is not None and enqueued[value].ret < latest.call:
-                    return _out_of_order(enqueued[value], latest, op, op)
-                latest = enqueued[value] if latest is None or enqueued[value].call > latest.call else latest
-        dequeued.update(
-            dict.fromkeys(() if op.f == "enqueue" else op.result or () if op.f == "drain" else (op.result,), op)
-        )
-    dequeued.pop(None, None)
+    dequeued = {op.result: op for op in ops if op.f == "dequeue" and op.result is not None}
+    for drain in (op for op in ops if op.f == "drain"):
+        latest: Op | None = None
+        for value in drain.result or ():
+            if latest is not None and enqueued[value].ret < latest.call:
+                return _out_of_order(enqueued[value], latest, drain, drain)
+            latest = enqueued[value] if latest is None or enqueued[value].call > latest.call else latest
+            dequeued[value] = drain
     dequeued_last: Op | None = None  # the enqueue so far whose value was dequeued last, or never
     before = sorted((op for op in enqueued.values() if not op.pending), key=lambda op: op.ret)
     at = 0

@@ -4,7 +4,7 @@ If the initial value is unknown (``init`` is UNKNOWN), the state records what is
 it: nothing (``UNKNOWN``), or the values that it cannot be (``Not``).
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import msgspec
@@ -64,15 +64,13 @@ class CasRegister(Model):
             return new if fits else state
         applied, found = op.result
         if applied:
-            if fits:
-                return new
-            return Illegal(f"cannot set from {expected!r} to {new!r}: the register holds {state!r}")
+            return new if fits else Illegal(f"cannot set from {expected!r} to {new!r}: the register holds {state!r}")
         if state == expected or found == expected:
             return Illegal(f"a compare-and-set from {expected!r} cannot fail: the register holds that value")
         if found is UNKNOWN:
-            if state is UNKNOWN or isinstance(state, Not):
-                return Not((state.values if isinstance(state, Not) else frozenset()) | {expected})
-            return state
+            if isinstance(state, Not):
+                return Not(state.values | {expected})
+            return Not(frozenset({expected})) if state is UNKNOWN else state
         if found == state or may_be(state, found):
             return found
         return Illegal(f"cannot fail on finding {found!r}: the register holds {state!r}")
@@ -201,23 +199,20 @@ class MultiRegister(Model):
     def is_query(self, op: Op) -> bool:
         if self.init_unknown:
             return False  # a read may reveal the initial value
-        steps = op.value if op.result in (None, UNKNOWN) else op.result
-        return all(str(step[0]).removeprefix(":") in STEPS_THAT_READ for step in steps or ())
+        return all(step[0] in READS for step in steps_of(op))
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
         """An append-only register must be a prefix or an extension of its longest read."""
+        if self.init_unknown:
+            return None
         longest: dict[Any, tuple[Any, ...]] = {}
         overwritten: set[Any] = set()
         for op in ops:
-            for f, key, *value in (op.value if op.result in (None, UNKNOWN) else op.result) or ():
-                kind = str(f).removeprefix(":")
-                if kind not in STEPS_THAT_READ:
-                    if kind != "append":
-                        overwritten.add(key)
-                elif op.result not in (None, UNKNOWN) and value and isinstance(value[0], tuple):
+            for f, key, *value in steps_of(op):
+                if f not in READS and f not in APPENDS:
+                    overwritten.add(key)
+                elif f in READS and op.result not in (None, UNKNOWN) and value and isinstance(value[0], tuple):
                     longest[key] = max(longest.get(key, ()), value[0], key=len)
-        if self.init_unknown:
-            return None
         append_only = {key: values for key, values in longest.items() if values and key not in overwritten}
         if not append_only:
             return None
@@ -227,11 +222,8 @@ class MultiRegister(Model):
         def dead(state: Any) -> bool:
             fresh = state - checked
             for key, held in fresh:
-                seen = append_only.get(key)
-                if seen is not None and isinstance(held, tuple):
-                    shorter = min(len(held), len(seen))
-                    if held[:shorter] != seen[:shorter]:
-                        return True
+                if key in append_only and isinstance(held, tuple) and diverge(held, append_only[key]):
+                    return True
             checked.update(fresh)
             return False
 
@@ -243,9 +235,8 @@ class MultiRegister(Model):
         registers = before.copy()
         changed: set[Any] = set()
         for f, key, *values in op.result if answered else op.value:
-            kind = str(f).removeprefix(":")
             value = values[0] if values else UNKNOWN
-            if kind in STEPS_THAT_READ:
+            if f in READS:
                 if not answered or value is UNKNOWN:
                     continue
                 if self.init_unknown and key not in registers:
@@ -253,10 +244,10 @@ class MultiRegister(Model):
                     changed.add(key)
                 elif registers.get(key) != value and not (value == () and registers.get(key) is None):
                     return Illegal(f"cannot read {value!r} from register {key}: it holds {registers.get(key)!r}")
-            elif kind in STEPS_THAT_WRITE:
+            elif f in WRITES:
                 registers[key] = value
                 changed.add(key)
-            elif kind == "append":
+            elif f in APPENDS:
                 if self.init_unknown and key not in registers:
                     return Illegal(f"cannot append to register {key}: its initial value is unknown")
                 held = registers.get(key) or ()
@@ -277,7 +268,9 @@ class MultiRegister(Model):
 STEPS_THAT_READ = frozenset({"read", "r"})
 STEPS_THAT_WRITE = frozenset({"write", "w"})
 READS = frozenset({":read", ":r", "read", "r"})
-STEPS = READS | {":w", ":write", ":append", "w", "write", "append"}
+WRITES = frozenset({":write", ":w", "write", "w"})
+APPENDS = frozenset({":append", "append"})
+STEPS = READS | WRITES | APPENDS
 """The functions of a transaction's steps, with and without a keyword's colon."""
 
 
@@ -290,6 +283,24 @@ def is_transaction(value: Any) -> bool:
         and step[0] in STEPS
         for step in value
     )
+
+
+def steps_of(op: Op) -> Iterable[tuple[Any, ...]]:
+    """The completed steps of a transaction, or the requested ones if it is pending."""
+    return (op.value if op.result is None or op.result is UNKNOWN else op.result) or ()
+
+
+def has_append(op: Op) -> bool:
+    return any(step[0] in APPENDS for step in steps_of(op))
+
+
+def diverge(one: Sequence[Any], other: Sequence[Any]) -> bool:
+    """Whether neither list is a prefix of the other."""
+    return one[: len(other)] != other[: len(one)]
+
+
+def written_value(op: Op) -> Any:
+    return op.value[1] if op.f == "cas" else op.value
 
 
 def is_list(state: Any) -> bool:

@@ -141,20 +141,11 @@ def search(
 
 def _illegal(frontier: Frontier, position: int, before: Configs) -> SearchResult:
     op = frontier.ops[position]
-    states: list[Any] = []
-    reasons: list[str] = []
-    for state, _ in before:
-        value = frontier.transitions.states[state]
-        if value in states:
-            continue
-        states.append(value)
-        answer = frontier.model.step(value, op)
-        reasons.append(
-            answer.why if isinstance(answer, Illegal) else "placing it here would make a concurrent operation illegal"
-        )
-        if len(states) == 10:
-            break
+    states = tuple(dict.fromkeys(frontier.transitions.states[state] for state, _ in before))[:10]
+    answers = (frontier.model.step(state, op) for state in states)
+    otherwise = "placing it here would make a concurrent operation illegal"
+    reasons = tuple(answer.why if isinstance(answer, Illegal) else otherwise for answer in answers)
     others = tuple(frontier.ops[other.position] for other in frontier.in_flight() if other.position != position)
     pending = sum(bit for bits in frontier.pending.values() for bit in bits)
     used = max(((debts & pending).bit_count() for debt_sets in before.values() for debts in debt_sets), default=0)
-    return SearchResult(False, frontier.steps, frontier.peak, op, tuple(states), tuple(reasons), others, used)
+    return SearchResult(False, frontier.steps, frontier.peak, op, states, reasons, others, used)

@@ -15,12 +15,14 @@ Each step keeps a legal history legal, so a history that stays illegal still con
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from harness.checkers.linearizability.check import Engine, check
 from harness.checkers.linearizability.explain import MAX_OPERATIONS
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show
 from harness.checkers.linearizability.models import CasRegister, Model
+from harness.checkers.linearizability.registers import written_value
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.windows import from_write, pending
 
@@ -38,7 +40,15 @@ def shrink(history: History, model: Model, result: Result, *, checks: int = 400,
     """
     if result.legal is not False:
         raise ValueError("only an illegal history can be shrunk: check it first")
-    return _make_pending(*_reduced(history, model, result, checks, steps)[:2])
+    ops, still_illegal, _ = _reduced(history, model, result, checks, steps)
+    for number, op in enumerate(ops):  # step 6
+        if (
+            not op.pending
+            and op.f != "read"
+            and still_illegal(relaxed := [*ops[:number], pending(op), *ops[number + 1 :]])
+        ):
+            ops = relaxed
+    return ops
 
 
 def _reduced(
@@ -49,10 +59,8 @@ def _reduced(
 
     def still_illegal(ops: list[Op]) -> bool:
         nonlocal checks_left
-        if checks_left <= 0:
-            return False
         checks_left -= 1
-        return check(History(ops), model, steps=steps).legal is False
+        return checks_left >= 0 and check(History(ops), model, steps=steps).legal is False
 
     ops = [op for op in history.ops if op.key == result.key] if model.keyed else list(history.ops)
     shorter = _cut(ops, result)
@@ -70,8 +78,8 @@ def _reduced(
         smaller = [op for op in ops if op.index not in unseen]
         if unseen and still_illegal(smaller):
             ops = smaller
-        for removable in (_queries(model), _never_applied(model), _unobserved_changes(model)):
-            ops = _remove(ops, removable, still_illegal, keep=starting_write)
+        for rule in (_queries, _never_applied, _unobserved_changes):
+            ops = _remove(ops, partial(rule, model=model), still_illegal, keep=starting_write)
     return ops, still_illegal, starting_write
 
 
@@ -120,71 +128,46 @@ def _drop_prefix(ops: list[Op], model: Model, still_illegal: IsIllegal) -> tuple
     """Drop everything before the latest suitable write, found in a few checks. Also returns that write."""
     writes = [op for op in sorted(ops, key=lambda op: op.call) if op.f in model.overwrites and not op.pending]
 
-    def is_illegal_from(position: int) -> bool:
-        return still_illegal(from_write(writes[position], ops, model))
-
     found, too_late, stride = -1, len(writes), 1
-    while found < 0 < too_late:
-        position = max(too_late - stride, 0)
-        if is_illegal_from(position):
+    while too_late - found > 1:  # go back in growing strides until a suffix is illegal, and then bisect
+        position = max(too_late - stride, 0) if found < 0 else (found + too_late) // 2
+        if still_illegal(from_write(writes[position], ops, model)):
             found = position
         else:
             too_late, stride = position, stride * 2
-    if found < 0:
-        return ops, None
-    while too_late - found > 1:
-        position = (found + too_late) // 2
-        if is_illegal_from(position):
-            found = position
-        else:
-            too_late = position
-    return from_write(writes[found], ops, model), writes[found]
+    return (ops, None) if found < 0 else (from_write(writes[found], ops, model), writes[found])
 
 
-def _queries(model: Model) -> Removable:
+def _queries(ops: list[Op], model: Model) -> set[int]:
     """Indexes of the operations that change nothing."""
-
-    def same(op: Op) -> bool:
-        return op.f == "cas" and isinstance(model, CasRegister) and bool(op.value[0] == op.value[1])
-
-    return lambda ops: {op.index for op in ops if model.is_query(op) or same(op)}
+    swaps = [op for op in ops if op.f == "cas"] if isinstance(model, CasRegister) else []
+    return {op.index for op in ops if model.is_query(op)} | {op.index for op in swaps if op.value[0] == op.value[1]}
 
 
-def _never_applied(model: Model) -> Removable:
+def _never_applied(ops: list[Op], model: Model) -> set[int]:
     """Indexes of the pending compare-and-sets that expect a value which was never there."""
-
-    def find(ops: list[Op]) -> set[int]:
-        if (
-            not isinstance(model, CasRegister)
-            or model.init is UNKNOWN
-            or any(op.f not in _REGISTER_FUNCTIONS for op in ops)
-        ):
-            return set()
-        reachable = {model.init, *(op.value for op in ops if op.f == "write")}
-        cas_ops = [op for op in ops if op.f == "cas"]
-        before = -1
-        while before != len(reachable):
-            before = len(reachable)
-            reachable.update(op.value[1] for op in cas_ops if op.value[0] in reachable)
-        return {op.index for op in cas_ops if op.pending and op.value[0] not in reachable}
-
-    return find
+    if not isinstance(model, CasRegister) or model.init is UNKNOWN or {op.f for op in ops} - {"read", "write", "cas"}:
+        return set()
+    swaps = [op for op in ops if op.f == "cas"]
+    possible = _reachable({model.init, *(op.value for op in ops if op.f == "write")}, [op.value for op in swaps])
+    return {op.index for op in swaps if op.pending and op.value[0] not in possible}
 
 
-_REGISTER_FUNCTIONS = frozenset({"read", "write", "cas"})
+def _reachable(values: set[Any], edges: list[tuple[Any, Any]]) -> set[Any]:
+    size = -1
+    while size != len(values):
+        size = len(values)
+        values.update(target for source, target in edges if source in values)
+    return values
 
 
-def _unobserved_changes(model: Model) -> Removable:
+def _unobserved_changes(ops: list[Op], model: Model) -> set[int]:
     """Indexes of the writes and compare-and-sets whose new values nothing can have observed."""
-
-    def find(ops: list[Op]) -> set[int]:
-        observed = _observed_values(ops, model)
-        if observed is None:
-            return set()
-        observed |= {op.value[0] for op in ops if op.f == "cas"}
-        return {op.index for op in ops if op.f in ("write", "cas") and _new_value(op) not in observed}
-
-    return find
+    observed = _observed_values(ops, model)
+    if observed is None:
+        return set()
+    observed |= {op.value[0] for op in ops if op.f == "cas"}
+    return {op.index for op in ops if op.f in ("write", "cas") and written_value(op) not in observed}
 
 
 def _unobserved_cas_chains(ops: list[Op], model: Model) -> set[int]:
@@ -192,12 +175,9 @@ def _unobserved_cas_chains(ops: list[Op], model: Model) -> set[int]:
     observed = _observed_values(ops, model)
     if observed is None:
         return set()
-    cas_ops = [op for op in ops if op.f == "cas"]
-    before = -1
-    while before != len(observed):
-        before = len(observed)
-        observed.update(op.value[0] for op in cas_ops if op.value[1] in observed)
-    return {op.index for op in cas_ops if op.value[1] not in observed}
+    swaps = [op for op in ops if op.f == "cas"]
+    needed = _reachable(observed, [op.value[::-1] for op in swaps])
+    return {op.index for op in swaps if op.value[1] not in needed}
 
 
 def _observed_values(ops: list[Op], model: Model) -> set[Any] | None:
@@ -217,33 +197,16 @@ def _observed_values(ops: list[Op], model: Model) -> set[Any] | None:
     return observed
 
 
-def _new_value(op: Op) -> Any:
-    return op.value[1] if op.f == "cas" else op.value
-
-
 def _remove(ops: list[Op], removable: Removable, still_illegal: IsIllegal, *, keep: Op | None) -> list[Op]:
     """Delta debugging over the removable operations, except ``keep``."""
     kept = set() if keep is None else {keep.index}
     size = len(removable(ops) - kept)
     while size >= 1:
         candidates = sorted(removable(ops) - kept)
-        position = 0
-        while position < len(candidates):
+        for position in range(0, len(candidates), size):
             dropped = set(candidates[position : position + size])
             smaller = [op for op in ops if op.index not in dropped]
             if still_illegal(smaller):
                 ops = smaller
-            position += size
         size //= 2
-    return ops
-
-
-def _make_pending(ops: list[Op], still_illegal: IsIllegal) -> list[Op]:
-    """Make completed writes pending where the violation does not need their completion."""
-    for number, op in enumerate(ops):
-        if op.pending or op.f == "read":
-            continue
-        relaxed = [*ops[:number], pending(op), *ops[number + 1 :]]
-        if still_illegal(relaxed):
-            ops = relaxed
     return ops

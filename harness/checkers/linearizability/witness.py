@@ -13,17 +13,14 @@ notice.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import heapq
+from collections import defaultdict
 
 import msgspec
 import numpy as np
+from numpy.typing import NDArray
 
-from harness.checkers.linearizability.zones import CAS, NEVER, READ, WRITE, Columns
-
-if TYPE_CHECKING:
-    from numpy.typing import NDArray
-
-    Ints = NDArray[np.int64]
+from harness.checkers.linearizability.zones import CAS, NEVER, READ, WRITE, Columns, Ints
 
 ABSENT = -1
 LOCAL = -2
@@ -55,70 +52,35 @@ def check_witness(columns: Columns, place: Ints) -> WitnessFinding | None:
     if twice.any():
         at = int(np.argmax(twice))
         return WitnessFinding("two-at-one-place", (int(order[at]), int(order[at + 1])))
-    late = _real_time(columns, order)
-    if late is not None:
-        return late
+    too_early = columns.ret[order[1:]] < np.maximum.accumulate(columns.call[order])[:-1]
+    if too_early.any():
+        at = int(np.argmax(too_early)) + 1
+        return WitnessFinding("real-time-order", (int(order[at]), int(order[np.argmax(columns.call[order[:at]])])))
     key = columns.key_of[columns.cluster[order]]
     by_key = np.argsort(key, kind="stable")
     order, key = order[by_key], key[by_key]
-    before, pending_cas = _values_before(columns, order, key)
-    if pending_cas:
-        before = _replay(columns, order, key)
-    wrong = _wrong_answers(columns, order, before, done)
-    if wrong is not None:
-        return wrong
-    local = np.flatnonzero(place == LOCAL)
-    return _place_local(columns, place, order, before, local) if len(local) else None
+    written = columns.kind[order] != READ
+    initial = np.full(int(columns.key_of.max(initial=-1)) + 1, -1, np.int64)  # key -> the cluster of its initial value
+    initial[columns.key_of[columns.initial]] = np.flatnonzero(columns.initial)
+    if ((columns.kind[order] == CAS) & ~done[order]).any():
+        _omit_unapplied(columns, order, key, written, initial)
+    # The value before each operation is that of the latest write, if that is on the same key.
+    previous = np.concatenate(([-1], np.maximum.accumulate(np.where(written, np.arange(len(order)), -1))))[:-1]
+    before = np.where((previous >= 0) & (key[previous] == key), columns.cluster[order][previous], initial[key])
+    return _wrong_answers(columns, order, before, done) or _place_local(columns, place, order[written])
 
 
-def _real_time(columns: Columns, order: Ints) -> WitnessFinding | None:
-    if not len(order):
-        return None
-    latest = np.maximum.accumulate(columns.call[order])
-    broken = columns.ret[order[1:]] < latest[:-1]
-    if not broken.any():
-        return None
-    at = int(np.argmax(broken)) + 1
-    earlier = int(order[int(np.argmax(columns.call[order[:at]]))])
-    return WitnessFinding("real-time-order", (int(order[at]), earlier))
-
-
-def _initial(columns: Columns) -> Ints:
-    """Key -> the cluster of its initial value, or -1."""
-    first = np.full(int(columns.key_of.max()) + 1 if len(columns.key_of) else 0, -1, np.int64)
-    clusters = np.flatnonzero(columns.initial)
-    first[columns.key_of[clusters]] = clusters
-    return first
-
-
-def _values_before(columns: Columns, order: Ints, key: Ints) -> tuple[Ints, bool]:
-    """The value (cluster) of the key before each logged operation, and whether a pending cas requires ``_replay`` instead."""
-    kind = columns.kind[order]
-    pending = bool(((kind == CAS) & (columns.ret[order] >= NEVER)).any())
-    count = len(order)
-    if pending or not count:
-        return np.zeros(0, np.int64), pending
-    here = np.arange(count)
-    latest = np.maximum.accumulate(np.where(kind != READ, here, -1))
-    previous = np.concatenate((np.array([-1]), latest[:-1]))
-    starts = np.maximum.accumulate(np.where(np.concatenate((np.array([True]), key[1:] != key[:-1])), here, 0))
-    written = columns.cluster[order][np.maximum(previous, 0)]
-    return np.where(previous >= starts, written, _initial(columns)[key]), False
-
-
-def _replay(columns: Columns, order: Ints, key: Ints) -> Ints:
-    """``_values_before``, one operation at a time."""
-    holds: dict[int, int] = {}
-    first = _initial(columns).tolist()
-    before: list[int] = []
-    for position, at in zip(order.tolist(), key.tolist(), strict=True):
-        value = holds.get(at, first[at])
-        before.append(value)
-        kind = int(columns.kind[position])
-        if kind == READ or (kind == CAS and columns.ret[position] >= NEVER and columns.source[position] != value):
-            continue
-        holds[at] = int(columns.cluster[position])
-    return np.array(before, np.int64)
+def _omit_unapplied(columns: Columns, order: Ints, key: Ints, written: NDArray[np.bool_], initial: Ints) -> None:
+    """Replay the writes, and clear ``written`` for each pending compare-and-set that finds another value."""
+    current, writes = initial.tolist(), np.flatnonzero(written)
+    ops = order[writes]
+    expected = np.where(columns.ret[ops] < NEVER, -1, columns.source[ops])
+    rows = (column.tolist() for column in (writes, key[writes], expected, columns.cluster[ops]))
+    for at, its_key, old, new in zip(*rows, strict=True):
+        if old in (-1, current[its_key]):
+            current[its_key] = new
+        else:
+            written[at] = False
 
 
 def _wrong_answers(columns: Columns, order: Ints, before: Ints, done: NDArray[np.bool_]) -> WitnessFinding | None:
@@ -131,63 +93,40 @@ def _wrong_answers(columns: Columns, order: Ints, before: Ints, done: NDArray[np
     return WitnessFinding("answer-differs", (int(order[at]),), f"the log holds value number {int(before[at])} there")
 
 
-def _place_local(columns: Columns, place: Ints, order: Ints, before: Ints, local: Ints) -> WitnessFinding | None:
+def _place_local(columns: Columns, place: Ints, writes: Ints) -> WitnessFinding | None:
     """Give each local read, in call order, the lowest position that fits."""
-    logged = np.flatnonzero(place >= 0)
-    by_ret = logged[np.argsort(columns.ret[logged], kind="stable")]
-    rets = columns.ret[by_ret]
-    highest = np.maximum.accumulate(place[by_ret]) if len(by_ret) else by_ret
-    by_call = logged[np.argsort(columns.call[logged], kind="stable")]
-    calls = columns.call[by_call]
-    lowest = np.minimum.accumulate(place[by_call][::-1])[::-1] if len(by_call) else by_call
-    spans = _current_ranges(columns, place, order, before)
-    todo = local[np.argsort(columns.call[local], kind="stable")]
-    ends = sorted((int(columns.ret[at]), int(at)) for at in todo)
-    given: dict[int, int] = {}
+    local = np.flatnonzero(place == LOCAL)
+    if not len(local):
+        return None
+    local, logged = local[np.argsort(columns.call[local], kind="stable")], np.flatnonzero(place >= 0)
+    # A read follows all that had returned when it was called, and precedes all that was called after it had returned.
+    by_ret, by_call = logged[np.argsort(columns.ret[logged])], logged[np.argsort(columns.call[logged])]
+    highest = np.maximum.accumulate(np.append(-1, place[by_ret]))
+    lowest = np.minimum.accumulate(np.append(place[by_call], NEVER)[::-1])[::-1]
+    lows = highest[np.searchsorted(columns.ret[by_ret], columns.call[local], side="left")]
+    highs = lowest[np.searchsorted(columns.call[by_call], columns.ret[local], side="right")]
+    spans = _current_ranges(columns, place, writes)
     floor = -1
-    passed = 0
-    for at in todo.tolist():
-        call, ret = int(columns.call[at]), int(columns.ret[at])
-        while passed < len(ends) and ends[passed][0] < call:
-            floor = max(floor, given[ends[passed][1]])
-            passed += 1
-        n = int(np.searchsorted(rets, call, side="left"))
-        low = max(floor, int(highest[n - 1]) if n else -1)
-        m = int(np.searchsorted(calls, ret, side="right"))
-        high = int(lowest[m]) if m < len(by_call) else NEVER
-        found = _lowest_in(spans.get(int(columns.cluster[at]), []), low, high)
-        if found is None:
+    in_flight: list[tuple[int, int]] = []  # a heap of (return, position) of the earlier local reads
+    for at, low, high in zip(local.tolist(), lows.tolist(), highs.tolist(), strict=True):
+        while in_flight and in_flight[0][0] < columns.call[at]:
+            floor = max(floor, heapq.heappop(in_flight)[1])
+        low = max(low, floor)
+        found = next((max(since, low) for since, until in spans[int(columns.cluster[at])] if until >= low), high)
+        if found >= high:
             return WitnessFinding("local-read", (at,), f"its value is not current at any position from {low} to {high}")
-        given[at] = found
+        heapq.heappush(in_flight, (int(columns.ret[at]), found))
     return None
 
 
-def _current_ranges(columns: Columns, place: Ints, order: Ints, before: Ints) -> dict[int, list[tuple[int, int]]]:
-    """Cluster -> the ranges of log positions after which its value is current."""
-    spans: dict[int, list[tuple[int, int]]] = {}
-    opened: dict[int, tuple[int, int]] = {
-        int(columns.key_of[cluster]): (int(cluster), -1) for cluster in np.flatnonzero(columns.initial)
-    }
-    for number, position in enumerate(order.tolist()):
-        kind = int(columns.kind[position])
-        pending_miss = kind == CAS and columns.source[position] != before[number]
-        if kind == READ or pending_miss:
-            continue
-        cluster = int(columns.cluster[position])
-        key = int(columns.key_of[cluster])
-        at = int(place[position])
-        if key in opened:
-            value, since = opened[key]
-            spans.setdefault(value, []).append((since, at - 1))
-        opened[key] = (cluster, at)
-    for value, since in opened.values():
-        spans.setdefault(value, []).append((since, NEVER))
+def _current_ranges(columns: Columns, place: Ints, writes: Ints) -> dict[int, list[list[int]]]:
+    """Cluster -> the ranges of log positions, [first, last], after which its value is current."""
+    initial = [(cluster, -1) for cluster in np.flatnonzero(columns.initial).tolist()]
+    spans: dict[int, list[list[int]]] = defaultdict(list)
+    open_span: dict[int, list[int]] = {}
+    for cluster, position in [*initial, *zip(columns.cluster[writes].tolist(), place[writes].tolist(), strict=True)]:
+        if (key := int(columns.key_of[cluster])) in open_span:
+            open_span[key][1] = position - 1
+        open_span[key] = [position, NEVER]
+        spans[cluster].append(open_span[key])
     return spans
-
-
-def _lowest_in(spans: list[tuple[int, int]], low: int, high: int) -> int | None:
-    for since, until in spans:
-        at = max(since, low)
-        if at <= until and at < high:
-            return at
-    return None

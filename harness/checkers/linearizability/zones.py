@@ -18,17 +18,13 @@ All keys are checked in one pass over columns. Times are non-negative integers; 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import msgspec
 import numpy as np
+from numpy.typing import NDArray
 
-if TYPE_CHECKING:
-    from numpy.typing import NDArray
-
-    Ints = NDArray[np.int64]
-    Flags = NDArray[np.bool_]
-
+Ints = NDArray[np.int64]
+Flags = NDArray[np.bool_]
+Edges = tuple[tuple[int, int, str], ...]
 READ, WRITE, CAS = 0, 1, 2
 NEVER = 1 << 62
 LINKS_PER_RULER = 64
@@ -60,7 +56,7 @@ class Finding(msgspec.Struct):
     rule: str
     key: int
     operations: tuple[int, ...]
-    edges: tuple[tuple[int, int, str], ...] = ()
+    edges: Edges = ()
     clusters: tuple[int, ...] = ()
 
 
@@ -150,10 +146,8 @@ def check_columns(columns: Columns) -> Zones:
     if early.any():
         at = _earliest(reading_at[early], ret)
         write = int(producer[cluster[at]])
-        result.finding = _finding(
-            columns, "read-from-future", (at, write), ((at, write, "real time"), (write, at, "value"))
-        )
-        return result
+        edges = ((at, write, "real time"), (write, at, "value"))
+        return Zones(_finding(columns, "read-from-future", (at, write), edges), columns, kept)
 
     # The earliest return and latest call of each cluster. The initial value was written before everything.
     first = np.full(clusters, NEVER, np.int64)
@@ -167,11 +161,8 @@ def check_columns(columns: Columns) -> Zones:
 
     chain = np.arange(clusters)
     depth = np.zeros(clusters, np.int64)
-    if len(cas_at):
-        finding = _chains(result, producer, first, last, chain, depth, cas_at[kept[cas_at]])
-        if finding is not None:
-            result.finding = finding
-            return result
+    if finding := _chains(result, producer, first, last, chain, depth, cas_at[kept[cas_at]]):
+        return Zones(finding, columns, kept)
     result.chain, result.depth, result.first, result.last = chain, depth, first, last
     result.finding = _overlap(result, alive & (chain == np.arange(clusters)), producer)
     return result
@@ -182,11 +173,7 @@ def _earliest(positions: Ints, times: Ints) -> int:
 
 
 def _finding(
-    columns: Columns,
-    rule: str,
-    operations: tuple[int, ...],
-    edges: tuple[tuple[int, int, str], ...] = (),
-    clusters: tuple[int, ...] = (),
+    columns: Columns, rule: str, operations: tuple[int, ...], edges: Edges = (), clusters: tuple[int, ...] = ()
 ) -> Finding:
     unique = tuple(dict.fromkeys(at for at in operations if at >= 0))
     return Finding(rule, int(columns.key_of[columns.cluster[unique[0]]]), unique, edges, clusters)
@@ -211,9 +198,7 @@ def _chains(
         return _finding(columns, "consumed-twice", (int(pair[0]), int(pair[1]), int(producer[twice])), (), (twice,))
     linked, is_start = _rank_chains(source, target, chain, depth)
     if len(linked) < len(target) + np.count_nonzero(is_start):
-        reached = np.zeros(len(columns.key_of), np.bool_)
-        reached[linked] = True
-        at = int(cas_at[np.argmin(reached[target])])
+        at = int(cas_at[np.argmin(_flags(linked, len(chain))[target])])
         source_producer = int(producer[columns.source[at]])
         return _finding(columns, "source-cycle", (at, source_producer), ((source_producer, at, "value"),))
 
@@ -223,7 +208,13 @@ def _chains(
     before = np.concatenate(([-1], latest[:-1]))
     broken = ~is_start & (first[linked] < before)
     if broken.any():
-        return _chain_order_finding(result, producer, first, last, linked, int(np.argmax(broken)), number)
+        at = int(np.argmax(broken))
+        late, earlier = int(linked[at]), linked[:at][number[:at] == number[at]]
+        early = int(earlier[np.argmax(last[earlier])])
+        returned, called = _locate(result, late, columns.ret, first), _locate(result, early, columns.call, last)
+        edges = ((returned, called, "real time"), (called, returned, "chain"))
+        operations = (returned, called, int(producer[late]), int(producer[early]))
+        return _finding(columns, "chain-order", operations, edges, (early, late))
     heads = linked[is_start]
     bounds = np.flatnonzero(is_start)
     first[heads] = np.minimum.reduceat(first[linked], bounds)
@@ -239,9 +230,8 @@ def _rank_chains(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[
     """
     successor = np.full(len(chain), -1, np.int64)
     successor[source] = target
-    starts = source[_is_chain_start(source, target, len(chain))]
-    is_ruler = np.zeros(len(chain), np.bool_)
-    is_ruler[starts] = True
+    starts = source[~_flags(target, len(chain))[source]]
+    is_ruler = _flags(starts, len(chain))
     is_ruler[target[np.random.default_rng(0).random(len(target)) < 1 / LINKS_PER_RULER]] = True
     rulers = np.flatnonzero(is_ruler)
     number = np.full(len(chain), -1, np.int64)  # cluster -> the ruler that reached it
@@ -274,15 +264,13 @@ def _rank_chains(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[
     begins = np.cumsum(length) - length
     linked = np.empty(len(clusters), np.int64)
     linked[begins[root[ruler]] + depth[clusters]] = clusters
-    is_start = np.zeros(len(clusters), np.bool_)
-    is_start[begins[length > 0]] = True
-    return linked, is_start
+    return linked, _flags(begins[length > 0], len(clusters))
 
 
-def _is_chain_start(source: Ints, target: Ints, clusters: int) -> Flags:
-    made = np.zeros(clusters, np.bool_)
-    made[target] = True
-    return ~made[source]
+def _flags(positions: Ints, size: int) -> Flags:
+    flags = np.zeros(size, np.bool_)
+    flags[positions] = True
+    return flags
 
 
 def _ranked_rulers(next_ruler: Ints, steps: Ints, starts: Ints) -> tuple[Ints, Ints]:
@@ -303,34 +291,12 @@ def _ranked_rulers(next_ruler: Ints, steps: Ints, starts: Ints) -> tuple[Ints, I
     return np.where(begins[ancestor], ancestor, -1), offset
 
 
-def _chain_order_finding(
-    result: Zones, producer: Ints, first: Ints, last: Ints, linked: Ints, at: int, number: Ints
-) -> Finding:
-    columns = result.columns
-    late = int(linked[at])
-    same = [int(c) for c in linked[:at][number[:at] == number[at]]]
-    early = max(same, key=lambda one: int(last[one]))
-    returned = _with_return(result, late, int(first[late]))
-    called = _with_call(result, early, int(last[early]))
-    early_producer, late_producer = int(producer[early]), int(producer[late])
-    edges = ((returned, called, "real time"), (called, returned, "chain"))
-    return _finding(columns, "chain-order", (returned, called, late_producer, early_producer), edges, (early, late))
-
-
-def _with_return(result: Zones, chain: int, time: int) -> int:
-    """The operation of a cluster or chain that returned at that time; -1 for the virtual initial write."""
-    return _locate(result, chain, result.columns.ret, time)
-
-
-def _with_call(result: Zones, chain: int, time: int) -> int:
-    return _locate(result, chain, result.columns.call, time)
-
-
-def _locate(result: Zones, chain: int, times: Ints, time: int) -> int:
+def _locate(result: Zones, chain: int, times: Ints, bounds: Ints) -> int:
+    """The operation of a cluster or chain whose time is its bound; -1 for the virtual initial write."""
     columns = result.columns
     assert result.kept is not None
     owner = columns.cluster if result.chain is None else result.chain[columns.cluster]
-    found = np.flatnonzero(result.kept & (owner == chain) & (times == time))
+    found = np.flatnonzero(result.kept & (owner == chain) & (times == bounds[chain]))
     return int(found[0]) if len(found) else -1
 
 
@@ -381,10 +347,8 @@ def _ranked(first: Ints, last: Ints) -> tuple[Ints, Ints, int]:
 def _mutual_precedence(result: Zones, producer: Ints, one: int, two: int, rule: str) -> Finding:
     """The finding for two chains that must each precede the other."""
     assert result.first is not None and result.last is not None
-    ends_one = _with_return(result, one, int(result.first[one]))
-    calls_two = _with_call(result, two, int(result.last[two]))
-    ends_two = _with_return(result, two, int(result.first[two]))
-    calls_one = _with_call(result, one, int(result.last[one]))
+    ends_one, ends_two = (_locate(result, chain, result.columns.ret, result.first) for chain in (one, two))
+    calls_one, calls_two = (_locate(result, chain, result.columns.call, result.last) for chain in (one, two))
     edges = ((ends_one, calls_two, "real time"), (ends_two, calls_one, "real time"))
     operations = (int(producer[one]), int(producer[two]), ends_one, calls_two, ends_two, calls_one)
     return _finding(result.columns, rule, operations, edges, (one, two))

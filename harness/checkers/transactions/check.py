@@ -5,13 +5,13 @@ from typing import Any
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
-from harness.checkers.linearizability.registers import MultiRegister
+from harness.checkers.linearizability.registers import MultiRegister, has_append
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import DEFAULT_STEPS, search
 from harness.checkers.transactions import uncommitted
 from harness.checkers.transactions.explain import describe_violated, operations, reasons, sentence
 from harness.checkers.transactions.levels import LEVELS, READ_UNCOMMITTED, Level, LevelResults, check_levels
-from harness.checkers.transactions.observed import APPEND, KINDS, initial_values, steps_of
+from harness.checkers.transactions.observed import KINDS, initial_values
 
 NAME = "dependencies"
 MAX_UNTIMED = 60
@@ -26,9 +26,8 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
     if not all(map(_is_transaction, history.ops)):
         return None
     initial = initial_values(history.ops, history.failed) if model.init_unknown else dict(model.init)
-    result = _check_by_dependencies(
-        history, model, {key: value for key, value in initial.items() if value is not UNKNOWN}, steps
-    )
+    known = {key: value for key, value in initial.items() if value is not UNKNOWN}
+    result = _check_by_dependencies(history, model, known, steps)
     if result.legal is False and UNKNOWN in initial.values():
         assumed, result = result, _check_by_dependencies(history, model, initial, steps)
         if result.legal is None:
@@ -39,8 +38,7 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
     if result.legal is not None:
         return result
     if model.level == Level.STRICT_SERIALIZABLE.value:
-        appends = any(KINDS[step[0]] == APPEND for op in history.ops for step in steps_of(op))
-        return result if model.init_unknown and appends else None
+        return result if model.init_unknown and any(map(has_append, history.ops)) else None
     return result if model.init_unknown or not steps else _check_by_search(history, model, steps) or result
 
 
@@ -51,13 +49,12 @@ def _check_by_dependencies(history: History, model: MultiRegister, initial: dict
     stats = {"levels": {one.value: levels.holds[one] for one in reversed(LEVELS)}}
     holds, unsuitable = levels.holds[level], levels.found.unsuitable
     if weakest and not holds:
-        reason = uncommitted.violation(levels.found)
-        holds = False if reason is not None else None if unsuitable else True
-        if reason is not None:
-            levels.broken_by[level] = reason
+        holds = None if unsuitable else True
+        if reason := uncommitted.violation(levels.found):
+            holds, levels.broken_by[level] = False, reason
     if weakest:
         stats["levels"][READ_UNCOMMITTED] = holds
-    count, name = len(history.ops), model.level.replace("-", " ")
+    claim = f"{len(history.ops)} transactions satisfy {model.level.replace('-', ' ')}"
     if holds is False:
         result = _violation(levels, history, stats)
         if weakest:
@@ -65,15 +62,11 @@ def _check_by_dependencies(history: History, model: MultiRegister, initial: dict
         return result
     if holds:
         violated = describe_violated(levels)
-        return Result(
-            True, f"{count} transactions satisfy {name}{violated and f', but are {violated}'}", NAME, stats=stats
-        )
+        return Result(True, f"{claim}, but are {violated}" if violated else claim, NAME, stats=stats)
     why = "the search for an order of the writes used up its budget; raise it with --steps"
     for key, ambiguity in list(unsuitable.items())[:1]:
         why = f"key {show_value(key)} is ambiguous, because {ambiguity}. Write each value only once per key"
-    return Result(
-        None, f"cannot decide whether {count} transactions satisfy {name}: {why}", NAME, "budget", stats=stats
-    )
+    return Result(None, f"cannot decide whether {claim}: {why}", NAME, "budget", stats=stats)
 
 
 def _check_by_search(history: History, model: MultiRegister, steps: int) -> Result | None:

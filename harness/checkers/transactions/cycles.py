@@ -16,6 +16,7 @@ serializability.
 
 from collections import deque
 from collections.abc import Sequence
+from itertools import pairwise
 
 import msgspec
 
@@ -53,9 +54,7 @@ class Cycle(msgspec.Struct):
     def name(self) -> str:
         """The cycle's name according to Adya or Elle."""
         count = self.kinds.count(RW)
-        adjacent = any(
-            kind == RW == self.kinds[(at + 1) % len(self.kinds)] for at, kind in enumerate(self.kinds) if count > 1
-        )
+        adjacent = (RW, RW) in pairwise([*self.kinds, self.kinds[0]])
         if not count:
             name = "G1c" if WR in self.kinds else "G0"
         elif count == 1:
@@ -95,9 +94,8 @@ def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycl
     transactions = [node for node in ordered if node < graph.transactions]
     joints = ordered[len(transactions) :]
     origin = [*transactions, *transactions, *joints, *joints]
-    first_copy = {node: at for at, node in enumerate(transactions)} | {
-        node: 2 * len(transactions) + at for at, node in enumerate(joints)
-    }
+    first_copy = {node: at for at, node in enumerate(transactions)}
+    first_copy |= {node: at for at, node in enumerate(joints, 2 * len(transactions))}
     doubled = Graph(2 * len(transactions))
     doubled.out = [[] for _ in origin]
     for node, at in first_copy.items():

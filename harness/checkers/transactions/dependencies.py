@@ -39,8 +39,7 @@ class Dependencies(msgspec.Struct):
 
 
 def dependencies(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> Dependencies:
-    observed = observe(ops, failed, first)
-    return _Builder(observed).build()
+    return _Builder(observe(ops, failed, first)).build()
 
 
 def _ambiguity(key: Key) -> str:
@@ -58,11 +57,8 @@ class _Builder:
         self.observed = observed
         self.ops = observed.ops
         self.graph = Graph(len(observed.ops))
-        self.oddities = list(observed.internal)
-        self.complete = True
-        self.free: list[list[int]] = []
-        self.unsuitable: dict[Any, str] = {}
-        self.seen_pending: set[int] = set()
+        self.found = Dependencies(self.graph, observed, list(observed.internal), [], True, [], {})
+        self.happened = {number for number, op in enumerate(self.ops) if not op.pending}
 
     def build(self) -> Dependencies:
         suitable = []
@@ -74,23 +70,20 @@ class _Builder:
             if key.ambiguous != MIXED and key.first is not UNKNOWN:
                 self._check_values(key)
             if key.ambiguous:
-                self.unsuitable[key.name] = key.ambiguous
-                self.complete = False
+                self.found.unsuitable[key.name] = key.ambiguous
+                self.found.complete = False
             else:
                 suitable.append(key)
-        for key in suitable:
-            self._note_observed_pending(key)
+                self._note_observed_pending(key)
         for key in suitable:
             if key.is_list:
                 self._add_list_edges(key)
             else:
                 self._add_register_edges(key)
-        happened = [number for number, op in enumerate(self.ops) if not op.pending or number in self.seen_pending]
+        happened = self.found.happened = sorted(self.happened)
         self.graph.add_process_order(self.ops, happened)
         self.graph.add_time(self.ops, happened)
-        return Dependencies(
-            self.graph, self.observed, self.oddities, happened, self.complete, self.free, self.unsuitable
-        )
+        return self.found
 
     def _note_observed_pending(self, key: Key) -> None:
         """Note the transactions without an answer whose writes were read."""
@@ -100,13 +93,10 @@ class _Builder:
         for _, version in (*key.reads, *key.shown):
             for value in (version or ()) if key.is_list else (version,):
                 if value in pending:
-                    self.seen_pending.add(key.writer[value])
-
-    def _happened(self, number: int) -> bool:
-        return not self.ops[number].pending or number in self.seen_pending
+                    self.happened.add(key.writer[value])
 
     def _add_anomaly(self, name: str, key: Key, because: str, *transactions: int) -> None:
-        self.oddities.append(Anomaly(name, tuple(dict.fromkeys(transactions)), key.name, because))
+        self.found.oddities.append(Anomaly(name, tuple(dict.fromkeys(transactions)), key.name, because))
 
     def _check_values(self, key: Key) -> None:
         """Find reads of values that are aborted, intermediate or never written. This works for ambiguous keys too."""
@@ -147,13 +137,10 @@ class _Builder:
             self._add_anomaly("phantom", key, f"{read}, which nobody wrote", reader)
 
     def _add_list_edges(self, key: Key) -> None:
-        longest_reader, longest_read = max(
-            (*key.reads, *key.shown), key=lambda read: len(read[1] or ()), default=(-1, ())
-        )
-        longest: tuple[Any, ...] = longest_read or ()
         first = tuple(key.first or ())
-        if longest_reader < 0:
-            longest = first
+        reads = (*key.reads, *key.shown)
+        longest_reader, longest = max(reads, key=lambda read: len(read[1] or ()), default=(-1, first))
+        longest = longest or ()
         if longest[: len(first)] != first:
             self._add_anomaly("incompatible-order", key, f"{key.name} began with {show_value(first)}", longest_reader)
             return
@@ -194,15 +181,15 @@ class _Builder:
                 last_readers.append(reader)
             elif writers[length] >= 0 and writers[length] != reader:
                 edge(reader, RW, writers[length])
-        unread = (number for value, number in key.writer.items() if value not in in_longest)
-        free = list(dict.fromkeys(filter(self._happened, unread)))
+        unread = (number for value, number in key.writer.items() if value not in in_longest and number in self.happened)
+        free = list(dict.fromkeys(unread))
         if free:
             if writers and writers[-1] >= 0:
                 self.graph.all_to_all([writers[-1]], WW, free)
             self.graph.all_to_all(last_readers, RW, free)
             self.graph.all_to_all([reader for reader in last_readers if reader in key.final][:1], NEXT, free)
             if len(free) > 1:
-                self.free.append(free)
+                self.found.free.append(free)
         self._lost_updates(key)
 
     def _forked(self, key: Key, version: Any, longest: Any, *readers: int) -> None:
@@ -229,12 +216,10 @@ class _Builder:
             consumers = [reader for reader in version_readers if reader in key.final]
             if len(consumers) == 1:
                 follows[version] = consumers[0]
-        for version, consumer in follows.items():
-            writer = key.writer.get(version, -1)
-            if writer >= 0:
-                self.graph.edge(writer, WW, consumer)
-            self.graph.all_to_all(readers[version], RW, [consumer])
-        written = [number for number in dict.fromkeys(key.writer.values()) if self._happened(number)]
+                if version in key.writer:
+                    self.graph.edge(key.writer[version], WW, consumers[0])
+                self.graph.all_to_all(version_readers, RW, consumers)
+        written = [number for number in dict.fromkeys(key.writer.values()) if number in self.happened]
         known = set(follows.values())
         heads = [number for number in written if number not in known]
         if first in readers:
@@ -242,7 +227,7 @@ class _Builder:
         if first in follows:
             self.graph.all_to_all([follows[first]], NEXT, heads)
         if len(heads) + (first in follows) > 1:
-            self.complete = False
+            self.found.complete = False
 
     def _lost_updates(self, key: Key) -> None:
         """Transactions that saw the same version and both replaced it."""

@@ -2,15 +2,16 @@
 
 from collections.abc import Iterator
 from itertools import pairwise
-from typing import Any
+from typing import NamedTuple
 
 from harness.checkers.linearizability.explain import format_time
 from harness.checkers.linearizability.history import Op, show_value
+from harness.checkers.linearizability.registers import steps_of
 from harness.checkers.recording import listed
 from harness.checkers.transactions.cycles import Cycle
 from harness.checkers.transactions.graph import NEXT, PROCESS, RW, TIME, WR, WW
 from harness.checkers.transactions.levels import LEVELS, Level, LevelResults
-from harness.checkers.transactions.observed import Anomaly, Key, steps_of
+from harness.checkers.transactions.observed import Anomaly, Key, Observed
 
 MEANINGS = {
     "G0": "write cycle: transactions overwrote each other in both directions",
@@ -39,7 +40,7 @@ def meaning(name: str, edges: int = 2) -> str:
         return MEANINGS[name]
     if edges > 2:  # then the transaction that missed a write may have begun before that write
         return "the values that were read imply an order of transactions that contradicts real time"
-    if plain == "G2-item" or plain.startswith("G-"):
+    if plain.startswith(("G-", "G2-")):
         return "stale read: a transaction missed a write that had completed before it began"
     return "a transaction took effect before another one that had completed before it began"
 
@@ -73,12 +74,10 @@ def reasons(judgement: LevelResults, level: Level, in_ns: bool) -> list[str]:
         if reason.name != "no-write-order":
             return [f"{names}: {reason.because}"]
         return [_legend(judgement, reason), *reason.because.split("; ")]
-    count = len(reason.transactions)
     lines = [_legend(judgement, reason)]
-    for at, kind in enumerate(reason.kinds):
-        after = (at + 1) % count
-        why = _describe_edge(judgement, reason.transactions[at], kind, reason.transactions[after], in_ns)
-        lines.append(f"T{at + 1} comes before T{after + 1}: {why.format(a=f'T{at + 1}', b=f'T{after + 1}')}")
+    cycle = [_Transaction(number, f"T{at}") for at, number in enumerate(reason.transactions, 1)]
+    for (a, b), kind in zip(pairwise([*cycle, cycle[0]]), reason.kinds, strict=True):
+        lines.append(f"{a.name} comes before {b.name}: {_describe_edge(judgement.found.observed, a, kind, b, in_ns)}")
     lines.append("these dependencies form a cycle, so no order satisfies them")
     return lines
 
@@ -88,78 +87,46 @@ def _legend(judgement: LevelResults, reason: Cycle | Anomaly) -> str:
     return ", ".join(f"T{at + 1} is operation {ops[number].index}" for at, number in enumerate(reason.transactions))
 
 
-def _describe_edge(judgement: LevelResults, before: int, kind: int, after: int, in_ns: bool) -> str:
-    ops, keys = judgement.found.observed.ops, judgement.found.observed.keys
+class _Transaction(NamedTuple):
+    number: int
+    name: str
+
+
+def _describe_edge(observed: Observed, a: _Transaction, kind: int, b: _Transaction, in_ns: bool) -> str:
+    first, second = observed.ops[a.number], observed.ops[b.number]
     if kind in (PROCESS, TIME):
-        end, begin = (format_time(time, in_ns) for time in (ops[before].ret, ops[after].call))
+        end, begin = format_time(first.ret, in_ns), format_time(second.call, in_ns)
         client = ", both of one client" if kind == PROCESS else ""
-        return f"{{a}} returned at {end}, {{b}} was called at {begin}{client}"
-    names = dict.fromkeys(step[1] for step in steps_of(ops[before]))
-    for name in names:
-        key = keys[name]
-        for description in (
-            _describe_ww(key, before, after),
-            _describe_wr(key, before, after),
-            _describe_rw(key, before, after),
-        ):
-            if description and description[0] == kind:
-                return description[1]
-        if kind == NEXT and before in key.final and after in key.final:
-            return f"{{a}} read and overwrote {_escaped(name)} before {{b}} wrote to it"
-    return "the reads imply this order"
+        return f"{a.name} returned at {end}, {b.name} was called at {begin}{client}"
+    keys = (observed.keys[step[1]] for step in steps_of(first))
+    return next((why for key in keys for why in _reasons_on_key(key, a, kind, b)), "the reads imply this order")
 
 
-def _describe_ww(key: Key, before: int, after: int) -> tuple[int, str] | None:
-    if before not in key.final or after not in key.final:
-        return None
-    name = _escaped(key.name)
-    if not key.is_list:
-        return WW, f"{{b}} had read {_escaped(key.final[before])}, which {{a}} wrote, from {name} and replaced it"
-    longest = _longest(key)
-    for one, two in pairwise(longest):
-        if key.writer.get(one) == before and key.writer.get(two) == after:
-            return WW, f"{{b}} appended {_escaped(two)} to {name} directly after {_escaped(one)}"
-    if longest and key.writer.get(longest[-1]) == before and key.final[after] not in longest:
-        return WW, f"{{b}} appended {_escaped(key.final[after])} to {name}, after {_escaped(longest[-1])} of {{a}}"
-    return None
-
-
-def _describe_wr(key: Key, before: int, after: int) -> tuple[int, str] | None:
-    for version in _reads(key, after):
-        value = version[-1] if key.is_list and version else version
-        if value is not None and value != () and key.writer.get(value) == before:
-            return WR, f"{{b}} read {_escaped(value)} from {_escaped(key.name)}, which {{a}} wrote"
-    return None
-
-
-def _describe_rw(key: Key, before: int, after: int) -> tuple[int, str] | None:
-    if after not in key.final:
-        return None
-    for version in _reads(key, before):
-        if key.is_list:
-            missing = [
-                value for value, writer in key.writer.items() if writer == after and value not in (version or ())
-            ]
-        else:
-            missing = [key.final[after]] if key.final[after] != version else []
-        if missing:
-            return (
-                RW,
-                f"{{a}} read {_escaped(version)} from {_escaped(key.name)}, without {_escaped(missing[0])} of {{b}}",
-            )
-    return None
-
-
-def _reads(key: Key, number: int) -> Iterator[Any]:
-    return (version for reader, version in key.reads if reader == number)
-
-
-def _longest(key: Key) -> tuple[Any, ...]:
-    return max((version or () for _, version in (*key.reads, *key.shown)), key=len, default=())
-
-
-def _escaped(value: Any) -> str:
-    return show_value(value).replace("{", "{{").replace("}", "}}")
+def _reasons_on_key(key: Key, a: _Transaction, kind: int, b: _Transaction) -> Iterator[str]:
+    """What the steps on one key show about an edge from ``a`` to ``b``."""
+    name, both_write = show_value(key.name), a.number in key.final and b.number in key.final
+    if kind == NEXT and both_write:
+        yield f"{a.name} read and overwrote {name} before {b.name} wrote to it"
+    elif kind == WW and both_write and not key.is_list:
+        yield f"{b.name} had read {show_value(key.final[a.number])}, which {a.name} wrote, from {name} and replaced it"
+    elif kind == WW and both_write:
+        longest = max((version or () for _, version in (*key.reads, *key.shown)), key=len, default=())
+        for one, two in pairwise(longest):
+            if key.writer.get(one) == a.number and key.writer.get(two) == b.number:
+                yield f"{b.name} appended {show_value(two)} to {name} directly after {show_value(one)}"
+        if longest and key.writer.get(longest[-1]) == a.number and (value := key.final[b.number]) not in longest:
+            yield f"{b.name} appended {show_value(value)} to {name}, after {show_value(longest[-1])} of {a.name}"
+    elif kind == WR:
+        for version in (version for reader, version in key.reads if reader == b.number):
+            value = version[-1] if key.is_list and version else version
+            if value not in (None, ()) and key.writer.get(value) == a.number:
+                yield f"{b.name} read {show_value(value)} from {name}, which {a.name} wrote"
+    elif kind == RW and b.number in key.final:
+        appended = [value for value, writer in key.writer.items() if writer == b.number]
+        for version in (version for reader, version in key.reads if reader == a.number):
+            written, seen = (appended, version or ()) if key.is_list else ([key.final[b.number]], [version])
+            for value in (value for value in written if value not in seen):
+                yield f"{a.name} read {show_value(version)} from {name}, without {show_value(value)} of {b.name}"
 
 
 def sentence(judgement: LevelResults, level: Level) -> str:
@@ -168,4 +135,4 @@ def sentence(judgement: LevelResults, level: Level) -> str:
     if isinstance(reason, Cycle):
         path = " → ".join(f"T{at + 1}" for at in (*range(len(reason.transactions)), 0))
         return f"{describe_levels(judgement)}: {meaning(name, len(reason.kinds))} ({name}: {path})"
-    return f"{describe_levels(judgement)}: {meaning(name)} ({name}, {_escaped(reason.key)})"
+    return f"{describe_levels(judgement)}: {meaning(name)} ({name}, {show_value(reason.key)})"

@@ -116,17 +116,14 @@ def nodes_behind_cycles(graph: Graph, kinds: int) -> list[int]:
             if chosen[edge & KIND_MASK]:
                 in_degree[edge >> KIND_BITS] += 1
     ready = [node for node, count in enumerate(in_degree) if not count]
-    done = 0
-    while ready:
-        node = ready.pop()
-        done += 1
+    for node in ready:  # grows as nodes lose their last incoming edge
         for edge in out[node]:
             if chosen[edge & KIND_MASK]:
                 target = edge >> KIND_BITS
                 in_degree[target] -= 1
                 if not in_degree[target]:
                     ready.append(target)
-    return [] if done == len(out) else [node for node, count in enumerate(in_degree) if count]
+    return [] if len(ready) == len(out) else [node for node, count in enumerate(in_degree) if count]
 
 
 def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]]:

@@ -76,8 +76,7 @@ def check_levels(
     broken: dict[Level, Cycle | Anomaly] = {}
     for anomaly in found.oddities:
         broken.setdefault(WEAKEST_VIOLATED.get(anomaly.name, Level.READ_COMMITTED), anomaly)
-    cyclic = nodes_behind_cycles(found.graph, STRICT)
-    if cyclic:
+    if cyclic := nodes_behind_cycles(found.graph, STRICT):
         _add_cycles(found.graph, cyclic, broken)
     holds: dict[Level, bool | None] = dict.fromkeys(LEVELS)
     unbroken = list(takewhile(lambda level: level not in broken, LEVELS))
@@ -110,8 +109,7 @@ def _add_cycles(graph: Graph, cyclic: Sequence[int], broken: dict[Level, Cycle |
         if level in broken:
             continue
         search = shortest_nonadjacent if level is Level.SNAPSHOT_ISOLATION else shortest
-        cycle = search(graph, kinds, cyclic)
-        if cycle is not None:
+        if cycle := search(graph, kinds, cyclic):
             broken[level] = cycle
             if level is not Level.SNAPSHOT_ISOLATION:
                 return

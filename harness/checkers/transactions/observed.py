@@ -11,14 +11,10 @@ from typing import Any
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
-from harness.checkers.linearizability.registers import STEPS_THAT_READ, STEPS_THAT_WRITE
+from harness.checkers.linearizability.registers import APPENDS, READS, WRITES, steps_of
 
 READ, WRITE, APPEND = range(3)
-KINDS = (
-    {colon + name: READ for name in STEPS_THAT_READ for colon in ("", ":")}
-    | {colon + name: WRITE for name in STEPS_THAT_WRITE for colon in ("", ":")}
-    | {"append": APPEND, ":append": APPEND}
-)
+KINDS = dict.fromkeys(READS, READ) | dict.fromkeys(WRITES, WRITE) | dict.fromkeys(APPENDS, APPEND)
 MIXED = "it is both written and appended to"
 
 
@@ -64,12 +60,6 @@ class Observed(msgspec.Struct):
     """The anomalies of transactions that contradict themselves."""
 
 
-def steps_of(op: Op) -> Iterable[tuple[Any, ...]]:
-    """The completed steps, or the requested ones if the transaction is pending."""
-    steps: Iterable[tuple[Any, ...]] = (op.value if op.result is None or op.result is UNKNOWN else op.result) or ()
-    return steps
-
-
 def observe(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> Observed:
     """Go through all steps once. ``first``: the initial values of keys."""
     keys: dict[Any, Key] = {}
@@ -84,10 +74,8 @@ def observe(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> O
             kind = KINDS[step[0]]
             if kind != READ:
                 _write(number, key, view, step[2], kind == APPEND)
-            elif answered and len(step) > 2 and step[2] is not UNKNOWN:
-                because = _read(number, key, view, step[2])
-                if because:
-                    internal.append(Anomaly("internal", (number,), name, because))
+            elif answered and len(step) > 2 and step[2] is not UNKNOWN and (why := _read(number, key, view, step[2])):
+                internal.append(Anomaly("internal", (number,), name, why))
     return Observed(list(ops), keys, _aborted(failed, keys), internal)
 
 

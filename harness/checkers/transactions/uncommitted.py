@@ -17,9 +17,9 @@ from harness.checkers.transactions.observed import Anomaly, Key, Observed
 
 def violation(found: Dependencies, *, list_order: bool = True) -> Cycle | Anomaly | None:
     """What violates read uncommitted, if anything. Without ``list_order``, lists may disagree, as Elle allows."""
-    garbage = next((anomaly for anomaly in found.oddities if anomaly.name in ("phantom", "duplicate-elements")), None)
-    if garbage is not None:
-        return garbage
+    for garbage in found.oddities:
+        if garbage.name in ("phantom", "duplicate-elements"):
+            return garbage
     observed = found.observed
     graph = Graph(len(observed.ops))
     for key in observed.keys.values():
@@ -50,9 +50,8 @@ def _add_list_edges(key: Key, observed: Observed, graph: Graph) -> Anomaly | Non
     longest_reader, longest = max(reads, key=lambda read: len(read[1]), default=(-1, ()))
     for reader, version in reads:
         if version != longest[: len(version)]:
-            because = (
-                f"the committed elements of {key.name} were read as {show_value(version)} and {show_value(longest)}"
-            )
+            versions = f"{show_value(version)} and {show_value(longest)}"
+            because = f"the committed elements of {key.name} were read as {versions}"
             return Anomaly("incompatible-order", tuple(dict.fromkeys((reader, longest_reader))), key.name, because)
     for before, value in pairwise((None, *longest)):
         if key.earlier.get(value, before) != before and key.earlier[value] not in longest[: longest.index(value)]:

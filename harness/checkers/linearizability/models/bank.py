@@ -12,7 +12,7 @@ FUNCTIONS = frozenset({"read", "transfer"})
 
 def balances(result: Any) -> dict[str, Any] | None:
     """Account -> balance, from a map or a list; None if the result has no balances."""
-    if result is UNKNOWN or result is None or not isinstance(result, tuple):
+    if not isinstance(result, tuple):
         return None
     if is_map(result):
         return {plain(account): number(balance) for account, balance in result}
@@ -24,9 +24,8 @@ def transfer(op: Op) -> tuple[str, str, Any]:
     if isinstance(op.value, tuple) and len(op.value) == 3 and not is_map(op.value):
         source, target, amount = op.value
     else:
-        source, target, amount = (
-            field(op.value, *names) for names in (("from", "source"), ("to", "target"), ("amount",))
-        )
+        source, target = field(op.value, "from", "source"), field(op.value, "to", "target")
+        amount = field(op.value, "amount")
     if source is None or target is None or amount is None:
         raise ValueError(f"operation {op.index}: a transfer needs from, to and amount, found {show_value(op.value)}")
     return plain(source), plain(target), number(amount)
@@ -50,9 +49,7 @@ class Bank(InvariantModel):
         for op in history.ops:
             if op.f == "transfer":
                 transfer(op)
-        reads = [
-            (op, by_account) for op in history.ops if op.f == "read" and (by_account := balances(op.result)) is not None
-        ]
+        reads = [(op, held) for op in history.ops if op.f == "read" and (held := balances(op.result)) is not None]
         accounts = {account for _, by_account in reads for account in by_account}
         total, first_read = self.init, []
         for op, by_account in reads:
@@ -66,9 +63,8 @@ class Bank(InvariantModel):
             if total is None:
                 total, first_read = found, [op]
             if found != total:
-                raise RuleViolation(
-                    "total-changed", f"the balances sum to {found}, but the total is {total}", op, *first_read
-                )
+                why = f"the balances sum to {found}, but the total is {total}"
+                raise RuleViolation("total-changed", why, op, *first_read)
         return (f"the total is {total} in all {len(reads)} reads", {}) if reads else None
 
 

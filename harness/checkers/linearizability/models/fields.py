@@ -2,8 +2,6 @@
 
 from typing import Any
 
-from harness.checkers.linearizability.history import UNKNOWN
-
 
 def is_map(value: Any) -> bool:
     """Whether this is a frozen map, not a list of other things."""
@@ -12,7 +10,7 @@ def is_map(value: Any) -> bool:
 
 def field(value: Any, *names: str) -> Any:
     """The first of these fields that the map has, with or without a colon. None if it has none or is not a map."""
-    if value is None or value is UNKNOWN or not is_map(value):
+    if not is_map(value):
         return None
     held = {plain(name): one for name, one in value}
     return next((held[name] for name in names if name in held), None)
@@ -25,9 +23,7 @@ def plain(name: Any) -> str:
 
 def number(value: Any) -> Any:
     """Convert a numeric string to a number, and leave anything else unchanged."""
-    if isinstance(value, str):
-        try:
-            return int(value)
-        except ValueError:
-            return value
-    return value
+    try:
+        return int(value) if isinstance(value, str) else value
+    except ValueError:
+        return value

@@ -87,10 +87,8 @@ def _find_lost(key: Any, log: _Log) -> None:
     last = max(log.polled, default=-1)
     for offset, (value, op) in log.values.items():
         if offset not in log.polled and offset < last:
-            lost = f"{show_value(value)} at offset {offset} of {_log_name(key)}"
-            raise RuleViolation(
-                "lost", f"no poll returned {lost}, although polls reached offset {last}", op, log.polled[last]
-            )
+            lost = f"no poll returned {show_value(value)} at offset {offset} of {_log_name(key)}"
+            raise RuleViolation("lost", f"{lost}, although polls reached offset {last}", op, log.polled[last])
 
 
 def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
@@ -107,9 +105,8 @@ def _check_sends(logs: dict[Any, _Log], ops: list[Op]) -> None:
         for offset, op in sorted(offsets, key=lambda send: send[0]):
             if latest is not None and op.ret < latest[1].call:
                 later = f"a send that began after it had completed got offset {latest[0]}"
-                raise RuleViolation(
-                    "send-order", f"a send to {_log_name(key)} got offset {offset}, but {later}", op, latest[1]
-                )
+                why = f"a send to {_log_name(key)} got offset {offset}, but {later}"
+                raise RuleViolation("send-order", why, op, latest[1])
             if latest is None or op.call > latest[1].call:
                 latest = offset, op
 
@@ -130,10 +127,8 @@ def _check_polls(logs: dict[Any, _Log], ops: list[Op]) -> None:
                 polled.insert(0, last[consumer])
             for (offset, by), (after, _) in itertools.pairwise(polled):
                 if after <= offset:
-                    others = [] if by is op else [by]
-                    raise RuleViolation(
-                        "backwards", f"offset {after} of {_log_name(key)} was polled after {offset}", op, *others
-                    )
+                    why = f"offset {after} of {_log_name(key)} was polled after {offset}"
+                    raise RuleViolation("backwards", why, op, *([] if by is op else [by]))
                 following = known[key][bisect.bisect_right(known[key], offset)]
                 if following < after:
                     why = f"offset {following} of {_log_name(key)} was skipped between {offset} and {after}"
@@ -151,25 +146,22 @@ def _has_start_offset(op: Op) -> bool:
     return op.f == "poll" and isinstance(op.value, int)
 
 
-def _steps(op: Op, answer: Any) -> Iterator[tuple[Any, ...]]:
-    """The steps ``[:send key value]`` and ``[:poll …]`` of an operation that has any."""
-    if isinstance(answer, tuple):
-        yield from (step for step in answer if isinstance(step, tuple) and step and plain(step[0]) in ("send", "poll"))
+def _steps(value: Any) -> list[tuple[Any, ...]]:
+    """The steps ``[:send key value]`` and ``[:poll …]`` in an operation's argument or result."""
+    items = value if isinstance(value, tuple) else ()
+    return [step for step in items if isinstance(step, tuple) and step and plain(step[0]) in ("send", "poll")]
 
 
 def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
     """(log, offset or None, value) of every value that an operation sends."""
     answered = not op.pending and op.result is not UNKNOWN
-    steps = list(_steps(op, op.result if answered and op.result is not None else op.value))
+    steps = _steps(op.result if answered and op.result is not None else op.value)
     if op.f == "send" and not steps:
         offset = op.result if answered and isinstance(op.result, int) else None
         keyed = op.key is None and isinstance(op.value, tuple) and len(op.value) == 2
         key, value = op.value if keyed else (op.key, op.value)
         yield key, offset, value
-    for step in steps:
-        if plain(step[0]) != "send":
-            continue
-        _, key, value, *_ = step
+    for _, key, value, *_ in (step for step in steps if plain(step[0]) == "send"):
         if answered and isinstance(value, tuple) and len(value) == 2:
             yield key, value[0], value[1]
         else:
@@ -179,7 +171,7 @@ def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
 def _polls(op: Op) -> Iterator[tuple[Any, Polled]]:
     if op.pending or op.result in (None, UNKNOWN):
         return
-    steps = list(_steps(op, op.result))
+    steps = _steps(op.result)
     if op.f == "poll" and not steps and isinstance(op.result, tuple):
         if op.key is None and op.result and all(is_map(records) for _, records in op.result):
             yield from op.result  # {"a": [[0 5]]}

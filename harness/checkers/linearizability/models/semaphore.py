@@ -45,21 +45,18 @@ class Semaphore(Model):
 
     def check_history(self, history: History) -> Result | None:
         if any(permits(op) != 1 for op in history.ops):
-            return None if self.permits is not None else self._ask_for_permits(history)
+            total = sum(permits(op) for op in history.ops if op.f == "acquire")
+            unknown = Result(None, f"say how many permits there are: --init 1 to {total}", self.name)
+            return unknown if self.permits is None else None
         needed = 0
         for key, ops in by_key(history.ops).items():
             capacity = len(ops) + 1 if self.permits is None else self.permits
-            stuck = first_impossible(ops, capacity)
-            if stuck is not None:
+            if stuck := first_impossible(ops, capacity):
                 return self._violation(key, stuck, capacity)
             if self.permits is None:
                 needed = max(needed, fewest_permits(ops))
         size = f"{needed} or more" if self.permits is None else str(self.permits)
         return Result(True, f"{len(history.ops)} operations are legal for a semaphore of {size}", self.name)
-
-    def _ask_for_permits(self, history: History) -> Result:
-        most = sum(permits(op) for op in history.ops if op.f == "acquire")
-        return Result(None, f"say how many permits there are: --init 1 to {most}", self.name)
 
     def _violation(self, key: Any, op: Op, most: int) -> Result:
         if op.f == "acquire":

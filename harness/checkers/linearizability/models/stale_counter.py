@@ -4,12 +4,10 @@ from collections.abc import Container
 from typing import Any
 
 from harness.checkers.linearizability.containers import Counter
-from harness.checkers.linearizability.history import UNKNOWN, History, Op, by_key
+from harness.checkers.linearizability.history import UNKNOWN, History, by_key
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
-
-def amount(op: Op) -> Any:
-    return Counter.signs[op.f] * (1 if op.value is None else op.value)
+amount = Counter.amount
 
 
 class StaleCounter(InvariantModel):
@@ -38,10 +36,8 @@ class StaleCounter(InvariantModel):
                 last_reads += 1
                 if op.result not in possible:
                     more = f" (and {len(pending)} changes had no answer)" if pending else ""
-                    why = (
-                        f"after the last change it read {op.result}, but the acknowledged changes sum to {total}{more}"
-                    )
-                    raise RuleViolation("wrong-sum", why, op, key=key)
+                    why = f"after the last change it read {op.result}, but the acknowledged changes sum to {total}"
+                    raise RuleViolation("wrong-sum", why + more, op, key=key)
         return (f"{last_reads} reads after the last change return the sum", {}) if last_reads else None
 
 

@@ -20,9 +20,8 @@ class StaleSet(InvariantModel):
         late: dict[Any, int] = {}  # element -> how long after it was known a read still lacked it
         elements = reads = 0
         for key, ops in by_key(history.ops).items():
-            completed_reads = sorted(
-                (op for op in ops if op.f == "read" and op.result is not UNKNOWN), key=lambda op: op.call
-            )
+            completed_reads = [op for op in ops if op.f == "read" and op.result is not UNKNOWN]
+            completed_reads.sort(key=lambda op: op.call)
             failed = {op.value: op for op in history.failed if op.key == key and op.f == "add"}
             known = _known(key, [op for op in ops if op.f == "add"], completed_reads, failed)
             _find_lost(key, known, completed_reads, late)

@@ -8,6 +8,7 @@ A watcher returns the list of values, or of ``[revision value]``, that it saw. F
 
 import bisect
 from collections import Counter
+from functools import partial
 from itertools import accumulate, pairwise
 from typing import Any
 
@@ -46,7 +47,7 @@ class _WatchedKey:
         once = [op for op in writes if op.value not in self.repeated and not op.pending]
         self.by_call = sorted(once, key=lambda op: op.call)
         self.calls = [op.call for op in self.by_call]
-        self.first_returned = list(accumulate(reversed(self.by_call), _first_returned))[::-1]
+        self.first_returned = list(accumulate(reversed(self.by_call), partial(min, key=lambda op: op.ret)))[::-1]
         """``first_returned[i]`` is the write that returned first among ``by_call[i:]``."""
 
     def add(self, watch: Op) -> None:
@@ -91,10 +92,8 @@ class _WatchedKey:
                 raise RuleViolation("two-orders", why, watch, by, key=self.key)
         first, second = self.writes[before], self.writes[after]
         if second.ret < first.call:
-            why = (
-                f"{show_value(after)} was written before {show_value(before)}, but a watcher saw them in the opposite "
-                "order"
-            )
+            written = f"{show_value(after)} was written before {show_value(before)}"
+            why = f"{written}, but a watcher saw them in the opposite order"
             raise RuleViolation("order", why, watch, second, first, key=self.key)
         at = bisect.bisect_right(self.calls, first.ret)
         if at < len(self.first_returned) and self.first_returned[at].ret < second.call:
@@ -102,7 +101,3 @@ class _WatchedKey:
             between = f"between {show_value(before)} and {show_value(after)}"
             why = f"a watcher missed {show_value(missed.value)}, which was written {between}"
             raise RuleViolation("missed", why, watch, missed, key=self.key)
-
-
-def _first_returned(one: Op, other: Op) -> Op:
-    return other if other.ret < one.ret else one
