@@ -9,6 +9,7 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
+from itertools import islice
 from typing import Any, Literal, TypeVar, get_args
 
 import msgspec
@@ -131,16 +132,16 @@ class Case:
         )
         return rows
 
-    # Information that only simulated runs record.
+    def _notes(self, kind: str) -> list[FaultEvent]:
+        """The rows of this kind that belong to no fault of the plan."""
+        return [row for row in self.faults if row.fault == -1 and row.kind == kind]
 
-    @cached_property
-    def _simulated(self) -> FaultEvent | None:
-        return next((event for event in self.faults if (event.fault, event.kind) == (-1, "simulated")), None)
+    # Information that only simulated runs record.
 
     @cached_property
     def deterministic(self) -> bool:
         """Whether the record comes intact from the simulator, so that any inconsistency is a bug in the tested system."""
-        if self._simulated is None:
+        if not self._notes("simulated"):
             return False
         assert self.operations is not None  # reading them reveals whether their files are intact
         return not self.run.torn
@@ -148,7 +149,7 @@ class Case:
     @cached_property
     def clients(self) -> Mapping[int, int]:
         """Process number -> client, if that is known; otherwise ``roster.client_of`` derives it."""
-        return {} if self._simulated is None else dict(self._simulated.evidence["clients"])
+        return next((dict(row.evidence["clients"]) for row in self._notes("simulated")), {})
 
     # The history.
 
@@ -188,56 +189,39 @@ class Case:
     @cached_property
     def local_reads(self) -> list[Call]:
         """Successful local reads whose reply names the slot that they read at, in the order of their invocations."""
-        return [
-            call for call in self.calls if call.f == LOCAL_READ and call.type == "ok" and isinstance(call.seen, int)
-        ]
+        reads = (call for call in self.calls if call.f == LOCAL_READ and call.type == "ok")
+        return [read for read in reads if isinstance(read.seen, int)]
 
     # The agents.
 
     @cached_property
     def decided(self) -> dict[Learner, list[AgentEvent]]:
         rows = self._read("decided", lambda: self.run.agent_events("decided"))
-        self.problems["decided"].extend(self._decided_problems(rows))
+        problems, learners, logged = self.problems["decided"], self.roster.learner_names, {name for name, _ in rows}
+        problems += [f"decided/: there is no log of learner {name}" for name in learners if name not in logged]
+        for (name, incarnation), events in rows.items():
+            if name in learners and not any(row.kind == "started" or _refused_to_start(row) for row in events):
+                problems.append(f"decided/{name}.{incarnation}.rows: no `started` row, so its first slot is unknown")
         return rows
-
-    def _decided_problems(self, decided: dict[Learner, list[AgentEvent]]) -> Iterable[str]:
-        seen = {name for name, _ in decided}
-        for name in self.roster.learner_names:
-            if name not in seen:
-                yield f"decided/: there is no log of learner {name}"
-        for (name, incarnation), rows in decided.items():
-            has_start = any(row.kind == "started" or _refused_to_start(row) for row in rows)
-            if name in self.roster.learner_names and not has_start:
-                yield f"decided/{name}.{incarnation}.rows: no `started` row, so its first slot is unknown"
 
     @cached_property
     def trace(self) -> dict[Learner, list[AgentEvent]]:
         rows = self._read("trace", lambda: self.run.agent_events("trace"))
+        problems, traced = self.problems["trace"], {name for name, _ in rows}
         for (name, incarnation), events in rows.items():
             if events and events[-1].kind == "bounded":
-                self.problems["trace"].append(
-                    f"trace/{name}.{incarnation}.rows: truncated at the limit of {events[-1].extra} rows"
-                )
-        traced = {agent for agent, _ in rows}
-        for agent in sorted(self.roster.voters | self.roster.proposers):
-            name = self.roster.names[agent]
-            if name not in traced:
-                self.problems["trace"].append(f"trace/: there is no trace of {name}")
+                problems.append(f"trace/{name}.{incarnation}.rows: truncated at the limit of {events[-1].extra} rows")
+        names = (self.roster.names[agent] for agent in sorted(self.roster.voters | self.roster.proposers))
+        problems += [f"trace/: there is no trace of {name}" for name in names if name not in traced]
         return rows
 
     @cached_property
     def faults(self) -> list[FaultEvent]:
         rows = self._read("faults", self.run.faults)
-        self.problems["end"].extend(
-            f"the run did not finish: {event.evidence.get('error')}"
-            for event in rows
-            if event.fault == -1 and event.kind in ("error", "cut_short")
-        )
-        last_noted = any(event.fault == -1 and event.kind in _LAST_NOTES for event in rows)
-        if not (self.problems["end"] or last_noted or self.run.in_memory):
-            self.problems["end"].append(
-                "the run did not finish: the harness was killed, could not write its record, or is still running"
-            )
+        errors = [row.evidence.get("error") for row in rows if row.fault == -1 and row.kind in ("error", "cut_short")]
+        if not (errors or self.run.in_memory or any(row.fault == -1 and row.kind in _LAST_NOTES for row in rows)):
+            errors = ["the harness was killed, could not write its record, or is still running"]
+        self.problems["end"] += [f"the run did not finish: {error}" for error in errors]
         return rows
 
     # The agreed log.
@@ -272,13 +256,7 @@ class Case:
     @cached_property
     def holes(self) -> list[int]:
         """Up to 10 gaps in the merged log. A gap means an incomplete record or, in the simulator, an undecided slot."""
-        missing: list[int] = []
-        expected = 1
-        for slot in self.log:
-            while expected < slot and len(missing) < 10:
-                missing.append(expected)
-                expected += 1
-            expected = slot + 1
+        missing = list(islice((slot for slot in range(1, max(self.log, default=0)) if slot not in self.log), 10))
         if missing and not self.deterministic:
             self.problems["decided"].append(
                 f"decided/: no node's log contains slot {missing[0]}, although slot {max(self.log)} was decided"
@@ -293,14 +271,14 @@ class Case:
         a command counts as skipped if its session has already executed that command or a later one.
         """
         found: list[Entry] = []
-        # Client -> its last executed command. Rarely needed.
+        # Client -> the highest number of its executed commands. Rarely needed.
         last_executed: dict[int, int] | None = None
         call_of, applied_rows = self.call_of, self.applied_rows
         for slot, chosen in self.log.items():
             rows = applied_rows.get(slot)
             first = rows[0] if rows else None
             if first is None and last_executed is None:
-                last_executed = _last_executed(found)
+                last_executed = dict(sorted(entry.operation for entry in found if entry.skip is None))
             skips = _NOTHING_SKIPPED if first is None else skipped(first[1])
             for position, command in enumerate(chosen.value):
                 operation = client, seq = command.client, command.seq
@@ -321,11 +299,7 @@ class Case:
     @cached_property
     def execution_of(self) -> dict[int, Entry]:
         """The log entry that first executed each call, by call index."""
-        found: dict[int, Entry] = {}
-        for entry in reversed(self.executions):
-            if entry.call is not None:
-                found[entry.call.index] = entry
-        return found
+        return {entry.call.index: entry for entry in reversed(self.executions) if entry.call is not None}
 
     @cached_property
     def excused(self) -> frozenset[int]:
@@ -346,9 +320,8 @@ class Case:
                 read = waiting.pop()
                 replay.local[read.index] = model.state.get(read.key)
             command = entry.command
-            outcome = None
-            if command.f in KNOWN:
-                outcome = model.step(command.f, command.key, command.value, command.expected)
+            known = command.f in KNOWN
+            outcome = model.step(command.f, command.key, command.value, command.expected) if known else None
             if not repeated:
                 replay.outcomes.append(outcome)
             elif entry.call is not None and outcome is not None:
@@ -362,13 +335,12 @@ class Case:
     def started_ns(self) -> int:
         """Time 0 of the run on the record's clock: the start of the load if recorded, or else the earliest timestamp."""
         if self._load_began_ns is None:
-            return min(self._times(first=True), default=0)
+            return min(self._times(0), default=0)
         return min([self._load_began_ns, *(row.time_ns for row in self.operations[:1])])
 
     @cached_property
     def _load_began_ns(self) -> int | None:
-        notes = (row for row in self.faults if (row.fault, row.kind) == (-1, "load"))
-        return next((int(row.evidence["began_ns"]) for row in notes), None)
+        return next((int(row.evidence["began_ns"]) for row in self._notes("load")), None)
 
     @cached_property
     def logs(self) -> Logs:
@@ -378,23 +350,17 @@ class Case:
     @cached_property
     def ended_ns(self) -> int:
         """Last instant of the record."""
-        return max(self._times(first=False), default=0)
+        return max(self._times(-1), default=0)
 
-    def _times(self, *, first: bool) -> Iterable[int]:
-        at = 0 if first else -1
-        if self.operations:
-            yield self.operations[at].time_ns
-        if self.faults:
-            yield self.faults[at].time_ns
-        for rows in self.decided.values():
-            if rows:
-                yield rows[at].time_ns
+    def _times(self, at: int) -> Iterable[int]:
+        """The time of the row at this position in each part of the record."""
+        parts: list[Sequence[Any]] = [self.operations, self.faults, *self.decided.values()]
+        return (rows[at].time_ns for rows in parts if rows)
 
     @cached_property
     def healed_ns(self) -> int | None:
         """When the final heal was done (the event of fault -1 and kind ``heal``); None if it is not recorded."""
-        own = [event.time_ns for event in self.faults if event.fault == -1 and event.kind == "heal"]
-        return own[-1] if own else None
+        return next((row.time_ns for row in reversed(self._notes("heal"))), None)
 
     @cached_property
     def positions_before_cut(self) -> dict[str, int]:
@@ -433,28 +399,15 @@ class Case:
     @cached_property
     def final_cut(self) -> tuple[int, int] | None:
         """When the final power loss on all nodes began and ended."""
-        own = [event for event in self.faults if event.fault == -1 and event.kind == "power"]
-        begins = [event.time_ns for event in own if event.edge == "begin"]
-        ends = [event.time_ns for event in own if event.edge == "end"]
+        begins, ends = ([row.time_ns for row in self._notes("power") if row.edge == edge] for edge in ("begin", "end"))
         return (begins[0], ends[-1]) if begins and ends else None
-
-
-def _last_executed(entries: Iterable[Entry]) -> dict[int, int]:
-    """Client -> the highest number of its commands that were executed."""
-    last: dict[int, int] = {}
-    for entry in entries:
-        client, seq = entry.command.client, entry.command.seq
-        if entry.skip is None and seq > last.get(client, -1):
-            last[client] = seq
-    return last
 
 
 def skipped(row: AgentEvent) -> Mapping[int, str]:
     """The reason for each command that an ``applied`` row reports as skipped, keyed by its position in the slot's value."""
-    extra = row.extra
-    if not extra or not extra[1]:
+    if not row.extra or not row.extra[1]:
         return _NOTHING_SKIPPED
-    return {int(position): str(reason) for position, reason in extra[1]}
+    return {int(position): str(reason) for position, reason in row.extra[1]}
 
 
 _NOTHING_SKIPPED: Mapping[int, str] = {}

@@ -60,8 +60,7 @@ class KeyValueModel:
         if f == "cas":
             if found == expected:
                 self.state[key] = value
-                return Outcome(None, True, found)
-            return Outcome(None, False, found)
+            return Outcome(None, found == expected, found)
         if f == "delete":
             self.state[key] = {"tombstone": value}
             return _DONE
@@ -116,23 +115,16 @@ def shown(value: Any) -> str:
 
 def difference(f: str, result: Any, applied: bool | None, seen: Any, outcome: Outcome) -> str | None:
     """Why a client's answer differs from the model's; None if they agree."""
-    if f == "read":
-        nothing: tuple[Any, ...] = (None, [])
+    if f in ("read", "multi"):
+        nothing: tuple[Any, ...] = (None, []) if f == "read" else ()
         if result != outcome.value and not (result in nothing and outcome.value in nothing):
             return f"it returned {shown(result)}, but replaying the log gives {shown(outcome.value)}"
     elif f == "cas":
+        did, other = ("succeeded", "failed") if applied else ("failed", "succeeded")
         if bool(applied) != outcome.applied:
-            done = {True: "succeeded", False: "failed"}
-            return (
-                f"it {done[bool(applied)]}, but according to the log it {done[bool(outcome.applied)]}: it found "
-                f"{shown(outcome.seen)}"
-            )
-        if not applied and seen != outcome.seen:
-            return f"it failed after finding {shown(seen)}, but replaying the log gives {shown(outcome.seen)}"
-        if applied and seen is not None and seen != outcome.seen:
-            return f"it succeeded after finding {shown(seen)}, but replaying the log gives {shown(outcome.seen)}"
-    elif f == "multi" and result != outcome.value:
-        return f"it returned {shown(result)}, but replaying the log gives {shown(outcome.value)}"
+            return f"it {did}, but according to the log it {other}: it found {shown(outcome.seen)}"
+        if seen != outcome.seen and (not applied or seen is not None):
+            return f"it {did} after finding {shown(seen)}, but replaying the log gives {shown(outcome.seen)}"
     elif f == "append" and seen is not None and seen != outcome.seen:
         return f"it returned length {shown(seen)}, but replaying the log gives {shown(outcome.seen)}"
     return None

@@ -20,17 +20,13 @@ def unavailable(case: Case) -> dict[str, str]:
 
 def mark_not_tested(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> list[CheckResult]:
     """Make a check INCONCLUSIVE if it passed without the fault that it needs. It then does not count for the verdict."""
-    return [
-        replace(
-            check,
-            verdict=Verdict.INCONCLUSIVE,
-            not_tested=True,
-            summary=f"not tested against power loss, only against kills: {missing[NEEDS[check.name]]}",
-        )
-        if check.verdict is Verdict.PASS and NEEDS.get(check.name) in missing
-        else check
-        for check in checks
-    ]
+    marked = []
+    for check in checks:
+        if check.verdict is Verdict.PASS and NEEDS.get(check.name) in missing:
+            summary = f"not tested against power loss, only against kills: {missing[NEEDS[check.name]]}"
+            check = replace(check, verdict=Verdict.INCONCLUSIVE, not_tested=True, summary=summary)
+        marked.append(check)
+    return marked
 
 
 def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:

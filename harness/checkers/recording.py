@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
+from itertools import groupby
 from pathlib import Path
 from typing import Any, Literal
 
@@ -228,11 +229,8 @@ class Recording:
     @cached_property
     def leaders(self) -> list[tuple[int, str]]:
         """(time, node) whenever ``System.leader`` named another node. It is polled, so the times are a little late."""
-        found: list[tuple[int, str]] = []
-        for time_ns, row in self._notes("leader"):
-            if row.targets and (not found or found[-1][1] != listed(row.targets)):
-                found.append((time_ns, listed(row.targets)))
-        return found
+        named = [(time_ns, listed(row.targets)) for time_ns, row in self._notes("leader") if row.targets]
+        return [next(same) for _, same in groupby(named, key=lambda one: one[1])]
 
     def leader_at(self, time_ns: int) -> str | None:
         return next((node for since_ns, node in reversed(self.leaders) if since_ns <= time_ns), None)
@@ -258,9 +256,8 @@ class Recording:
         """
         for item in evidence:
             if not isinstance(item, Evidence):
-                raise TypeError(
-                    f"evidence must be an operation, a log line, a fault or an exit, not {type(item).__name__}"
-                )
+                kind = type(item).__name__
+                raise TypeError(f"evidence must be an operation, a log line, a fault or an exit, not {kind}")
         events = [event_of(item) for item in evidence]
         return Violation(
             rule,

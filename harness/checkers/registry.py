@@ -59,9 +59,8 @@ def check_case(case: Case) -> tuple[CheckResult, ...]:
 
 
 def check_black_box(case: Case) -> tuple[CheckResult, ...]:
-    results = run_all(
-        [*BLACK_BOX_CHECKS, MAELSTROM_CHECK] if case.plan.cluster.deployment == "maelstrom" else BLACK_BOX_CHECKS, case
-    )
+    maelstrom = [MAELSTROM_CHECK] if case.plan.cluster.deployment == "maelstrom" else []
+    results = run_all([*BLACK_BOX_CHECKS, *maelstrom], case)
     results += user_checkers.check_all(case, taken=[result.name for result in results])
     return tuple(explain_all(case, results))
 

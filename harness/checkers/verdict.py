@@ -3,6 +3,7 @@
 The verdict is the worst of the checks (FAIL, ERROR, INCONCLUSIVE, PASS). An interrupted run is at best INCONCLUSIVE.
 """
 
+import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -59,17 +60,14 @@ def assemble(
     """Check the run in ``directory``. ``world`` is the backend's name in results.json; ``reproduce`` is the replay command."""
     case = Case(RecordedRun(directory), plan)
     checks = list(check_case(case))
-    faults: tuple[FaultResult, ...] = ()
-    verifications: tuple[FaultResult, ...] = ()
+    steps: list[FaultResult] = []
 
     def check_evidence(case: Case) -> CheckResult:
-        nonlocal faults, verifications
-        steps = evidence.fault_results(case)
-        faults = tuple(step for step in steps if step.kind != VERIFY)
-        verifications = tuple(step for step in steps if step.kind == VERIFY)
-        return evidence.check(case, faults)
+        steps.extend(evidence.fault_results(case))
+        return evidence.check(case, tuple(step for step in steps if step.kind != VERIFY))
 
     checks.append(guarded(evidence.NAME, evidence.ABOUT, check_evidence, case))
+    faults = [step for step in steps if step.kind != VERIFY]
     missing = not_tested.unavailable(case)
     checks = not_tested.mark_not_tested(checks, missing)
     counted = [check for check in checks if not check.not_tested]
@@ -77,9 +75,7 @@ def assemble(
     if interrupted and verdict is Verdict.PASS:
         verdict = Verdict.INCONCLUSIVE
     started = case.started_ns
-    exit_code = EXIT_CODES[verdict]
-    if interrupted and verdict is not Verdict.FAIL:
-        exit_code = EXIT_INTERRUPTED
+    exit_code = EXIT_INTERRUPTED if interrupted and verdict is not Verdict.FAIL else EXIT_CODES[verdict]
     by_kind: Any = next((check.stats.get("by_kind", {}) for check in checks if check.name == AVAILABILITY), {})
     return Results(
         schema_version=SCHEMA_VERSION,
@@ -100,7 +96,7 @@ def assemble(
         reproduce=reproduce,
         checks=tuple(_check_since(started, check) for check in checks),
         faults=tuple(_fault_since(started, fault) for fault in faults),
-        verifications=tuple(_fault_since(started, step) for step in verifications),
+        verifications=tuple(_fault_since(started, step) for step in steps if step.kind == VERIFY),
         counts=counts(case),
         metrics=metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case))
         | {"availability_by_kind": by_kind},
@@ -120,9 +116,7 @@ def _fault_since(started_ns: int, fault: FaultResult) -> FaultResult:
 
 
 def _check_since(started_ns: int, check: CheckResult) -> CheckResult:
-    violations = (
-        replace(one, time_ns=max(0, one.time_ns - started_ns)) if one.time_ns else one for one in check.violations
-    )
+    violations = (replace(one, time_ns=one.time_ns and max(0, one.time_ns - started_ns)) for one in check.violations)
     return replace(check, violations=tuple(violations))
 
 
@@ -138,7 +132,8 @@ def sentence(
     worst_checks = [check for check in checks if check.verdict is verdict]
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
-        conditions = _counted(sum(fault.begin_ns is not None for fault in faults), "fault") + failovers.mention(checks)
+        begun = sum(fault.begin_ns is not None for fault in faults)
+        conditions = {0: "no fault", 1: "one fault"}.get(begun, f"{begun} faults") + failovers.mention(checks)
         return f"All {len(checks)} checks passed: {ok:,} operations succeeded under {conditions}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
@@ -156,20 +151,17 @@ def sentence(
     return ("Interrupted; " if interrupted else "") + text
 
 
-def _counted(number: int, what: str) -> str:
-    return {0: f"no {what}", 1: f"one {what}"}.get(number, f"{number} {what}s")
-
-
 def counts(case: Case) -> dict[str, Any]:
     calls = case.calls
-    seen_by_clients = {
+    return {
         "operations": len(calls),
         "by_type": dict(Counter(call.type for call in calls)),
         "by_f": dict(Counter(call.f for call in calls)),
         "errors": dict(Counter(call.error for call in calls if call.error).most_common(10)),
         "clients": len({call.process for call in calls}),
+        **plugin_for(case.plan).counts(case),
+        "torn_files": len(case.run.torn),
     }
-    return {**seen_by_clients, **plugin_for(case.plan).counts(case), "torn_files": len(case.run.torn)}
 
 
 def metrics(
@@ -198,11 +190,6 @@ def metrics(
 
 def quantiles(values: list[int]) -> dict[str, int]:
     """{"p50": …, "p90": …, "p99": …, "p99.9": …, "max": …}, nearest rank; empty if there are no values."""
-    if not values:
-        return {}
     ordered = sorted(values)
-    named = {}
-    for share in QUANTILES:
-        rank = min(len(ordered) - 1, max(0, -(-int(share * 1000) * len(ordered) // 1000) - 1))
-        named["max" if share == 1.0 else f"p{share * 100:g}"] = ordered[rank]
-    return named
+    ranks = {share: math.ceil(int(share * 1000) * len(values) / 1000) for share in QUANTILES}
+    return {"max" if share == 1 else f"p{share * 100:g}": ordered[rank - 1] for share, rank in ranks.items() if rank}

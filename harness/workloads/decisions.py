@@ -1,6 +1,6 @@
 """Single decisions: clients propose different values for one instance after another. Each is decided at most once."""
 
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from harness.workloads.workload import Request, Workload
 
@@ -18,9 +18,7 @@ class Decisions(Workload):
     mix: ClassVar[dict[str, float]] = {"read": 0.3, "cas": 0.7}
     stateless_clients = True
 
-    def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
-        self._requests = 0
+    _requests = 0
 
     def next(self, client: int) -> Request:
         self._requests += 1
@@ -30,6 +28,5 @@ class Decisions(Workload):
 
     def last(self, client: int) -> list[Request]:
         newest = self._requests // (2 * self.clients) + OPEN_INSTANCES
-        return [
-            Request("cas", f"i{at}", (None, self.unique())) for at in range(max(1, newest - FINAL_INSTANCES), newest)
-        ]
+        instances = range(max(1, newest - FINAL_INSTANCES), newest)
+        return [Request("cas", f"i{at}", (None, self.unique())) for at in instances]

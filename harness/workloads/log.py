@@ -27,7 +27,7 @@ class Logs(Workload):
     def next(self, client: int) -> Request:
         topic: str = self.choose(*self._topics)
         if self.function() == "poll":
-            return self._poll(client, topic)
+            return Request("poll", topic, (self._offset.get((client, topic), 0),))
         self._count_of[topic] += 1
         if self._count_of[topic] == self.settings["writes"]:
             fresh = f"t{len(self._count_of)}"
@@ -37,9 +37,6 @@ class Logs(Workload):
 
     def can_probe(self) -> bool:
         return True
-
-    def _poll(self, client: int, topic: str) -> Request:
-        return Request("poll", topic, (self._offset.get((client, topic), 0),))
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == "send":

@@ -67,7 +67,5 @@ def as_operation(asked: Any, answer: Any) -> tuple[str, str, Any, Any]:
     steps = [["r" if f == "read" else f, key, value] for f, key, value in then]
     if answers is None:
         return "multi-register", "txn", steps, None
-    found = [
-        [f, key, returned if f == "r" else value] for (f, key, value), returned in zip(steps, answers, strict=True)
-    ]
+    found = [[f, key, got if f == "r" else value] for (f, key, value), got in zip(steps, answers, strict=True)]
     return "multi-register", "txn", steps, found

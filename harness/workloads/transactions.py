@@ -11,6 +11,8 @@ class _Transactions(Workload):
     needs = ("txn",)
     model = "multi-register"
     stateless_clients = True
+    _write: ClassVar[str]
+    """The function of the steps that write."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -22,18 +24,18 @@ class _Transactions(Workload):
         max_steps = self.settings["steps"]
         return Request("txn", None, ([self._step() for _ in range(self.choose(*range(1, max_steps + 1)))],))
 
-    def _step(self) -> list[Any]:
+    def _key(self, slot: int, rotations: int) -> str:
         raise NotImplementedError
 
-    def _slot(self) -> int:
-        slot: int = self.choose(*range(len(self._rotations)))
-        return slot
-
-    def _write(self, f: str, slot: int, key: str) -> list[Any]:
+    def _step(self) -> list[Any]:
+        slot = self.choose(*range(len(self._rotations)))
+        key = self._key(slot, self._rotations[slot])
+        if self.draw() < 0.5:
+            return ["r", key, None]
         self._written[key] = self._written.get(key, 0) + 1
         if self._written[key] == self.settings["writes"]:
             self._rotations[slot] += 1
-        return [f, key, self.unique()]
+        return [self._write, key, self.unique()]
 
 
 class Appends(_Transactions):
@@ -42,15 +44,14 @@ class Appends(_Transactions):
     name = "append"
     about = "transactions of up to four appends to lists and reads of them"
     settings: ClassVar[dict[str, int]] = {"keys": 5, "steps": 4, "writes": 64}
+    _write = "append"
 
-    def _step(self) -> list[Any]:
-        slot = self._slot()
-        key = f"list{slot}.{self._rotations[slot]}"
-        return ["r", key, None] if self.draw() < 0.5 else self._write("append", slot, key)
+    def _key(self, slot: int, rotations: int) -> str:
+        return f"list{slot}.{rotations}"
 
     def last(self, client: int) -> list[Request]:
         return [
-            Request("txn", None, ([["r", f"list{slot}.{number}", None]],))
+            Request("txn", None, ([["r", self._key(slot, number), None]],))
             for slot, latest in enumerate(self._rotations)
             for number in range(latest + 1)
         ]
@@ -62,15 +63,12 @@ class RegisterTransactions(_Transactions):
     name = "txn-register"
     about = "transactions of up to four writes to registers and reads of them"
     settings: ClassVar[dict[str, int]] = {"keys": 5, "steps": 4, "writes": 0}
+    _write = "w"
 
-    def _step(self) -> list[Any]:
-        slot = self._slot()
-        key = self._key(slot)
-        return ["r", key, None] if self.draw() < 0.5 else self._write("w", slot, key)
-
-    def _key(self, slot: int) -> str:
-        rotations = self._rotations[slot]
+    def _key(self, slot: int, rotations: int) -> str:
         return f"x{slot}.{rotations}" if rotations else f"x{slot}"
 
     def last(self, client: int) -> list[Request]:
-        return [Request("txn", None, ([["r", self._key(slot), None] for slot in range(len(self._rotations))],))]
+        return [
+            Request("txn", None, ([["r", self._key(slot, count), None] for slot, count in enumerate(self._rotations)],))
+        ]

@@ -95,10 +95,8 @@ class KeyHistory:
         if self.is_container and not newer.writes:
             value = next(item for item in newer.value if not self.shows(read, item))
         values = {value} if self.is_container else {access.value for access in missed}
-        sightings = (
-            read for read in self.reads if (self.shows(read, value) if self.is_container else read.value in values)
-        )
-        last_seen = max(sightings, key=lambda one: one.op.time_ns, default=None)
+        seen = (one for one in self.reads if (self.shows(one, value) if self.is_container else one.value in values))
+        last_seen = max(seen, key=lambda one: one.op.time_ns, default=None)
         return Miss(read, newer, value, self.writes.get(value), last_seen)
 
     def caught_up(self, miss: Miss) -> bool:
@@ -124,9 +122,8 @@ class KeyHistory:
         others = [access for access in before if access.value is not None and access.value != read.value]
         if read.value is None:
             return others
-        established_ns = min(
-            (access.op.time_ns for access in self._answered if access.value == read.value), default=read.op.time_ns
-        )
+        same = (access.op.time_ns for access in self._answered if access.value == read.value)
+        established_ns = min(same, default=read.op.time_ns)
         return [
             other
             for other in others

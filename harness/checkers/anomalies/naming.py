@@ -5,7 +5,8 @@ Rule ids never change here. The checker's own sentence is kept in ``details["pro
 
 import re
 from collections.abc import Collection, Sequence
-from functools import cached_property
+from functools import cache, cached_property
+from itertools import chain
 from typing import Any
 
 import msgspec
@@ -85,8 +86,7 @@ class Explainer:
     def __init__(self, case: Case) -> None:
         self._case = case
         self._run = Recording(case)
-        self._keys: dict[str, KeyHistory] = {}
-        self._accesses: dict[str, list[Access]] = {}
+        self._key = cache(lambda key: KeyHistory(self._accesses.get(key, ())))
 
     @cached_property
     def _reruns(self) -> Reruns | None:
@@ -105,15 +105,16 @@ class Explainer:
         ops = [self._run.operation(call) for call in calls if call is not None]
         if ops and violation.rule.startswith(_HISTORY_RULES) and violation.rule not in _WITHOUT_OPERATIONS:
             found = self._explain_operations(violation, ops)
-            events = [event_of(op) for op in found.ops]
-            details = violation.details | {"proof": violation.sentence}
-            nodes = tuple(dict.fromkeys(op.node for op in found.ops if op.node))
-            violation = replace(violation, sentence=f"{found.anomaly}: {found.text}", details=details, agents=nodes)
             violation = replace(
-                violation, anomaly=found.anomaly, time_ns=max(op.time_ns for op in found.ops) + self._case.started_ns
+                violation,
+                sentence=f"{found.anomaly}: {found.text}",
+                details=violation.details | {"proof": violation.sentence},
+                agents=tuple(dict.fromkeys(op.node for op in found.ops if op.node)),
+                anomaly=found.anomaly,
+                time_ns=max(op.time_ns for op in found.ops) + self._case.started_ns,
+                because=tuple(map(_in_seconds, violation.because)),
             )
-            violation = replace(violation, because=tuple(map(_in_seconds, violation.because)))
-            return self._with_faults(violation, events, min(op.start_ns for op in found.ops))
+            return self._with_faults(violation, list(map(event_of, found.ops)), min(op.start_ns for op in found.ops))
         if anomaly := _WITHOUT_OPERATIONS.get(violation.rule, ""):
             violation = replace(violation, anomaly=anomaly, sentence=f"{anomaly}: {violation.sentence}")
         if not violation.time_ns or violation.rule.startswith("protocol/"):
@@ -170,14 +171,12 @@ class Explainer:
         shown = ops if len(ops) <= 3 else [ops[0], *ops[-2:]]
         return Explanation(anomaly, f"{meaning.rstrip('.')}: {'; '.join(map(_describe_op, shown))}", ops)
 
-    def _key(self, key: str) -> KeyHistory:
-        if not self._accesses:
-            for op in self._run.history:
-                for access in accesses(op):
-                    self._accesses.setdefault(access.key, []).append(access)
-        if key not in self._keys:
-            self._keys[key] = KeyHistory(self._accesses.get(key, ()))
-        return self._keys[key]
+    @cached_property
+    def _accesses(self) -> dict[str, list[Access]]:
+        found: dict[str, list[Access]] = {}
+        for access in chain.from_iterable(map(accesses, self._run.history)):
+            found.setdefault(access.key, []).append(access)
+        return found
 
     def _explain_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
         """Classify a miss: a stale read if the value appears again, a lost write only given evidence that the value is gone."""
@@ -239,12 +238,8 @@ class Explainer:
             apart = len(fault.groups) > 1 and not any(one.node in side and other.node in side for side in fault.groups)
             if not apart or not fault.start_ns <= one.time_ns <= fault.end_ns:
                 continue
-            inside = (
-                op
-                for op in run.history
-                if op.type == "ok" and fault.start_ns < op.start_ns <= op.time_ns < fault.end_ns
-            )
-            writers = {op.node for op in inside if any(access.writes for access in accesses(op))}
+            inside = (op for op in run.history if fault.start_ns < op.start_ns <= op.time_ns < fault.end_ns)
+            writers = {op.node for op in inside if op.type == "ok" and _writes(op)}
             until_ns = fault.end_ns + _FAILOVER_NOTICED_NS
             failover = not run.leaders or any(fault.start_ns < time_ns < until_ns for time_ns, _ in run.leaders)
             if failover and {one.node, other.node} <= writers:
@@ -254,7 +249,11 @@ class Explainer:
 
 def _builds_on(read: Op) -> bool:
     """Whether the read is a compare-and-set that replaced the value that it saw."""
-    return read.f == "cas" and any(one.writes for one in accesses(read))
+    return read.f == "cas" and _writes(read)
+
+
+def _writes(op: Op) -> bool:
+    return any(access.writes for access in accesses(op))
 
 
 def _in_seconds(reason: str) -> str:
@@ -272,7 +271,7 @@ def _describe_op(op: Op) -> str:
     what = f"`{shortened(str(op), 120)}`"
     if op.type != "ok":
         return f"{what} {'failed' if op.type == 'fail' else 'got no answer'} at {seconds(op.time_ns)}"
-    verb = "acknowledged" if any(one.writes for one in accesses(op)) and op.value is not None else "answered"
+    verb = "acknowledged" if _writes(op) and op.value is not None else "answered"
     return f"{op.node or 'a node'} {verb} {what} at {seconds(op.time_ns)}"
 
 
@@ -285,6 +284,5 @@ def _describe_miss(key: KeyHistory, miss: Miss) -> str:
     else:
         found = f"{'returned' if read.op.f == 'read' else 'found'} the older `{show_value(read.value)}`"
     kind = {"cas": "compare-and-set on", "txn": "transaction on"}.get(read.op.f, f"{read.op.f} from")
-    return (
-        f"{_describe_op(miss.newer.op)}, but a {kind} {read.op.node or 'a node'} at {seconds(read.op.time_ns)} {found}"
-    )
+    later = f"a {kind} {read.op.node or 'a node'} at {seconds(read.op.time_ns)}"
+    return f"{_describe_op(miss.newer.op)}, but {later} {found}"

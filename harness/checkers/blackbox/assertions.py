@@ -10,6 +10,7 @@ Rules
 """
 
 import json
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 
@@ -30,12 +31,9 @@ Seen = tuple[Assertion, str, int, LogLine | None]
 
 
 def check(case: Case) -> CheckResult | None:
-    unreadable = [
-        f"{FOLDER}/{name} was opened over {PARTS_MAX:,} times and then truncated, so assertions were lost; open it for "
-        "appending"
-        for name in truncated(case.run.directory)
-    ]
-    times_held: dict[str, int] = {}
+    advice = f"was opened over {PARTS_MAX:,} times and then truncated, so assertions were lost; open it for appending"
+    unreadable = [f"{FOLDER}/{name} {advice}" for name in truncated(case.run.directory)]
+    times_held: Counter[str] = Counter()
     violations: dict[str, Violation] = {}
     names: set[str] = set()
     for seen in _assertions(case, unreadable):
@@ -46,23 +44,21 @@ def check(case: Case) -> CheckResult | None:
             if assertion.name not in violations:
                 violations[assertion.name] = _violation(case, seen, forbidden)
         elif assertion.assert_type == "sometimes":
-            label = f"sometimes: {assertion.name}"
-            times_held[label] = times_held.get(label, 0) + (assertion.hit and assertion.condition)
+            times_held[f"sometimes: {assertion.name}"] += assertion.hit and assertion.condition
         elif assertion.must_hit:
-            label = f"{'reachable' if assertion.assert_type == 'reachability' else 'always'}: {assertion.name}"
-            times_held[label] = times_held.get(label, 0) + assertion.hit
+            kind = "reachable" if assertion.assert_type == "reachability" else "always"
+            times_held[f"{kind}: {assertion.name}"] += assertion.hit
     if not names and not unreadable:
         return None
     never = [label for label, times in times_held.items() if not times and label.partition(": ")[2] not in violations]
-    stats = {"assertions": len(names), "never_held": never, "reached": times_held}
+    stats = {"assertions": len(names), "never_held": never, "reached": dict(times_held)}
     if unreadable and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, unreadable[0], (), stats, ABOUT)
     summary = f"none of {len(names):,} failed"
     if never:
         more = [f"{len(never) - MAX_NAMED} more"] if len(never) > MAX_NAMED else []
-        summary += (
-            f"; never held or reached: {listed([f'`{shortened(label, 80)}`' for label in never[:MAX_NAMED]] + more)}"
-        )
+        named = [f"`{shortened(label, 80)}`" for label in never[:MAX_NAMED]]
+        summary += f"; never held or reached: {listed(named + more)}"
     return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats)
 
 
@@ -75,11 +71,9 @@ def _assertions(case: Case, unreadable: list[str]) -> Iterator[Seen]:
             if text.endswith(b"\n") and KEY.encode() in text:
                 unreadable.append(f"{FOLDER}/{name}.{incarnation}.jsonl has a line that cannot be read: {error}")
     for line in (line for file in case.logs.files if KEY in file.text for line in file.lines if KEY in line.text):
-        try:
+        with suppress(msgspec.DecodeError):  # any text may mention the key
             if (assertion := parse(line.text[max(0, line.text.find("{")) :])) is not None:
                 yield assertion, line.source, line.incarnation, line
-        except msgspec.DecodeError:
-            continue  # any text may mention the key
     for path in sorted((case.run.directory / "logs").glob("clients-*.log")):
         for text in (text for text in path.read_bytes().splitlines() if KEY.encode() in text):
             with suppress(msgspec.DecodeError, UnicodeDecodeError):

@@ -15,6 +15,7 @@ Rules
 import re
 import signal
 from collections.abc import Iterator
+from itertools import takewhile
 
 from harness.checkers.blackbox import runtime_errors
 from harness.checkers.blackbox.facts import declared, may_stop, notes, restarts
@@ -47,7 +48,8 @@ def check(case: Case) -> CheckResult:
         found = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
         violations += [found] if found else []
         excused += [node] if exits and not found else []
-    violations = sorted([*_first_per_rule_and_node(reported), *violations], key=lambda one: one.time_ns)
+    earliest = {(one.rule, one.agents): one for one in sorted(reported, key=lambda one: -one.time_ns)}
+    violations = sorted([*earliest.values(), *violations], key=lambda one: one.time_ns)
     summary = "no panic, failed assertion or crash"
     if excused:
         summary += f"; {listed(excused)} stopped deliberately or for a reason that faults explain"
@@ -72,11 +74,6 @@ def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> It
             break  # what follows is usually part of the same report
 
 
-def _first_per_rule_and_node(reported: list[Violation]) -> list[Violation]:
-    latest_first = sorted(reported, key=lambda one: -one.time_ns)
-    return list({(one.rule, one.agents): one for one in latest_first}.values())
-
-
 def _excused(case: Case, ended: Exit, expected: re.Pattern[str] | None) -> bool:
     if expected and expected.search(ended.output):
         return True
@@ -90,18 +87,13 @@ def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
     if down_ns is None or up_ns is None or exit_ns - up_ns > START_NS:
         return False
     number = run.nodes.index(node) if node in run.nodes else -1
-    return not any(
-        call.node == number and call.type == "ok" and down_ns < call.call_ns < exit_ns for call in case.calls
-    )
+    served = (call for call in case.calls if call.node == number and call.type == "ok")
+    return not any(down_ns < call.call_ns < exit_ns for call in served)
 
 
 def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
     """If the node's last starts all failed, including one after the faults were healed, report the first of these failures."""
-    failed: list[Exit] = []
-    for one in reversed(exits):
-        if not _exited_while_starting(case, run, one):
-            break
-        failed.insert(0, one)
+    failed = list(takewhile(lambda one: _exited_while_starting(case, run, one), reversed(exits)))[::-1]
     last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0) if failed else 0
     if not failed or case.healed_ns is None or failed[-1].time_ns + case.started_ns < last_down_ns:
         return None
@@ -110,9 +102,8 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
     crashes = (fault for fault in run.faults if fault.kind in ("kill", "power") and fault.hit(node))
     cause = [fault for fault in crashes if fault.start_ns <= first.time_ns][-1:]
     times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
-    text = (
-        f"{first.node} {_describe_exit(first)} while starting at {seconds(first.time_ns)}{times}{_reason(case, first)}"
-    )
+    when = f"while starting at {seconds(first.time_ns)}{times}"
+    text = f"{first.node} {_describe_exit(first)} {when}{_reason(case, first)}"
     return run.violation(text, *cause, first, rule="crash/cannot-restart", anomaly="Failed restart")
 
 

@@ -12,7 +12,9 @@ Rules
 """
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -54,21 +56,18 @@ def check(case: Case) -> CheckResult | None:
     settings = declared(case)
     run = Recording(case)
     violations: list[Violation] = []
-    matched: dict[str, int] = {}
+    matched: Counter[str] = Counter()
     gaps: list[str] = []
-    for name, pattern in settings.agreement.items():
-        found = claims(case.logs, pattern)
-        matched[name] = matched.get(name, 0) + len(found)
-        violations += _conflicts(run, name, found)
-    for patterns, across_restarts in (
-        (settings.never_decreases, True),
-        (settings.never_decreases_until_restart, False),
+    for patterns, find_violations in (
+        (settings.agreement, _conflicts),
+        (settings.never_decreases, partial(_decreases, across_restarts=True)),
+        (settings.never_decreases_until_restart, partial(_decreases, across_restarts=False)),
     ):
         for name, pattern in patterns.items():
             found = claims(case.logs, pattern)
-            matched[name] = matched.get(name, 0) + len(found)
+            matched[name] += len(found)
             try:
-                violations += _decreases(run, name, found, across_restarts)
+                violations += find_violations(run, name, found)
             except _NotANumber as error:
                 gaps.append(f"the pattern {name!r} captured {error}, which is not a number")
     if not matched and not settings.digest:
@@ -82,7 +81,7 @@ def check(case: Case) -> CheckResult | None:
         parts.append(summary)
     elif not any(matched.values()) and len(run.nodes) > 1:  # a single node often holds no elections
         gaps.append(f"no log line matched {listed([repr(name) for name in matched])}; compare the patterns with logs/")
-    stats: dict[str, Any] = {"matched_lines": matched}
+    stats: dict[str, Any] = {"matched_lines": dict(matched)}
     if gaps and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, gaps[0], (), stats, ABOUT)
     return conclude(NAME, ABOUT, case, (), violations, f"no conflict ({'; '.join(parts)})", stats)
@@ -162,12 +161,11 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
             nodes_by_digest.setdefault(digest, []).append(node)
         if len(nodes_by_digest) > 1 and row.evidence["stable"]:
             by_size = sorted(nodes_by_digest.items(), key=lambda side: len(side[1]))
-            described = ", ".join(
-                f"`{shortened(digest, MAX_VALUE_LENGTH)}` on {listed(nodes)}" for digest, nodes in by_size
-            )
+            values = tuple(shortened(digest, MAX_VALUE_LENGTH) for digest, _ in by_size)
+            sides = zip(values, by_size, strict=True)
+            described = ", ".join(f"`{value}` on {listed(nodes)}" for value, (_, nodes) in sides)
             after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
             text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
-            values = tuple(shortened(digest, MAX_VALUE_LENGTH) for digest, _ in by_size)
             rule, minority = "agreement/states-differ", tuple(by_size[0][1])
             return [Violation(rule, text, row.time_ns, agents=minority, values=values, anomaly="Divergence")], "", ""
         if len(nodes_by_digest) > 1 and row is rows[-1]:

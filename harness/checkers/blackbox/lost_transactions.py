@@ -36,7 +36,9 @@ def _lost_writes(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Viola
     for call in calls:
         for f, key, value in _steps(call) if call.ret_ns is not None and call.ret_ns < final[0].call_ns else ():
             if key in seen and ((f == "append" and value not in seen[key]) or (f == "w" and not seen[key])):
-                yield _violation(f"{value!r} was written to {key}, but no final read returned it", call, reader[key])
+                text = f"{value!r} was written to {key}, but no final read returned it"
+                operations = (call.as_dict(), reader[key].as_dict())
+                yield Violation("durability/lost-write", text, call.ret_ns or 0, operations=operations)
                 break
 
 
@@ -53,16 +55,12 @@ def _lost_transfers(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Vi
     changed = any(found != seen[first.index] for found in seen.values())
     if changed and 0 <= lowest < 2 * max(call.value[2] for call in transfers):
         return  # the system may have skipped transfers for lack of funds
-    certain = [
-        call
-        for call in transfers
-        if call.type == "ok" and call.result is not False and (first.ret_ns or 0) < call.call_ns < last[0].call_ns
-        if (call.ret_ns or 0) < last[0].call_ns
-    ]
-    indexes = {call.index for call in certain}
+    applied = (call for call in transfers if call.type == "ok" and call.result is not False)
+    begin_ns, end_ns = first.ret_ns or 0, last[0].call_ns
+    certain = {call.index for call in applied if begin_ns < call.call_ns < end_ns and (call.ret_ns or 0) < end_ns}
     for account, before in seen[first.index].items() if certain else ():
         moved = [
-            (call.value[2] * ((str(call.value[1]) == account) - (str(call.value[0]) == account)), call.index in indexes)
+            (call.value[2] * ((str(call.value[1]) == account) - (str(call.value[0]) == account)), call.index in certain)
             for call in transfers
         ]
         low = before + sum(amount for amount, is_certain in moved if is_certain or amount < 0)
@@ -74,7 +72,3 @@ def _lost_transfers(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Vi
             )
             yield Violation("durability/lost-transfer", text, last[-1].ret_ns or 0, operations=(last[-1].as_dict(),))
             return
-
-
-def _violation(text: str, write: Call, read: Call) -> Violation:
-    return Violation("durability/lost-write", text, write.ret_ns or 0, operations=(write.as_dict(), read.as_dict()))

@@ -49,13 +49,9 @@ def check(case: Case) -> CheckResult | None:
     final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
     # The verification after the final reads writes again. Keep its reads apart, so they cannot hide a loss.
     verification_ns = final[1].time_ns if final is not None else case.ended_ns
-    reads = list(
-        {
-            (read.node, read.key, call.call_ns > verification_ns): read for call in final_ops for read in as_read(call)
-        }.values()
-    )
+    reads = {(one.node, one.key, one.call_ns > verification_ns): one for call in final_ops for one in as_read(call)}
     lost: dict[int, tuple[Call, Call]] = {}  # index of a change -> the change, and the read that misses it
-    for read in reads:
+    for read in reads.values():
         any_may_win = not in_real_time and not isinstance(read.result, list | tuple | None)
         for change in () if any_may_win else missing(by_key[read.key], read):
             lost.setdefault(change.index, (change, read))
@@ -63,7 +59,8 @@ def check(case: Case) -> CheckResult | None:
     transactional = final is not None and any(call.f in ("txn", "transfer") for call in case.calls) and bool(final_ops)
     violations += lost_transactions.lost(case.calls, final_ops) if transactional else ()
     violations.sort(key=lambda one: -one.time_ns)
-    acknowledged = sum(call.type == "ok" and changed_to(call) is not None for call in case.calls)
+    changes = [call for call in case.calls if call.type == "ok" and changed_to(call) is not None]
+    acknowledged = len(changes)
     stats: dict[str, Any] = {"acknowledged_changes": acknowledged, "last_reads": len(reads), "lost": len(lost)}
     if lost:
         stats["lost_share"] = len(lost) / acknowledged
@@ -77,8 +74,8 @@ def check(case: Case) -> CheckResult | None:
         return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
     if not reads:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "no final read was answered", (), stats, ABOUT)
-    read_keys = {read.key for read in reads}
-    covered = sum(call.type == "ok" and changed_to(call) is not None and call.key in read_keys for call in case.calls)
+    read_keys = {read.key for read in reads.values()}
+    covered = sum(call.key in read_keys for call in changes)
     share = "all" if covered == acknowledged else f"{covered:,} of"
     summary = f"{len(reads)} final reads reflect {share} {acknowledged:,} acknowledged writes"
     if not in_real_time and not any(call.f in GROWS for call in case.calls):
@@ -108,40 +105,33 @@ def changed_to(call: Call) -> Any:
 
 def missing(calls: Sequence[Call], read: Call) -> Iterable[Call]:
     """The acknowledged writes to one key that a final read should reflect and does not."""
-    done = [call for call in calls if call.type == "ok" and changed_to(call) is not None and call.ret_ns is not None]
+    done = (call for call in calls if call.type == "ok" and changed_to(call) is not None)
     before = [call for call in done if call.ret_ns is not None and call.ret_ns < read.call_ns]
     if read.f == "poll":
         contents = {str(value) for _, value in read.result or ()}
-        yield from (call for call in before if call.f == "send" and str(call.value) not in contents)
-        return
+        return [call for call in before if call.f == "send" and str(call.value) not in contents]
     if any(call.f in GROWS for call in before):
-        if all(call.f in ("read", *GROWS) for call in calls):
-            if not isinstance(read.result, list | tuple | None):
-                return  # a counter: its model checks the sum
-            contents = set(map(str, read.result or ()))
-            yield from (call for call in before if str(call.value) not in contents)
-        return
+        if any(call.f not in ("read", *GROWS) for call in calls) or not isinstance(read.result, list | tuple | None):
+            return []  # not a plain container; a counter's model checks its sum
+        contents = set(map(str, read.result or ()))
+        return [call for call in before if str(call.value) not in contents]
     if any(call.f == "delete" for call in calls):
-        return
+        return []
     if read.result is None:
-        yield from before
-        return
+        return before
     written = next((call for call in calls if changed_to(call) == read.result), None)
-    if written is not None and written.type == "ok" and written.ret_ns is not None:
-        yield from (call for call in before if call.call_ns > written.ret_ns)
+    if written is None or written.type != "ok" or written.ret_ns is None:
+        return []
+    return [call for call in before if call.call_ns > written.ret_ns]
 
 
 def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_loss: bool) -> Violation:
     assert change.ret_ns is not None
-    names = case.roster.names
-    node = f" at {names[read.node]}" if 0 <= read.node < len(names) else ""
-    when = (
-        f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the final power loss"
-        if after_power_loss
-        else "before the end"
-    )
-    if since_ns < change.ret_ns:
-        when = "at the end"
+    agents = (case.roster.names[read.node],) if 0 <= read.node < len(case.roster.names) else ()
+    node = f" at {agents[0]}" if agents else ""
+    when = "at the end" if since_ns < change.ret_ns else "before the end"
+    if after_power_loss and since_ns >= change.ret_ns:
+        when = f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the final power loss"
     found = "nothing" if read.result is None else f"{read.result!r}"
     if isinstance(read.result, list | tuple) and len(read.result) > SHOWN:
         found = f"{len(read.result)} others"
@@ -150,6 +140,6 @@ def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_
         f"{change.f} {change.key} {changed_to(change)!r} was acknowledged {when} and is gone: a final read{node} found {found}",
         change.ret_ns,
         key=change.key,
-        agents=(names[read.node],) if 0 <= read.node < len(names) else (),
+        agents=agents,
         operations=(change.as_dict(), read.as_dict()),
     )

@@ -73,9 +73,7 @@ def _never_succeeded(case: Case, functions: list[str]) -> Iterable[Violation]:
     for f in functions:
         errors = Counter(call.error or "no answer" for call in case.calls if call.f == f)
         error, times = errors.most_common(1)[0]
-        text = (
-            f"no {f} ever succeeded, in {sum(errors.values())} attempts; {times} times: {error}{_last_error_line(case)}"
-        )
+        text = f"no {f} ever succeeded, in {errors.total()} attempts; {times} times: {error}{_last_error_line(case)}"
         yield Violation("protocol/never-succeeded", text, case.ended_ns)
 
 

@@ -32,9 +32,7 @@ def check(case: Case) -> CheckResult:
         if start_date and (any(map(CERTIFICATE_DATE.search, errors)) or case.logs.search(CERTIFICATE_DATE)):
             text += f"; {certificate_advice(start_date)}"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats | {"errors": errors}, ABOUT)
-    elsewhere = {
-        name: disk["writes_elsewhere"] for name, disk in note(case, "disks").items() if disk["writes_elsewhere"]
-    }
+    elsewhere = {name: files for name, disk in note(case, "disks").items() if (files := disk["writes_elsewhere"])}
     if elsewhere and any(row.kind in DISK_FAULTS and row.edge == "begin" for row in case.faults):
         name, files = next(iter(elsewhere.items()))
         text = (
@@ -57,20 +55,16 @@ def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
         commonest, times = errors.most_common(1)[0]
         first = "" if (error := next(iter(errors))) == commonest else f"; the first with: {error}"
         what = f"operations {function}".rstrip()
-        yield (
-            f"all {len(calls):,} {what} failed, {times:,} of them with: {commonest}{first}",
-            dict(errors.most_common(10)),
-        )
+        text = f"all {len(calls):,} {what} failed, {times:,} of them with: {commonest}{first}"
+        yield text, dict(errors.most_common(10))
 
 
 def _remarks(case: Case) -> Iterable[str]:
     if note(case, "workload").get("model") == "":
         yield "the clients only write, so consistency and durability were not checked"
-    background = {name for row in notes(case, "background") for name in row.targets}
-    if background:
+    if background := {name for row in notes(case, "background") for name in row.targets}:
         yield f"{', '.join(sorted(background))} went into the background; start the program in the foreground"
-    ended = {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}
-    if ended:
+    if ended := {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}:
         yield f"{', '.join(sorted(ended))} exited while faults were active; see logs/"
     yield from note(case, "client_remarks").get("remarks", ())
     for row in notes(case, "flood"):

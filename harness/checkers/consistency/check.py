@@ -100,13 +100,11 @@ def _check_key(
         set_history = SetHistory(ops, sessions, model.init)
         set_history.check_reads(fresh=level == READ_AFTER_WRITE)
         set_history.check_converged(final)
-        return (
+        if level == SEQUENTIAL:
             set_history.check_sequential()
-            if level == SEQUENTIAL
-            else set_history.check_sessions()
-            if level == SESSION
-            else None
-        )
+        elif level == SESSION:
+            set_history.check_sessions()
+        return None
     if len({read.result for read in final}) == 1:  # every client would now read this value
         last = ops.index(final[0])
         sessions += [[*(one for one in session if ops[one].ret < final[0].call), last] for session in sessions]

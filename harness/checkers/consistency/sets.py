@@ -95,9 +95,8 @@ class SetHistory:
         held = ((op, self._bit(op) if op.f == "add" else self._read.get(id(op), 0)) for op in reversed(earlier))
         proof = next(op for op, elements in held if elements >> lacking.bit_length() - 1 & 1)
         rule, verb = ("read-your-writes", "added") if proof.f == "add" else ("monotonic-reads", "read")
-        raise RuleViolation(
-            rule, f"{_read_name(read)} lacks {name}, which the same client had {verb} before", proof, read
-        )
+        why = f"{_read_name(read)} lacks {name}, which the same client had {verb} before"
+        raise RuleViolation(rule, why, proof, read)
 
     def check_sequential(self) -> None:
         """Check the session guarantees, and that of any two reads one contains the other."""

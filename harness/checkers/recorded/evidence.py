@@ -69,9 +69,8 @@ def _covers(other: FaultResult, result: FaultResult) -> bool:
     if other.kind not in DISABLING_KINDS or other.begin_ns is None or result.begin_ns is None:
         return False
     end_ns = result.end_ns if KINDS[result.kind].device == "link" else result.begin_ns
-    return other.begin_ns <= result.begin_ns and (
-        other.end_ns is None or (end_ns is not None and end_ns <= other.end_ns)
-    )
+    outlasts = other.end_ns is None or (end_ns is not None and end_ns <= other.end_ns)
+    return other.begin_ns <= result.begin_ns and outlasts
 
 
 def _result(
@@ -124,7 +123,7 @@ def _why_no_effect(fault: FaultResult) -> str:
     return known or "touched nothing"
 
 
-def _fires_only_on_bug(fault: Fault) -> bool:
+def _needs_a_bug(fault: Fault) -> bool:
     return fault.trigger is not None and parse_trigger(fault.trigger).kind in SIMULATOR_ONLY
 
 
@@ -152,9 +151,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     }
     if not plugin_for(case.plan).traces_protocol:
         stats["by_role"] = _by_role(Recording(case))
-    never_triggered = [
-        fault for fault in faults if fault.begin_ns is None and _fires_only_on_bug(case.plan.faults[fault.index])
-    ]
+    never_triggered = [one for one in faults if one.begin_ns is None and _needs_a_bug(case.plan.faults[one.index])]
     faults = tuple(fault for fault in faults if fault not in never_triggered)
     if not faults:
         text = "the plan has no faults"
@@ -169,9 +166,8 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         text = f"{len(missing)} of {len(faults)} planned faults had no effect; fault {first.index} ({first.kind})"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, f"{text}: {_why_no_effect(first)}", (), stats, ABOUT)
     if not stats["ok_inside"] and len(case.roster.names) > 1:  # a single node cannot serve while it is down
-        return CheckResult(
-            NAME, Verdict.INCONCLUSIVE, "no operation succeeded while a fault was active", (), stats, ABOUT
-        )
+        text = "no operation succeeded while a fault was active"
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
     shadowed = len(faults) - stats["landed"]
     text = f"all {len(faults)} faults took effect" if len(faults) > 1 else "the fault took effect"
     if shadowed:

@@ -66,17 +66,18 @@ def _multi_key_histories(calls: Iterable[Call]) -> dict[str, History]:
     """The commands on several keys, by the name of their model."""
     found: dict[str, History] = {}
     for call in calls:
-        answered = call.type == "ok" and call.ret_ns is not None
-        group, result = group_of(call.value), call.result if answered else None
-        model, f, argument, returned = (
-            (GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
-        )
+        group, result = group_of(call.value), call.result if call.type == "ok" else None
+        model, f, value, returned = (GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
         history = found.setdefault(model, History([], [], times_are_ns=True))
-        op = Op(call.index, call.process, f, group, freeze(argument), UNKNOWN, call.call_ns, NEVER)
-        if answered and call.ret_ns is not None:
-            op.ret, op.result = call.ret_ns, freeze(returned)
-        (history.failed if call.type == "fail" else history.ops).append(op)
+        _add(history, replace(call, f=f, value=value), group, freeze(returned))
     return found
+
+
+def _add(history: History, call: Call, key: Any, result: Any) -> None:
+    op = Op(call.index, call.process, call.f, key, freeze(call.value), UNKNOWN, call.call_ns, NEVER)
+    if call.type == "ok" and call.ret_ns is not None:
+        op.ret, op.result = call.ret_ns, result
+    (history.failed if call.type == "fail" else history.ops).append(op)
 
 
 def check_history(case: Case, history: History, model: Model) -> CheckResult:
@@ -93,43 +94,27 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
         return to_check_result(result, history, model)
     result = shrink_result(history, model, result)
     result.mistake = find_mistake(history, model, result)
-    window = _window(result.ops)
-    details = context_of(case, window[0] + began_ns, window[1] + began_ns) if window else {}
+    calls_ns = [op.call + began_ns for op in result.ops]
+    returns_ns = [op.ret + began_ns for op in result.ops if not op.pending]
+    details = context_of(case, min(calls_ns), max(returns_ns or calls_ns)) if calls_ns else {}
     details |= weaker_levels(history, model)
-    checked = _as_recorded(case, to_check_result(result, history, model, details))
+    checked = to_check_result(result, history, model, details)
     if case.problems["history"]:
         text = f"the record is incomplete ({case.problems['history'][0]}); in the recorded part: {result.sentence}"
         return replace(checked, verdict=Verdict.INCONCLUSIVE, summary=text, violations=())
-    return checked
-
-
-def _as_recorded(case: Case, result: CheckResult) -> CheckResult:
-    """Add each operation's ``seq``, and convert times back to the record's clock."""
-    rows = case.operations
-
-    def with_seq(operation: dict[str, Any]) -> dict[str, Any]:
-        return operation | {"seq": rows[operation["index"]].seq}
-
-    violations = tuple(
-        replace(one, time_ns=one.time_ns + case.started_ns, operations=tuple(map(with_seq, one.operations)))
-        for one in result.violations
-    )
-    return replace(result, violations=violations)
+    (violation,) = checked.violations
+    operations = tuple(op | {"seq": case.operations[op["index"]].seq} for op in violation.operations)
+    violation = replace(violation, time_ns=violation.time_ns + began_ns, operations=operations)
+    return replace(checked, violations=(violation,))
 
 
 def to_history(calls: Iterable[Call]) -> History:
     """Convert the built-in Paxos's calls to the engines' form."""
-    ops: list[Op] = []
-    failed: list[Op] = []
+    history = History([], [], times_are_ns=True)
     for call in calls:
-        if call.f not in KNOWN:
-            continue
-        op = Op(call.index, call.process, call.f, call.key, freeze(call.value), UNKNOWN, call.call_ns, NEVER)
-        if call.type == "ok" and call.ret_ns is not None:
-            op.ret = call.ret_ns
-            op.result = _answer(call)
-        (failed if call.type == "fail" else ops).append(op)
-    return History(ops, failed, times_are_ns=True)
+        if call.f in KNOWN:
+            _add(history, call, call.key, _answer(call))
+    return history
 
 
 def _answer(call: Call) -> Any:
@@ -137,16 +122,7 @@ def _answer(call: Call) -> Any:
         return freeze(call.result)
     if call.f == "cas":
         return (True, None) if call.applied is not False else (False, freeze(call.seen))
-    if call.f == "append":
-        return call.seen if isinstance(call.seen, int) else None
-    return None
-
-
-def _window(ops: tuple[Op, ...]) -> tuple[int, int] | None:
-    """From the first call to the last return of these operations."""
-    if not ops:
-        return None
-    return min(op.call for op in ops), max((op.ret for op in ops if not op.pending), default=max(op.call for op in ops))
+    return call.seen if call.f == "append" and isinstance(call.seen, int) else None
 
 
 def context_of(case: Case, begin_ns: int, end_ns: int) -> dict[str, Any]:
