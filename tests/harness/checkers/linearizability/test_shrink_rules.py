@@ -37,10 +37,10 @@ def replace(ops: list[Op], model: Model, draw: random.Random) -> list[Op]:
 
 RULES: dict[str, Rule] = {
     "replaced by a write": replace,
-    "changes nothing": lambda ops, model, draw: without(ops, some(_queries(model)(ops), draw)),
-    "nobody looked": lambda ops, model, draw: without(ops, some(_unobserved_changes(model)(ops), draw)),
+    "changes nothing": lambda ops, model, draw: without(ops, some(_queries(ops, model), draw)),
+    "nobody looked": lambda ops, model, draw: without(ops, some(_unobserved_changes(ops, model), draw)),
     "leads to nothing seen": lambda ops, model, draw: without(ops, _unobserved_cas_chains(ops, model)),
-    "never applied": lambda ops, model, draw: without(ops, some(_never_applied(model)(ops), draw)),
+    "never applied": lambda ops, model, draw: without(ops, some(_never_applied(ops, model), draw)),
 }
 
 
