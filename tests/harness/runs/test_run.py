@@ -128,7 +128,8 @@ def test_processes_links_disks_and_clocks_are_faulted_at_once_and_healed(tmp_pat
 
 def test_a_full_disk_and_a_failing_sync_stop_an_agent_until_they_are_healed(tmp_path: Path) -> None:
     plan = plan_of(
-        Fault("disk_full", target="leader", at_ns=500 * MS, duration_ns=SECOND),
+        # They end together: on a busy machine, a restart between them can outlast the second fault.
+        Fault("disk_full", target="leader", at_ns=500 * MS, duration_ns=2500 * MS),
         Fault("sync_error", target="leader", at_ns=2000 * MS, duration_ns=SECOND),
         seconds=3.5,
     )
