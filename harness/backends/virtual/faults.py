@@ -1,21 +1,24 @@
-"""Faults that the tracer applies to scheduling, clocks and single connections. Each returns evidence and an undo function."""
+"""Faults that the tracer applies to scheduling, clocks and single connections.
+
+Each is a generator that injects the fault, yields the evidence, and undoes the fault when it is resumed.
+"""
 
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tcp import OPEN, TcpSocket
 from harness.backends.virtual.tracee import Thread
 from nemesis.port import Evidence, Parameter
 
-Undo = Callable[[], None]
+Injection = Iterator[Evidence]
 Params = Mapping[str, Parameter]
 RECENT = 3
 """A fault on a single connection or thread picks among this many recently active candidates, because most others are idle."""
 
 
-def stutter(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
-    period_ns, active = int(params["period_ns"]), [True]
+def stutter(machine: Machine, params: Params, seed: int) -> Injection:
+    period_ns, active = int(params["period_ns"]), True
 
     def stop_for_a_while() -> None:
         if active:
@@ -23,56 +26,53 @@ def stutter(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo
             machine.scheduler.at(machine.scheduler.now + period_ns, stop_for_a_while)
 
     stop_for_a_while()
-    return {"stutters": True}, active.clear
+    yield {"stutters": True}
+    active = False
 
 
-def hog(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
-    def change(by: int) -> None:
-        machine.hogs += by
-        machine.holds_changed()
-
-    change(int(params["hogs"]))
-    return {"hogs": params["hogs"]}, lambda: change(-int(params["hogs"]))
-
-
-def starve(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
-    threads = sorted(machine.threads(), key=lambda one: -one.wait_count)[: 2 * RECENT]
-    return _hold_thread(random.Random(seed).choice(threads))
+def hog(machine: Machine, params: Params, seed: int) -> Injection:
+    machine.hogs += int(params["hogs"])
+    machine.holds_changed()
+    yield {"hogs": params["hogs"]}
+    machine.hogs -= int(params["hogs"])
+    machine.holds_changed()
 
 
-def stall(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
+def starve(machine: Machine, params: Params, seed: int) -> Injection:
+    if threads := sorted(machine.threads(), key=lambda one: -one.wait_count)[: 2 * RECENT]:
+        yield from _hold_thread(random.Random(seed).choice(threads))
+
+
+def stall(machine: Machine, params: Params, seed: int) -> Injection:
     thread = machine.scheduler.causes.get((machine.number, str(params["event"])))
-    if thread is None or not thread.alive or thread.machine is not machine:
-        return {}, lambda: None
-    evidence, undo = _hold_thread(thread)
-    return evidence | {"at": params["event"]}, undo
+    if thread is not None and thread.alive and thread.machine is machine:
+        yield from _hold_thread(thread, at=params["event"])
 
 
-def _hold_thread(thread: Thread) -> tuple[Evidence, Undo]:
-    def change(by: int) -> None:
-        thread.held += by
-        thread.machine.holds_changed()
-
-    change(1)
-    return {"thread": thread.tid, "name": thread.proc_file("comm").decode(errors="replace").strip()}, lambda: change(-1)
-
-
-def clock_jump(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
-    def change(by_ns: int) -> None:
-        machine.clock.wall_offset_ns += by_ns
-        machine.clock_changed()
-
-    change(int(params["offset_ns"]))
-    return {"offset_ns": params["offset_ns"]}, lambda: change(-int(params["offset_ns"]))
+def _hold_thread(thread: Thread, **evidence: Parameter) -> Injection:
+    thread.held += 1
+    thread.machine.holds_changed()
+    yield {"thread": thread.tid, "name": thread.proc_file("comm").decode(errors="replace").strip(), **evidence}
+    thread.held -= 1
+    thread.machine.holds_changed()
 
 
-def clock_drift(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
-    def change(factor: float) -> None:
+def clock_jump(machine: Machine, params: Params, seed: int) -> Injection:
+    machine.clock.wall_offset_ns += int(params["offset_ns"])
+    machine.clock_changed()
+    yield {"offset_ns": params["offset_ns"]}
+    machine.clock.wall_offset_ns -= int(params["offset_ns"])
+    machine.clock_changed()
+
+
+def clock_drift(machine: Machine, params: Params, seed: int) -> Injection:
+    def multiply_rate(factor: float) -> None:
         machine.clock.set_rate(round(machine.clock.rate * factor, 9), machine.scheduler.now)
         machine.clock_changed()
 
-    change(float(params["rate"]))
-    return {"rate": machine.clock.rate}, lambda: change(1 / float(params["rate"]))
+    multiply_rate(float(params["rate"]))
+    yield {"rate": machine.clock.rate}
+    multiply_rate(1 / float(params["rate"]))
 
 
 def _connection(machine: Machine, seed: int) -> TcpSocket | None:
@@ -89,26 +89,21 @@ def _described(connection: TcpSocket) -> Evidence:
     return {"connection": f"port {connection.local[1]} to {connection.target.name}:{connection.remote[1]}"}
 
 
-def reset(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
-    connection = _connection(machine, seed)
-    if connection is None:
-        return {}, lambda: None
-    connection.abort()
-    return _described(connection), lambda: None
+def reset(machine: Machine, params: Params, seed: int) -> Injection:
+    if connection := _connection(machine, seed):
+        connection.abort()
+        yield _described(connection)
 
 
-def hold(machine: Machine, params: Params, seed: int) -> tuple[Evidence, Undo]:
-    connection = _connection(machine, seed)
-    ends = [] if connection is None or connection.peer is None else [connection, connection.peer]
-
-    def change(by: int) -> None:
-        for end in ends:
-            end.hold(by)
-
-    change(1)
-    return {} if connection is None else _described(connection), lambda: change(-1)
+def hold(machine: Machine, params: Params, seed: int) -> Injection:
+    if (connection := _connection(machine, seed)) and (peer := connection.peer):
+        connection.hold(1)
+        peer.hold(1)
+        yield _described(connection)
+        connection.hold(-1)
+        peer.hold(-1)
 
 
-OPERATIONS: dict[str, Callable[[Machine, Params, int], tuple[Evidence, Undo]]] = {
+OPERATIONS: dict[str, Callable[[Machine, Params, int], Injection]] = {
     function.__name__: function for function in (stutter, hog, starve, stall, clock_jump, clock_drift, reset, hold)
 }

@@ -12,9 +12,8 @@ from pathlib import Path
 def hashes(paths: Iterable[str]) -> dict[str, str]:
     """Path -> SHA-256, for those that are regular files of the host."""
     found = {}
-    for path in sorted(
-        one for one in set(paths) if one.startswith("/") and not one.startswith(("/run/", "/proc/", "/dev/"))
-    ):
+    on_host = {path for path in paths if path.startswith("/") and not path.startswith(("/run/", "/proc/", "/dev/"))}
+    for path in sorted(on_host):
         with suppress(OSError, ValueError):
             status = os.stat(path)  # noqa: PTH116
             if stat.S_ISREG(status.st_mode):

@@ -159,8 +159,5 @@ def _functions(image: mmap.mmap, table: int, text: int) -> Iterator[tuple[int, i
     size = struct.calcsize(word)
     for number in range(header[0]):
         start, record, end = struct.unpack_from(f"<3{word}", image, table + rows + 2 * size * number)
-        yield (
-            table + names + struct.unpack_from("<i", image, table + records + record + size)[0],
-            base + start,
-            base + end,
-        )
+        (name,) = struct.unpack_from("<i", image, table + records + record + size)
+        yield table + names + name, base + start, base + end

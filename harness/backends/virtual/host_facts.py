@@ -47,7 +47,8 @@ _CONSTANT_PROCESS_FILES = {
     "oom_score": "0\n",
     **dict.fromkeys(("smaps", "smaps_rollup", "numa_maps", "sched", "mountstats"), ""),
 }
-_CHANGING_STATUS = re.compile(r"^(?:(Vm|Rss)\w+:\t).*|^(\w*ctxt_switches:\t|SigQ:\t).*", re.MULTILINE)
+_MEMORY_SIZES = re.compile(r"^((?:Vm|Rss)\w+:\t).*", re.MULTILINE)
+_SWITCHES = re.compile(r"^(\w*ctxt_switches:\t|SigQ:\t).*", re.MULTILINE)
 
 
 def content(thread: Thread, path: bytes) -> bytes | None:
@@ -78,9 +79,7 @@ def _process_file(pid: int, name: str, state: str, processors: int) -> str | Non
     if name == "maps":  # without devices and inodes
         return re.sub(r"^(\S+ \S+ \S+) \S+ (0 ?|\d+ )", r"\1 00:00 0 ", text, flags=re.MULTILINE)
     if name == "status":
-        text = _CHANGING_STATUS.sub(
-            lambda line: line[0].partition("\t")[0] + ("\t   25600 kB" if line[1] else "\t0"), text
-        )
+        text = _SWITCHES.sub(r"\g<1>0", _MEMORY_SIZES.sub(r"\1   25600 kB", text))
         allowed = f"Cpus_allowed:\t{2**processors - 1:x}\nCpus_allowed_list:\t{_processor_list(processors)}"
         return re.sub(r"Cpus_allowed:\t.*\n.*", allowed, re.sub(r"State:\t[^Z].*", f"State:\t{state}", text))
     head, _, tail = text.rpartition(") ")

@@ -45,8 +45,6 @@ def describe_frozen(tracer: int, processes: dict[str, list[int]], now_ns: int) -
         f"The cluster is frozen at {now_ns / 1e9:.6f} s. Use gdb -p PID, dlv attach PID or py-spy dump --nonblocking -p PID."
     ]
     for name, pids in processes.items():
-        lines += [
-            f"  {name}  {by_inner_pid[pid].pid:>7}  {shlex.join(by_inner_pid[pid].cmdline())[:100]}" for pid in pids
-        ]
-        lines += [] if pids else [f"  {name}  is down"]
+        commands = {by_inner_pid[pid].pid: shlex.join(by_inner_pid[pid].cmdline()) for pid in pids}
+        lines += [f"  {name}  {pid:>7}  {command[:100]}" for pid, command in commands.items()] or [f"  {name}  is down"]
     return "\n".join(lines)

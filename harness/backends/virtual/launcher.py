@@ -11,19 +11,30 @@ import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from multiprocessing.connection import Connection
+from multiprocessing.connection import Connection, wait
 from pathlib import Path
 from typing import Any
 
 from harness.backends.contract import BackendError, CannotRun
 from harness.backends.python_command import ROOT
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.messages import BOOT_NS, Binary, Descriptor, Failure, Points, Reply, Request, Setup
+from harness.backends.virtual.messages import (
+    BOOT_NS,
+    Binary,
+    Descriptor,
+    LimitExceeded,
+    Points,
+    Reply,
+    Request,
+    Setup,
+    Unsupported,
+)
 from harness.backends.virtual.remote import remote_simulation
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
 LAUNCH_S, EXIT_S = 60, 2.0
 LAUNCHERS_MAX = 4
+_INHERITED = ("HOME", "USER", "LD_LIBRARY_PATH", "PYTHONHOME")
 _WITHOUT_RANDOM_ADDRESSES = (
     "import ctypes, os, sys; ctypes.CDLL(None).personality(0x40000); os.execv(sys.argv[1], sys.argv[1:])"
 )
@@ -47,11 +58,7 @@ def _launcher(packages: tuple[str, ...]) -> socket.socket:
         if key not in _launchers:
             stop_launchers(keep=LAUNCHERS_MAX - 1)
             near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-            kept = {
-                name: os.environ[name]
-                for name in ("HOME", "USER", "LD_LIBRARY_PATH", "PYTHONHOME")
-                if name in os.environ
-            }
+            kept = {name: os.environ[name] for name in _INHERITED if name in os.environ}
             environment = kept | {"PYTHONHASHSEED": "0", "LANG": "C.UTF-8", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
             environment["GLIBC_TUNABLES"] = "glibc.pthread.rseq=0"  # client threads could not register for rseq
             command = [sys.executable, "-S", "-P", "-c", _WITHOUT_RANDOM_ADDRESSES, sys.executable, "-P", "-c", code]
@@ -97,9 +104,9 @@ class Tracer:
 
     def begin(self, setup: Setup) -> None:
         """Wait for the tracer to start, and send it the setup. Like all calls, this may raise CannotRun or BackendError."""
-        poll = select.poll()
-        poll.register(self._socket, select.POLLIN)
-        while not poll.poll(1000) and self.heartbeats < LAUNCH_S:  # a new launcher first imports the clients' packages
+        while (
+            not wait([self._socket], 1) and self.heartbeats < LAUNCH_S
+        ):  # a new launcher first imports the clients' packages
             self.heartbeats += 1
         if self._socket.recv(1, socket.MSG_PEEK) != b"!":
             self._receive()
@@ -120,20 +127,20 @@ class Tracer:
             self._connection.send(self.answer(reply, Path(f"/proc/{self.pid}/root")))
         if isinstance(reply, Reply):
             return reply
-        if reply.over_limit:
-            raise CannotRun(reply.text)
-        if reply.unsupported:
-            raise CannotRun(f"this program cannot run in virtual time: {reply.text}. {USE_BOXES}")
-        raise BackendError(f"the tracer has failed:\n{reply.text}")
+        if isinstance(reply, LimitExceeded):
+            raise CannotRun(str(reply))
+        if isinstance(reply, Unsupported):
+            raise CannotRun(f"this program cannot run in virtual time: {reply}. {USE_BOXES}")
+        raise BackendError(f"the tracer has failed:\n{reply}")
 
-    def _next_message(self) -> Reply | Failure | Binary:
+    def _next_message(self) -> Reply | Binary | Exception:
         poll = select.poll()
         poll.register(self._socket, select.POLLIN)
         poll.register(self._heartbeat_pipe, select.POLLIN)
         while all(fd == self._heartbeat_pipe for fd, _ in poll.poll()) and os.read(self._heartbeat_pipe, 4096):
             self.heartbeats += 1
         try:
-            message: Reply | Failure | Binary = pickle.loads(self._connection.recv_bytes())
+            message: Reply | Binary | Exception = pickle.loads(self._connection.recv_bytes())
         except (EOFError, OSError):
             raise BackendError("the tracer has died without a message") from None
         return message
@@ -154,8 +161,6 @@ class Tracer:
         self._socket.close()
         os.close(self._heartbeat_pipe)
         if self._pidfd >= 0:
-            gone = select.poll()
-            gone.register(self._pidfd, select.POLLIN)
-            gone.poll(EXIT_S * 1000)
+            wait([self._pidfd], EXIT_S)
             os.close(self._pidfd)
             self._pidfd = -1

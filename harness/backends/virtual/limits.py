@@ -9,15 +9,13 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
+from harness.backends.virtual.messages import LimitExceeded
+
 if TYPE_CHECKING:
     from harness.backends.virtual.machine import Machine
 
 CHECK_EVERY_NS = 10**9
 _KILOBYTES = re.compile(rb"^[RP]ss_?(Anon|Shmem):\s*(\d+)", re.MULTILINE)
-
-
-class LimitExceeded(Exception):
-    """A node has exceeded a limit. Only the user can decide whether the limit is too low or the program uses too much."""
 
 
 def limit_message(machine: str, what: str, size: int) -> str:

@@ -92,9 +92,9 @@ class Points(NamedTuple):
     watch: dict[int, tuple[str, ...]]
 
 
-class Failure(NamedTuple):
-    text: str
-    unsupported: bool
-    """Whether the cause is an unsupported program or host, rather than a bug in the tracer."""
-    over_limit: bool = False
-    """Whether a node has exceeded its memory or disk limit."""
+class Unsupported(Exception):
+    """The program does something that virtual time cannot simulate."""
+
+
+class LimitExceeded(Exception):
+    """A node has exceeded a limit. Only the user can decide whether the limit is too low or the program uses too much."""

@@ -199,11 +199,8 @@ class InetSocket(Queue):
         return any(self.covers(one.local[0]) or one.covers(self.local[0]) for one in others)
 
     def shares_port_with(self, other: InetSocket) -> bool:
-        option = socket.SO_REUSEADDR if not other.is_listening() else None
-        return any(
-            name is not None and self.option(socket.SOL_SOCKET, name) and other.option(socket.SOL_SOCKET, name)
-            for name in (socket.SO_REUSEPORT, option)
-        )
+        names = (socket.SO_REUSEPORT,) if other.is_listening() else (socket.SO_REUSEPORT, socket.SO_REUSEADDR)
+        return any(self.option(socket.SOL_SOCKET, name) and other.option(socket.SOL_SOCKET, name) for name in names)
 
     def is_listening(self) -> bool:
         return False

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -51,15 +52,16 @@ def padded(path: str) -> str:
     return f"{path}:/nonexistent".ljust((len(path) // PATH_STEP + 1) * PATH_STEP + 16, "/")
 
 
+@dataclass
 class Part:
     """One program of a node: its only one, or a named process."""
 
-    def __init__(self) -> None:
-        self.starts = 0
-        self.alive = self.expected_to_die = False
-        self.kept_down = False
-        """An active fault has stopped the program."""
-        self.exit_code: int | None = None
+    starts: int = 0
+    alive: bool = False
+    expected_to_die: bool = False
+    kept_down: bool = False
+    """An active fault has stopped the program."""
+    exit_code: int | None = None
 
 
 class VirtualNode:
@@ -109,10 +111,8 @@ class VirtualNode:
     def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
         for process in (one for one in described.processes if one.name in names):
             name, first = process.name, process.command[0]
-            on_host = (
-                not self.container and ("/" not in first or first[0] == "/") and not first.startswith(str(FOLDERS))
-            )
-            if on_host and not shutil.which(first, path=process.environment["PATH"]):
+            in_own_folder = ("/" in first and first[0] != "/") or first.startswith(str(FOLDERS))
+            if not (self.container or in_own_folder) and not shutil.which(first, path=process.environment["PATH"]):
                 return {"error": f"the program {first!r} was not found"}
             part, source = self.parts[name], source_name(self.name, name)
             part.starts += 1

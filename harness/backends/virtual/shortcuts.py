@@ -37,14 +37,8 @@ from harness.backends.virtual.tcp import TcpSocket
 from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import NUMBERS, PAGE
 
-MAP_TABLE = (
-    SHORTCUTS,
-    PAGE,
-    mmap.PROT_READ | mmap.PROT_WRITE,
-    mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | FIXED_ADDRESS,
-    -1,
-    0,
-)
+_TABLE_FLAGS = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | FIXED_ADDRESS
+MAP_TABLE = (SHORTCUTS, PAGE, mmap.PROT_READ | mmap.PROT_WRITE, _TABLE_FLAGS, -1, 0)
 """The arguments of the mmap call that gives a process its table of shortcuts."""
 _FUTEX, _WRITE = NUMBERS["futex"], NUMBERS["write"]
 

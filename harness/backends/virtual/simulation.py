@@ -68,7 +68,7 @@ class Simulation:
         self._survived: set[tuple[Machine, str, str]] = set()
         """Node, program and a refused call that an earlier start of it outlived. It explains no later exit."""
         self._started_ns: int | None = None
-        self._undo: dict[int, list[faults.Undo]] = {}
+        self._injections: dict[int, list[faults.Injection]] = {}
         self._paused: set[Machine] = set()
         calls_per_turn = self.scheduler.stream("preemption").choice(CALLS_PER_TURN)
         for machine, box, home in zip(self.nodes, self._boxes, homes, strict=True):
@@ -179,9 +179,8 @@ class Simulation:
         for fd in program_ends:
             os.close(fd)
         if process is None:
-            raise OSError(
-                f"a process for {machine.name} cannot be set up: {os.read(tracer_ends[-1], 4096).decode(errors='replace')}"
-            )
+            printed = os.read(tracer_ends[-1], 4096).decode(errors="replace")
+            raise OSError(f"a process for {machine.name} cannot be set up: {printed}")
         self._logs[machine, name] = (log, streams, process.pid)
         return process.pid
 
@@ -266,15 +265,15 @@ class Simulation:
     ) -> Evidence:
         evidence: Evidence = {}
         for machine in (self.nodes[node] for node in nodes):
-            if machine.processes or operation != "starve":
-                seen, undo = faults.OPERATIONS[operation](machine, params, seed)
-                self._undo.setdefault(fault, []).append(undo)
-                evidence |= {machine.name: seen} if seen else {}
+            injection = faults.OPERATIONS[operation](machine, params, seed)
+            self._injections.setdefault(fault, []).append(injection)
+            if seen := next(injection, None):
+                evidence[machine.name] = seen
         return evidence
 
     def undo(self, fault: int) -> None:
-        for undo in self._undo.pop(fault, ()):
-            undo()
+        for injection in self._injections.pop(fault, ()):
+            next(injection, None)
 
     # -- queries
 

@@ -16,20 +16,11 @@ SEND_BUFFER, RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_SNDBUF), (SOL_SOCKET, socke
 SMALLEST_BUFFERS = {SEND_BUFFER: 4608, RECEIVE_BUFFER: 2304}
 LARGEST_BUFFER = 4 << 20
 """net.core.rmem_max and wmem_max. They are fixed, so that the host's settings cannot affect a run."""
-UNSUPPORTED = {
-    (SOL_SOCKET, 57),
-    (SOL_SOCKET, 60),
-    (SOL_SOCKET, 71),
-    (IPPROTO_TCP, 31),
-    (IPPROTO_UDP, 103),
-    (IPPROTO_UDP, 104),
-}
+UNSUPPORTED = {(SOL_SOCKET, 57), (SOL_SOCKET, 60), (SOL_SOCKET, 71), (IPPROTO_TCP, 31)}
+UNSUPPORTED |= {(IPPROTO_UDP, 103), (IPPROTO_UDP, 104)}
 """SO_COOKIE and SO_NETNS_COOKIE differ between runs. SO_ZEROCOPY, TCP_ULP, UDP_SEGMENT and UDP_GRO change what a send means."""
-_UNCHECKED = {(SOL_SOCKET, name) for name in (25, 26, 50, 51, 52, 62)} | {
-    (IPPROTO_IP, 32),
-    (IPPROTO_IP, 50),
-    (IPPROTO_IPV6, 17),
-}
+_UNCHECKED = {(SOL_SOCKET, name) for name in (25, 26, 50, 51, 52, 62)}
+_UNCHECKED |= {(IPPROTO_IP, 32), (IPPROTO_IP, 50), (IPPROTO_IPV6, 17)}
 """Options that name an interface, a packet filter or a descriptor of the node. The tracer's socket cannot validate them."""
 _FIRST_FIREWALL_OPTION = 64
 

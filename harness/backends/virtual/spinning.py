@@ -29,11 +29,8 @@ def examine(thread: Thread, longest: int) -> int:
     ptrace(INTERRUPT, thread.tid, None, None)
     status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
     thread.load_registers()
-    if (
-        status != HARMLESS_STOP
-        or thread.registers[CALL_NUMBER] >= 0
-        or thread.signal_state().pending & bit(signal.SIGTRAP)
-    ):
+    in_call = thread.registers[CALL_NUMBER] >= 0
+    if status != HARMLESS_STOP or in_call or thread.signal_state().pending & bit(signal.SIGTRAP):
         return status
     try:
         states = [_step(thread)]

@@ -22,9 +22,10 @@ def why_not() -> str:
         return f"virtual time needs Linux on x86-64, and this is {platform.system()} on {platform.machine()}"
     if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) < OLDEST_KERNEL:
         return (
-            f"virtual time needs Linux {'.'.join(map(str, OLDEST_KERNEL))} or newer, and this is {platform.release()}"
+            f"virtual time needs Linux {OLDEST_KERNEL[0]}.{OLDEST_KERNEL[1]} or newer, and this is {platform.release()}"
         )
-    return _try_in_a_child()
+    tried = subprocess.run(python(__name__), capture_output=True, text=True, check=False)  # runs _probe
+    return (tried.stdout.strip() or f"the probe has failed: {tried.stderr.strip()[-300:]}") if tried.returncode else ""
 
 
 def must_be_supported() -> None:
@@ -32,11 +33,6 @@ def must_be_supported() -> None:
         from harness.backends.contract import CannotRun
 
         raise CannotRun(f"this machine cannot run programs in virtual time: {missing}. Until then, use torture run")
-
-
-def _try_in_a_child() -> str:
-    tried = subprocess.run(python(__name__), capture_output=True, text=True, check=False)
-    return (tried.stdout.strip() or f"the probe has failed: {tried.stderr.strip()[-300:]}") if tried.returncode else ""
 
 
 def _probe() -> str:

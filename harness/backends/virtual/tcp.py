@@ -297,12 +297,8 @@ class TcpSocket(InetSocket):
 
     def _check_progress(self, delivered_before: int) -> None:
         """TCP_USER_TIMEOUT also ends a connection whose peer has stopped reading."""
-        if (
-            self.state == OPEN
-            and self.peer is not None
-            and self.peer._unread
-            and self._delivered_bytes == delivered_before
-        ):
+        peer_is_full = self.peer is not None and self.peer._unread
+        if self.state == OPEN and peer_is_full and self._delivered_bytes == delivered_before:
             self.fail(errno.ETIMEDOUT)
 
     def _send_rest(self, thread: Thread, fd: int, data: bytes, done: int, flags: int) -> Waiting:
@@ -419,9 +415,8 @@ class TcpSocket(InetSocket):
             elif arrives and self.network.delays(self.target, self.machine):
                 self._probe_answered_ns, unanswered = now_ns, 0
         interval_ns = self.option(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S) * 10**9
-        self._check_alive_at(
-            idle_ns if (idle_ns := self._idle_until_ns()) > now_ns else now_ns + interval_ns, unanswered
-        )
+        idle_ns = self._idle_until_ns()
+        self._check_alive_at(idle_ns if idle_ns > now_ns else now_ns + interval_ns, unanswered)
 
     # -- segments
 

@@ -24,11 +24,9 @@ from typing import NoReturn
 
 from harness.backends.boxes.namespaces import die_with_parent, set_process_name, unshare_all
 from harness.backends.virtual.client_starter import ClientStarter
-from harness.backends.virtual.limits import LimitExceeded
-from harness.backends.virtual.messages import Binary, Descriptor, Failure, Points, Reply, Setup
+from harness.backends.virtual.messages import Binary, Descriptor, LimitExceeded, Points, Reply, Setup, Unsupported
 from harness.backends.virtual.shortcuts import socket_module_patches
 from harness.backends.virtual.simulation import Simulation
-from harness.backends.virtual.watchdog import Unsupported
 
 PRELOADED = ("harness.clients.processes", "http.client", "json", "encodings.idna")
 SHARERS_MAX = 64
@@ -42,9 +40,8 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the client process will report the import error
             importlib.import_module(name)
-    caches = [
-        Path(str(vars(module).get("__cached__"))) for module in sys.modules.values() if type(module) is ModuleType
-    ]
+    modules = [module for module in sys.modules.values() if type(module) is ModuleType]
+    caches = [Path(str(vars(module).get("__cached__"))) for module in modules]
     if any(cache.exists() and began_s - 0.05 <= cache.stat().st_mtime <= time.time() for cache in caches):
         os.execv(sys.executable, sys.orig_argv)  # compiling a module and loading its bytecode leave different heaps
     socket_module_patches()
@@ -77,14 +74,12 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
         else:
             os.close(calls)
             os.waitpid(pid, 0)
-    except LimitExceeded as error:
-        connection.send(Failure(str(error), unsupported=False, over_limit=True))
-    except Unsupported as error:
-        connection.send(Failure(str(error), unsupported=True))
+    except (LimitExceeded, Unsupported) as error:
+        connection.send(error)
     except (EOFError, ConnectionError):
         pass
     except BaseException:
-        connection.send(Failure(traceback.format_exc(), unsupported=False))
+        connection.send(RuntimeError(traceback.format_exc()))
     finally:
         os._exit(0)
 
@@ -116,7 +111,8 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     gc.set_threshold(20_000, 20, 100)
     starter = ClientStarter()
     _pin_to_core(claim, starter.pid)
-    _send_descriptor(connection, os.pidfd_open(os.getpid()))
+    channel = socket.socket(fileno=os.dup(connection.fileno()))  # the same connection, for passing descriptors
+    socket.send_fds(channel, [b"!"], [os.pidfd_open(os.getpid())])
     setup: Setup = connection.recv()
     os.chdir(setup.working_directory)
     simulation = Simulation(setup, starter)
@@ -126,7 +122,7 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     gc.enable()
     while True:
         method, sent, keywords = pickle.loads(connection.recv_bytes())
-        arguments = [_receive_descriptor(connection) if type(one) is Descriptor else one for one in sent]
+        arguments = [socket.recv_fds(channel, 1, 1)[1][0] if type(one) is Descriptor else one for one in sent]
         result = attrgetter(method)(simulation)(*arguments, **keywords)
         sys.stdout.flush()
         connection.send_bytes(pickle.dumps(Reply(result, scheduler.now, scheduler.events, simulation.ended)))
@@ -138,13 +134,3 @@ def _request_breakpoints(connection: Connection, binary: Binary) -> Points | Non
     connection.send(binary)
     points: Points | None = connection.recv()
     return points
-
-
-def _send_descriptor(connection: Connection, fd: int) -> None:
-    with socket.socket(fileno=os.dup(connection.fileno())) as end:
-        socket.send_fds(end, [b"!"], [fd])
-
-
-def _receive_descriptor(connection: Connection) -> int:
-    with socket.socket(fileno=os.dup(connection.fileno())) as end:
-        return socket.recv_fds(end, 1, 1)[1][0]

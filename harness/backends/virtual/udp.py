@@ -139,9 +139,8 @@ class UdpSocket(InetSocket):
             for level, kind, data in self._control_messages(datagram):
                 length = min(16 + len(data), room - len(control))
                 cut |= socket.MSG_CTRUNC if length < 16 + len(data) else 0
-                control += (
-                    struct.pack("qii", length, level, kind) + data + bytes(-len(data) % 8) if length >= 16 else b""
-                )
+                if length >= 16:
+                    control += struct.pack("qii", length, level, kind) + data + bytes(-len(data) % 8)
             thread.write(header + 40, struct.pack("qi", thread.scatter([(address, room)], control), cut))
         return len(datagram.data) if flags & socket.MSG_TRUNC else size
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import NoReturn
 
 from harness.backends.virtual.limits import check_limits
+from harness.backends.virtual.messages import Unsupported
 from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import NAMES
 
@@ -24,10 +25,6 @@ GROWTH_PAGES = 65_536
 """A thread's ``SPIN_S`` budget is reset whenever its process has grown by this many pages."""
 STUCK_S = 3.0
 """How long a thread may sleep in the kernel. No call that the tracer lets through should sleep."""
-
-
-class Unsupported(Exception):
-    """The program does something that virtual time cannot simulate."""
 
 
 class Watchdog:

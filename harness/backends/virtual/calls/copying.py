@@ -44,9 +44,8 @@ def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int,
         ends: list[tuple[Description, int, int]] = [(origin, source, select.POLLIN), (target, fd, select.POLLOUT)]
         for end, number, event in ends if size else ():
             if isinstance(end, Stream) and (yield from until_ready(thread, {number: event}, 0)) == TIMED_OUT:
-                if not end.blocks(
-                    thread, number, DONT_WAIT if flags & os.SPLICE_F_NONBLOCK and not end.is_socket else 0
-                ):
+                nonblocking = flags & os.SPLICE_F_NONBLOCK and not end.is_socket
+                if not end.blocks(thread, number, DONT_WAIT if nonblocking else 0):
                     return -errno.EAGAIN
                 if (error := (yield from end.wait(thread, number, event))) is not None:
                     return error

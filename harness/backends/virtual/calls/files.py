@@ -34,9 +34,8 @@ _STATX_SIZE, _STATX_LINKS, _STATX_INODE, _STATX_TIMES, _STATX_DEVICE = 152, 16, 
 @handles("fsync", "fdatasync")
 def sync_file(thread: Thread, fd: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
-    return (
-        file.disk.sync(thread, file, thread.number == NUMBERS["fdatasync"]) if isinstance(file, DiskFile) else UNLOGGED
-    )
+    data_only = thread.number == NUMBERS["fdatasync"]
+    return file.disk.sync(thread, file, data_only) if isinstance(file, DiskFile) else UNLOGGED
 
 
 @handles("sync")
@@ -123,21 +122,18 @@ def _sync_regions(thread: Thread, disk: Disk, regions: list[Region]) -> Waiting:
 def set_times(thread: Thread, directory: int, address: int, times: int, flags: int, *_: int) -> Result:
     seconds, part = struct.unpack("qq", thread.read(times + 16, 16)) if times else (0, _NOW)
     if part != _OMIT:
-        path = tracer_path(thread, directory, thread.read_path(address) if address else b"")
-        _set_modified(thread, path, None if part == _NOW else seconds * 10**9 + part, not flags & _NO_FOLLOW)
+        time_ns = None if part == _NOW else seconds * 10**9 + part
+        _set_modified(thread, _path_at(thread, directory, address), time_ns, not flags & _NO_FOLLOW)
     return UNLOGGED
 
 
 @handles("futimesat")
 def set_times_in_microseconds(thread: Thread, directory: int, address: int, times: int, *_: int) -> Result:
-    path = tracer_path(thread, directory, thread.read_path(address) if address else b"")
-    _set_modified(thread, path, thread.read_ns(times + 16, 1000) if times else None)
+    _set_modified(thread, _path_at(thread, directory, address), thread.read_ns(times + 16, 1000) if times else None)
     return UNLOGGED
 
 
-@handles("utimes")
-def set_times_by_name(thread: Thread, address: int, times: int, *_: int) -> Result:
-    return set_times_in_microseconds(thread, AT_CWD, address, times)
+handles("utimes")(lambda thread, path, times, *_: set_times_in_microseconds(thread, AT_CWD, path, times))
 
 
 @handles("utime")
@@ -145,6 +141,11 @@ def set_times_in_seconds(thread: Thread, address: int, times: int, *_: int) -> R
     time_ns = struct.unpack("q", thread.read(times + 8, 8))[0] * 10**9 if times else None
     _set_modified(thread, tracer_path(thread, AT_CWD, thread.read_path(address)), time_ns)
     return UNLOGGED
+
+
+def _path_at(thread: Thread, directory: int, address: int) -> bytes:
+    """The tracer's path for a directory descriptor and the address of a path. Address 0 means the descriptor itself."""
+    return tracer_path(thread, directory, thread.read_path(address) if address else b"")
 
 
 def _set_modified(thread: Thread, path: bytes, time_ns: int | None, follow: bool = True) -> None:
@@ -185,12 +186,7 @@ def _deterministic_status(
         return 1, machine.stable_number(device, number), links, epoch_ns, epoch_ns
     if device == machine.supervisor.proc_device:  # the link count of /proc depends on the host's processes
         number, links = (1, 2) if number == 1 else (1 + machine.stable_number(device, number), links)
-    path = (
-        b""
-        if device in machine.devices
-        else tracer_path(thread, directory, thread.read_path(address) if address else b"")
-    )
-    device = stable_device(machine, device, path)
+    device = stable_device(machine, device, b"" if device in machine.devices else _path_at(thread, directory, address))
     if machine.image:  # ctime would reveal when the image was unpacked
         times = [times[0]] * 2
     if stat.S_ISDIR(mode):
@@ -214,14 +210,8 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int
     return UNLOGGED
 
 
-@handles("stat", "lstat")
-def status_by_name(thread: Thread, address: int, buffer: int, *_: int) -> Result:
-    return status_at(thread, AT_CWD, address, buffer)
-
-
-@handles("fstat")
-def status_of_descriptor(thread: Thread, fd: int, buffer: int, *_: int) -> Result:
-    return status_at(thread, fd, 0, buffer)
+handles("stat", "lstat")(lambda thread, path, buffer, *_: status_at(thread, AT_CWD, path, buffer))
+handles("fstat")(lambda thread, fd, buffer, *_: status_at(thread, fd, 0, buffer))
 
 
 @handles("statx")
@@ -238,9 +228,8 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         struct.pack_into("I", data, _STATX_LINKS, links)
         struct.pack_into("Q", data, _STATX_INODE, number)
         struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(device), os.minor(device), 1)
-        _write_times(
-            data, _STATX_TIMES, (modified_ns, min(modified_ns, thread.machine.clock.epoch_ns), changed_ns, modified_ns)
-        )
+        born_ns = min(modified_ns, thread.machine.clock.epoch_ns)
+        _write_times(data, _STATX_TIMES, (modified_ns, born_ns, changed_ns, modified_ns))
         thread.write(buffer, bytes(data))
     return UNLOGGED
 
@@ -264,11 +253,7 @@ def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
 @handles("statfs", "fstatfs")
 def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
     """Report the node's disk as ext4 with its simulated size and free space, and every other file system as half empty."""
-    path = (
-        tracer_path(thread, AT_CWD, thread.read_path(which))
-        if thread.number == NUMBERS["statfs"]
-        else tracer_path(thread, which, b"")
-    )
+    path = _path_at(thread, AT_CWD, which) if thread.number == NUMBERS["statfs"] else _path_at(thread, which, 0)
     if thread.perform() == 0:
         kind, disk, blocks, free = thread.read(buffer, 8), thread.machine.disk, DISK_BLOCKS, DISK_BLOCKS // 2
         with suppress(OSError):

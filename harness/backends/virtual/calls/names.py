@@ -90,17 +90,20 @@ def _create(thread: Thread, place: Entry | None) -> Result:
     disk = thread.machine.disk
     if place is None or disk is None:
         return UNLOGGED
-    if place.name not in place.folder.entries:
+    if new := place.name not in place.folder.entries:
         disk.volume.check_io()
-    if disk.volume.full and place.name not in place.folder.entries:
-        disk.volume.refused += 1
-        return -errno.ENOSPC
+    _check_room(disk, place)
     if (result := thread.perform()) >= 0:
-        new = place.name not in place.folder.entries
         disk.adopt(place.folder, place.name, place.path)
         if new:
             thread.machine.scheduler.report(thread.machine.number, "created")
     return result
+
+
+def _check_room(disk: Disk, place: Entry) -> None:
+    if disk.volume.full and place.name not in place.folder.entries:
+        disk.volume.refused += 1
+        raise OSError(errno.ENOSPC, "no space left")
 
 
 def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
@@ -197,12 +200,9 @@ def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
 def _open_text(thread: Thread, text: bytes, flags: int) -> int:
     if flags & os.O_ACCMODE != os.O_RDONLY:
         return -errno.EACCES
-    fd = os.memfd_create("virtual")
-    try:
-        os.pwrite(fd, text, 0)
-        return thread.give(fd, bool(flags & os.O_CLOEXEC))
-    finally:
-        os.close(fd)
+    with os.fdopen(os.memfd_create("virtual"), "rb", buffering=0) as file:
+        os.pwrite(file.fileno(), text, 0)
+        return thread.give(file.fileno(), bool(flags & os.O_CLOEXEC))
 
 
 @handles("readlinkat")
@@ -219,44 +219,9 @@ def read_link_at(thread: Thread, directory: int, address: int, buffer: int, size
     return UNLOGGED
 
 
-@handles("readlink")
-def read_link(thread: Thread, address: int, buffer: int, size: int, *_: int) -> Result:
-    return read_link_at(thread, AT_CWD, address, buffer, size)
-
-
-@handles("open")
-def open_(thread: Thread, address: int, flags: int, *_: int) -> Result:
-    return open_at(thread, AT_CWD, address, flags)
-
-
-@handles("creat")
-def create(thread: Thread, address: int, *_: int) -> Result:
-    return open_at(thread, AT_CWD, address, os.O_CREAT | os.O_WRONLY | os.O_TRUNC)
-
-
 @handles("mkdirat", "mknodat")
 def make_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
     return _create(thread, locate(thread, directory, thread.read_path(address)))
-
-
-@handles("mkdir", "mknod")
-def make(thread: Thread, address: int, *_: int) -> Result:
-    return make_at(thread, AT_CWD, address)
-
-
-@handles("link", "symlink")
-def link(thread: Thread, old: int, new: int, *_: int) -> Result:
-    return make_at(thread, AT_CWD, new)
-
-
-@handles("linkat")
-def link_at(thread: Thread, old_directory: int, old: int, directory: int, new: int, *_: int) -> Result:
-    return make_at(thread, directory, new)
-
-
-@handles("symlinkat")
-def symbolic_link_at(thread: Thread, target: int, directory: int, new: int, *_: int) -> Result:
-    return make_at(thread, directory, new)
 
 
 @handles("unlinkat")
@@ -270,37 +235,29 @@ def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
     return result
 
 
-@handles("unlink", "rmdir")
-def remove(thread: Thread, address: int, *_: int) -> Result:
-    return remove_at(thread, AT_CWD, address)
-
-
 @handles("renameat2")
-def rename_with_flags(
-    thread: Thread, old_directory: int, old: int, directory: int, new: int, flags: int, *_: int
-) -> Result:
-    source, target = (
-        locate(thread, old_directory, thread.read_path(old)),
-        locate(thread, directory, thread.read_path(new)),
-    )
+def rename_at(thread: Thread, old_directory: int, old: int, directory: int, new: int, flags: int, *_: int) -> Result:
+    source = locate(thread, old_directory, thread.read_path(old))
+    target = locate(thread, directory, thread.read_path(new))
     machine, disk = thread.machine, thread.machine.disk
     if source is None or target is None or disk is None or source.name not in source.folder.entries:
         return UNLOGGED
     disk.volume.check_io()
-    if disk.volume.full and target.name not in target.folder.entries:
-        disk.volume.refused += 1
-        return -errno.ENOSPC
+    _check_room(disk, target)
     if (result := thread.perform()) == 0:
         disk.volume.rename(source.folder, source.name, target.folder, target.name, flags & _EXCHANGE)
         machine.scheduler.report(machine.number, "renamed")
     return result
 
 
-@handles("renameat")
-def rename_at(thread: Thread, old_directory: int, old: int, directory: int, new: int, *_: int) -> Result:
-    return rename_with_flags(thread, old_directory, old, directory, new, 0)
-
-
-@handles("rename")
-def rename(thread: Thread, old: int, new: int, *_: int) -> Result:
-    return rename_with_flags(thread, AT_CWD, old, AT_CWD, new, 0)
+# Variants of the calls above.
+handles("open")(lambda thread, path, flags, *_: open_at(thread, AT_CWD, path, flags))
+handles("creat")(lambda thread, path, *_: open_at(thread, AT_CWD, path, os.O_CREAT | os.O_WRONLY | os.O_TRUNC))
+handles("readlink")(lambda thread, *arguments: read_link_at(thread, AT_CWD, *arguments))
+handles("mkdir", "mknod")(lambda thread, path, *_: make_at(thread, AT_CWD, path))
+handles("link", "symlink")(lambda thread, old, new, *_: make_at(thread, AT_CWD, new))
+handles("linkat")(lambda thread, old_directory, old, directory, new, *_: make_at(thread, directory, new))
+handles("symlinkat")(lambda thread, target, directory, new, *_: make_at(thread, directory, new))
+handles("unlink", "rmdir")(lambda thread, path, *_: remove_at(thread, AT_CWD, path))
+handles("rename")(lambda thread, old, new, *_: rename_at(thread, AT_CWD, old, AT_CWD, new, 0))
+handles("renameat")(lambda thread, *arguments: rename_at(thread, *arguments[:4], 0))

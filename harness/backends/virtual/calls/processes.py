@@ -69,14 +69,8 @@ def notify_family(process: Process) -> None:
 
 def _stopped_or_continued(thread: Thread, pid: int, options: int) -> Process | None:
     """Return a child with an unreported stop or continue. ``pid`` selects the children as in waitpid(2)."""
-    for child in thread.machine.processes:
-        if (
-            child.parent is thread.process
-            and child.unreported[0] & options
-            and pid in (-1, child.pid, -os.getpgid(child.pid))
-        ):
-            return child
-    return None
+    changed = (one for one in thread.machine.processes if one.parent is thread.process and one.unreported[0] & options)
+    return next((child for child in changed if pid in (-1, child.pid, -os.getpgid(child.pid))), None)
 
 
 @handles("wait4", "waitid")
@@ -153,11 +147,6 @@ def retry_with_timeout(thread: Thread, id_: int, operations: int, count: int, ti
     return retry_in_kernel(thread, thread.read_ns(timeout) if timeout else None)
 
 
-@handles("sched_getscheduler")
-def get_policy(thread: Thread, *_: int) -> Result:
-    return os.SCHED_OTHER
-
-
 @handles("getpriority")
 def get_priority(thread: Thread, *_: int) -> Result:
     return _NICE_ZERO - thread.process.nice
@@ -171,7 +160,6 @@ def set_priority(thread: Thread, which: int, who: int, nice: int, *_: int) -> Re
     return 0
 
 
-@handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr")
-def ignore(thread: Thread, *_: int) -> Result:
-    """These calls have no effect, because the simulation has its own scheduler."""
-    return 0
+# The simulation has its own scheduler, so the kernel's policy is constant and changes to it have no effect.
+handles("sched_getscheduler")(lambda *_: os.SCHED_OTHER)
+handles("sched_setaffinity", "sched_setscheduler", "sched_setparam", "sched_setattr")(lambda *_: 0)

@@ -162,9 +162,7 @@ def kill_thread(thread: Thread, tid: int, number: int, *_: int) -> Result:
     return -errno.ESRCH if target is None else _send(thread, [target.process], signed(number), target)
 
 
-@handles("tgkill", "rt_tgsigqueueinfo")
-def kill_thread_of(thread: Thread, pid: int, tid: int, number: int, *_: int) -> Result:
-    return kill_thread(thread, tid, number)
+handles("tgkill", "rt_tgsigqueueinfo")(lambda thread, pid, tid, number, *_: kill_thread(thread, tid, number))
 
 
 @handles("pidfd_send_signal")
@@ -203,11 +201,8 @@ def make_signal_file(thread: Thread, fd: int, mask: int, size: int, flags: int, 
     if not isinstance(file, SignalFile):
         return -errno.EINVAL
     file.mask = read_mask(thread, mask) or 0
-    fd = (
-        file.hand_over(thread, flags if thread.number == NUMBERS["signalfd4"] else 0)
-        if signed(fd) == -1
-        else signed(fd)
-    )
+    flags = flags if thread.number == NUMBERS["signalfd4"] else 0
+    fd = file.hand_over(thread, flags) if signed(fd) == -1 else signed(fd)
     if fd >= 0:
         file.watch(thread)
         file.refresh(thread, fd)

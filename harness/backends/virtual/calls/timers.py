@@ -70,9 +70,7 @@ def read_seconds(thread: Thread, address: int, *_: int) -> Result:
     return seconds
 
 
-@handles("settimeofday", "clock_settime")
-def set_clock(thread: Thread, *_: int) -> Result:
-    return -errno.EPERM
+handles("settimeofday", "clock_settime")(lambda *_: -errno.EPERM)
 
 
 @handles("adjtimex", "clock_adjtime")
@@ -194,11 +192,6 @@ def set_interval_timer(thread: Thread, which: int, new: int, old: int, *_: int) 
     return _interval_timer(thread, which).exchange(thread, new, old, unit_ns=1000)
 
 
-@handles("getitimer")
-def get_interval_timer(thread: Thread, which: int, old: int, *_: int) -> Result:
-    return set_interval_timer(thread, which, 0, old)
-
-
 @handles("timer_create")
 def create_timer(thread: Thread, clock: int, event: int, id_at: int, *_: int) -> Result:
     process = thread.process
@@ -221,11 +214,6 @@ def create_timer(thread: Thread, clock: int, event: int, id_at: int, *_: int) ->
 def set_timer(thread: Thread, id_: int, flags: int, new: int, old: int, *_: int) -> Result:
     timer = thread.process.timers.get(signed(id_)) if signed(id_) >= 0 else None
     return -errno.EINVAL if timer is None else timer.exchange(thread, new, old, flags)
-
-
-@handles("timer_gettime")
-def get_timer(thread: Thread, id_: int, old: int, *_: int) -> Result:
-    return set_timer(thread, id_, 0, 0, old)
 
 
 @handles("timer_getoverrun")
@@ -272,6 +260,7 @@ def set_timer_file(thread: Thread, fd: int, flags: int, new: int, old: int, *_: 
     return file.timer.exchange(thread, new, old, flags)
 
 
-@handles("timerfd_gettime")
-def get_timer_file(thread: Thread, fd: int, old: int, *_: int) -> Result:
-    return set_timer_file(thread, fd, 0, 0, old)
+# Reading a timer is the same as setting it without a new value.
+handles("getitimer")(lambda thread, which, old, *_: set_interval_timer(thread, which, 0, old))
+handles("timer_gettime")(lambda thread, id_, old, *_: set_timer(thread, id_, 0, 0, old))
+handles("timerfd_gettime")(lambda thread, fd, old, *_: set_timer_file(thread, fd, 0, 0, old))
