@@ -27,7 +27,7 @@ from harness.lines.table import EMPTY, Function, Line, LineTable, Outline
 
 UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf3][\x40-\x4f]?[\xa4-\xaf]")
 """Instructions that cannot be single-stepped: traps, pushf, system calls, REP-prefixed ones and those the tracer emulates."""
-CACHED_FROM_LINES, CACHED_MAX = 1000, 100
+MIN_CACHED_LINES, MAX_CACHED_TABLES = 1000, 100
 DEBUG_FILES = "usr/lib/debug"
 
 
@@ -64,7 +64,7 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
         table = _assemble(key, name, _native_routines(elf, debug, name, own) if found is None else found, elf, image)
     except Exception:  # a damaged or unusual binary must still run
         return EMPTY
-    if len(table.outline.lines) >= CACHED_FROM_LINES:
+    if len(table.outline.lines) >= MIN_CACHED_LINES:
         _store(cached, msgspec.msgpack.encode(table))
     return table
 
@@ -174,6 +174,6 @@ def _store(path: Path, data: bytes) -> None:
     """The cache is optional, and shared with other processes."""
     with suppress(OSError):
         path.parent.mkdir(parents=True, exist_ok=True)
-        for old in sorted(path.parent.iterdir(), key=lambda one: -one.stat().st_mtime)[CACHED_MAX:]:
+        for old in sorted(path.parent.iterdir(), key=lambda one: -one.stat().st_mtime)[MAX_CACHED_TABLES:]:
             old.unlink()
         write_atomically(path, data)

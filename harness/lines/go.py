@@ -75,7 +75,7 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
     main = [one.decode(errors="replace") for one in build_info.groups() if one] if build_info else []
     packages = own_go_packages(Counter(_package(routine.name) for routine, *_ in found), main)
     origins = [
-        (_package(routine.name) in packages, path(unit + next(_steps(at, 0))[1])) for routine, at, _, unit in found
+        (_package(routine.name) in packages, path(unit + next(_pc_values(at, 0))[1])) for routine, at, _, unit in found
     ]
     votes: Counter[str] = Counter()  # a function may begin with code that was inlined from elsewhere
     for in_own_package, first_file in origins:
@@ -83,8 +83,8 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
     is_own = cache(lambda file: own.has_file(file, votes[file.rpartition("/")[0]] > 0))
     for (routine, file_table, line_table, unit), (in_own_package, first_file) in zip(found, origins, strict=True):
         if in_own_package or is_own(first_file):
-            starts, numbers = zip(*_steps(file_table, routine.address), strict=True)
-            for address, line in _steps(line_table, routine.address):
+            starts, numbers = zip(*_pc_values(file_table, routine.address), strict=True)
+            for address, line in _pc_values(line_table, routine.address):
                 number = numbers[bisect_right(starts, address) - 1]
                 if line > 0 and number >= 0 and is_own(file := path(unit + number)):
                     routine.lines.setdefault((file, line), address)
@@ -98,7 +98,7 @@ def _package(function: str) -> str:
     return "" if generated else unquote(directory + slash + rest.partition(".")[0])
 
 
-def _steps(table: memoryview, address: int) -> Iterator[tuple[int, int]]:
+def _pc_values(table: memoryview, address: int) -> Iterator[tuple[int, int]]:
     """Decode one of Go's pc-value tables: yield (address, new value) wherever the value (a line or file number) changes."""
     data, value, first = iter(table), -1, address
     while (change := leb128(data)) or address == first:

@@ -91,7 +91,7 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
 EMPTY = LineTable("", Outline("", [], [], []), {}, {}, {})
 
 
-def site_mistake(kind: str, tables: Sequence[LineTable]) -> str:
+def site_error(kind: str, tables: Sequence[LineTable]) -> str:
     """An error message if the line or function ``kind`` cannot be used as a fault trigger; otherwise ""."""
     advice = "; if it is in a library or an interpreter, add that to the system's `include_code`"
     programs = " and ".join(dict.fromkeys(table.outline.program for table in tables if table.lines_at))

@@ -11,7 +11,7 @@ from typing import Any
 
 from harness.backends.contract import BackendError
 from harness.backends.registry import BACKENDS
-from harness.backends.virtual.fingerprint import hashes
+from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, Descriptor, Setup
 from harness.backends.virtual.nodes import inherited_environment
@@ -64,7 +64,7 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
         far.close()
     if refusal is not None:
         raise refusal
-    programs = hashes([*facts["programs"], *system_used(plan).arguments])
+    programs = file_hashes([*facts["programs"], *system_used(plan).arguments])
     return errors, facts | {"programs": programs, "virtual_s": round((tracer.reply.now_ns - BOOT_NS) / 1e9, 3)}
 
 

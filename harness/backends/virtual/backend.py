@@ -22,11 +22,11 @@ from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
 from harness.backends.virtual.client_starter import RUN_DIRECTORY
 from harness.backends.virtual.code_sites import CodeSites
-from harness.backends.virtual.fingerprint import hashes
+from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
 from harness.backends.virtual.launcher import Tracer
 from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Descriptor, Request, Setup
-from harness.backends.virtual.nodes import FOR_CLIENTS, VirtualNode, inherited_environment, padded
+from harness.backends.virtual.nodes import FOR_CLIENTS, VirtualNode, inherited_environment, padded_path
 from harness.backends.virtual.remote import remote_simulation
 from harness.backends.virtual.support import must_be_supported
 from harness.clients.context import call_in_context
@@ -104,7 +104,7 @@ class VirtualBackend:
         for node in self._nodes:
             node.container = in_images.get(node.name)
         self._tracer = Tracer(tuple(self.system.packages))
-        self._tracer.answer = self._code.points_for
+        self._tracer.answer = self._code.offsets_for
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
         used = system_used(self.plan)  # a replay from another directory keeps the clients' original directory
@@ -172,7 +172,7 @@ class VirtualBackend:
         if not self._facts:
             return {}
         files = [*self._facts["programs"], *(name for node in self._nodes for name in node.named_files)]
-        return self._facts | {"programs": hashes(files), "virtual_s": round((self._now_ns - BOOT_NS) / 1e9, 3)}
+        return self._facts | {"programs": file_hashes(files), "virtual_s": round((self._now_ns - BOOT_NS) / 1e9, 3)}
 
     # -- time ---------------------------------------------------------------------------------------------------------
 
@@ -253,7 +253,7 @@ class VirtualBackend:
         try:
             context = self.clients.context(inherited_environment() | FOR_CLIENTS)
             if "PATH" in context.environment:
-                context.environment["PATH"] = padded(context.environment["PATH"])
+                context.environment["PATH"] = padded_path(context.environment["PATH"])
             call = pickle.dumps((call_in_context, (context, function, *arguments)))
             helper.pid = self._simulation.start_helper(f"clients-{helper.number}", call, Descriptor(far.fileno()))
         finally:

@@ -16,7 +16,7 @@ from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.messages import Binary, Points
+from harness.backends.virtual.messages import Binary, BreakpointOffsets
 from harness.backends.virtual.tracee import ALL_CHILDREN, SINGLESTEP, Process, Thread, Waiting, ptrace
 from harness.backends.virtual.x86_64 import BREAKPOINT, INSTRUCTION, PAGE
 
@@ -27,7 +27,7 @@ TRAPPED = signal.SIGTRAP << 8 | 0x7F
 class Image:
     """The breakpoints that one binary should have, by their offsets in its file."""
 
-    def __init__(self, points: Points) -> None:
+    def __init__(self, points: BreakpointOffsets) -> None:
         self.key, self.original, self.loader = points.table, points.original, points.loader
         self.uncovered = set(points.cover)
         self.watched = points.watch
@@ -52,7 +52,7 @@ class Mapping(NamedTuple):
 class Breakpoints:
     def __init__(self) -> None:
         self.nodes: list[Machine] = []
-        self.request_points: Callable[[Binary], Points | None] = lambda binary: None
+        self.request_offsets: Callable[[Binary], BreakpointOffsets | None] = lambda binary: None
         """Asks the harness about a binary that the run has not used before."""
         self._known: dict[tuple[str, str, int, int], Image | None] = {}
         self._images: dict[str, Image] = {}
@@ -182,7 +182,7 @@ class Breakpoints:
             return None
         key = (path, program, status.st_size, status.st_ctime_ns)
         if key not in self._known:
-            points = self.request_points(Binary(str(file), f"{proc}/root", *key))
+            points = self.request_offsets(Binary(str(file), f"{proc}/root", *key))
             self._known[key] = points and self._images.setdefault(points.table, Image(points))
         return self._known[key]
 

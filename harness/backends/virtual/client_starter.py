@@ -86,9 +86,9 @@ def _become_client(startup: int, queue: int, directory: int, working_directory: 
         os.dup2(queue, 3)
         os.dup2(moved, 4, inheritable=False)
         os.closerange(5, 2**31 - 1)
-        pages.adopt(shared=True)
+        pages.map_here(shared=True)
         shortcuts.use_in_this_process()
-        Instructions().forbid()
+        Instructions().enable_traps()
         os.environ.update(environment, PYTHONDONTWRITEBYTECODE="1")
         sys.dont_write_bytecode = True  # a new .pyc file would change how the next run imports
         sys.stdout, sys.stderr = (os.fdopen(fd, "w", buffering=1, closefd=False) for fd in (1, 2))

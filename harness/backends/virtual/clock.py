@@ -49,7 +49,7 @@ class NodeClock:
     def wall(self, now_ns: int) -> int:
         return self.monotonic(now_ns) + self.wall_offset_ns
 
-    def reaches(self, reading_ns: int, wall: bool = False) -> int:
+    def time_of_reading(self, reading_ns: int, wall: bool = False) -> int:
         """Return the virtual time at which the clock will show ``reading_ns``, unless it jumps or changes its rate first."""
         if wall:
             reading_ns -= self.wall_offset_ns
@@ -85,10 +85,10 @@ class ClockPages:
         self.words[SLICE_END] = 2**63 - 1
 
     def __getstate__(self) -> dict[str, object]:
-        """Pickle only what ``adopt`` needs in another process."""
+        """Pickle only what ``map_here`` needs in another process."""
         return {name: value for name, value in vars(self).items() if name not in ("shared", "words", "created_ns")}
 
-    def adopt(self, shared: bool) -> None:
+    def map_here(self, shared: bool) -> None:
         """Make this process read the virtual clock. If ``shared`` is false, it reads a private copy that never advances."""
         fd = os.open(self._path, os.O_RDWR)
         flags = FIXED_ADDRESS | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)

@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from harness.backends.virtual.messages import Binary, Points
+from harness.backends.virtual.messages import Binary, BreakpointOffsets
 from harness.errors import UserError
 from harness.lines import coverage
 from harness.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
 from harness.lines.own_code import OwnCode
-from harness.lines.table import EMPTY, LineTable, site_mistake
+from harness.lines.table import EMPTY, LineTable, site_error
 from nemesis.plan import Plan
 from nemesis.sites import CODE
 from nemesis.triggers import event_of
@@ -30,7 +30,7 @@ from nemesis.triggers import event_of
 if TYPE_CHECKING:
     from harness.backends.virtual.breakpoints import Breakpoints
 
-TABLES_MAX = 200
+MAX_TABLES = 200
 _NOTHING = Coverage()
 _KNOWN: ContextVar[Coverage | None] = ContextVar("known_coverage", default=_NOTHING)
 _tables: dict[object, LineTable | None] = {}
@@ -59,10 +59,10 @@ class CodeSites:
         self._skip: frozenset[str] | None = None
         self._before_faults: list[tuple[str, int]] | None = None
 
-    def points_for(self, binary: Binary, tracer_root: Path) -> Points | None:
+    def offsets_for(self, binary: Binary, tracer_root: Path) -> BreakpointOffsets | None:
         key = (self._own, binary.path, binary.program, binary.size, binary.changed_ns)
         if key not in _tables:
-            if len(_tables) >= TABLES_MAX:
+            if len(_tables) >= MAX_TABLES:
                 _tables.clear()
             self.reading = True
             _tables[key] = _read(binary, tracer_root, self._own)
@@ -71,7 +71,7 @@ class CodeSites:
             return None
         self._tables[table.key] = table
         wanted = self._to_cover(table), self._to_survey(table), self._to_watch(table)
-        return Points(table.key, table.original, table.loader, *wanted)
+        return BreakpointOffsets(table.key, table.original, table.loader, *wanted)
 
     # -- events
 
@@ -94,7 +94,7 @@ class CodeSites:
         tables = list(self._tables.values())
         for index, fault in enumerate(plan.faults):
             for field, kind in (("trigger", event_of(fault.trigger)), ("until", event_of(fault.until))):
-                if not fault.scenario and kind.startswith(CODE) and (why := site_mistake(kind, tables)):
+                if not fault.scenario and kind.startswith(CODE) and (why := site_error(kind, tables)):
                     raise UserError(f"faults[{index}].{field}: {why}")
 
     # -- survey

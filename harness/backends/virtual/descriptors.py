@@ -141,7 +141,7 @@ class Stream(Description):
             return None
         if self._may_be_unreadable and not flags:  # try once: a listening socket, for example, fails instead of waiting
             self._may_be_unreadable = False
-            if thread.perform() in WOULD_BLOCK:
+            if thread.execute_call() in WOULD_BLOCK:
                 thread.set_result(RESTART_ALWAYS)
             return UNLOGGED
         return self._read_when_ready(thread, fd, spans, flags)
@@ -188,7 +188,7 @@ class Stream(Description):
         size = total(spans)
         if size <= select.PIPE_BUF and (yield from until_ready(thread, {fd: select.POLLOUT}, 0)) == READY:
             return None
-        done = thread.perform()
+        done = thread.execute_call()
         if done in WOULD_BLOCK:  # the kernel restarts the call
             if (yield from self.wait(thread, fd, select.POLLOUT)) == -errno.EAGAIN:
                 thread.set_result(-errno.EAGAIN)
@@ -215,7 +215,7 @@ class Epoll(Description):
 
     def __init__(self, machine: Machine, own_fd: int) -> None:
         self._scheduler = machine.scheduler
-        self._ours = own_fd
+        self._own_fd = own_fd
         self._poll = select.poll()
         self._poll.register(own_fd, select.POLLIN)
         self._waiters: list[Thread] = []
@@ -231,7 +231,7 @@ class Epoll(Description):
         deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
         waiters.append(thread)
         try:
-            while self._ours >= 0 and not poll(0):
+            while self._own_fd >= 0 and not poll(0):
                 if thread.signalled and takes_signal(thread, mask):
                     return None
                 if deadline is not None and machine.monotonic() >= deadline:
@@ -239,14 +239,14 @@ class Epoll(Description):
                 thread.yield_streak = 0
                 self._scheduler.block(thread, deadline)
                 yield
-            return None if self._ours >= 0 else -errno.EBADF
+            return None if self._own_fd >= 0 else -errno.EBADF
         finally:
             waiters.remove(thread)
 
     def release(self) -> None:
-        self._scheduler.unwatch_descriptor(self._ours)
-        os.close(self._ours)
-        self._ours = -1
+        self._scheduler.unwatch_descriptor(self._own_fd)
+        os.close(self._own_fd)
+        self._own_fd = -1
         self._wake(0)
 
 
@@ -259,11 +259,11 @@ class Emulated(Stream):
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
         self.end: RawSocket | None = None
-        """The tracer's end of the socket pair. None before ``hand_over``, and after either end is closed."""
+        """The tracer's end of the socket pair. None before ``install``, and after either end is closed."""
         self.identity: tuple[int, int] | None = None
         """Device and inode of the program's end."""
 
-    def hand_over(self, thread: Thread, flags: int, replacing: int | None = None) -> int:
+    def install(self, thread: Thread, flags: int, replacing: int | None = None) -> int:
         """Give the program its descriptor, and return the number or an error. ``flags``: O_NONBLOCK and O_CLOEXEC."""
         if flags & 0xFFFFFFFF & ~(os.O_NONBLOCK | os.O_CLOEXEC):
             return -errno.EINVAL
@@ -276,7 +276,7 @@ class Emulated(Stream):
         self._flags, self._flags_seen = flags & os.O_NONBLOCK, self.machine.flags_changed
         self.machine.known_files[self._inode] = self
         self.machine.scheduler.watch_descriptor(self.end.fileno(), 0, self.on_events)
-        fd = thread.give(program_end.fileno(), bool(flags & os.O_CLOEXEC), replacing)
+        fd = thread.install_fd(program_end.fileno(), bool(flags & os.O_CLOEXEC), replacing)
         program_end.close()
         if fd >= 0:
             thread.process.files[fd] = self
@@ -328,7 +328,7 @@ class Queue(Emulated):
             except OSError:
                 return  # the buffer is full and thus already readable, or the program has just closed its end
 
-    def taken(self, thread: Thread, fd: int) -> None:
+    def update_readiness(self, thread: Thread, fd: int) -> None:
         """Call this after removing items. If none are left, it makes the descriptor unreadable again."""
         if self._tokens and not self.items and thread.process.files.get(signed(fd)) is self:
             own_fd = thread.process.borrow(fd)
@@ -338,7 +338,7 @@ class Queue(Emulated):
 
     def clear(self, thread: Thread, fd: int) -> None:
         self.items.clear()
-        self.taken(thread, fd)
+        self.update_readiness(thread, fd)
 
     def until_item(self, thread: Thread, fd: int, flags: int) -> Waiting:
         """Returns None when there is an item, and otherwise the error with which the call ends."""

@@ -13,7 +13,7 @@ from nemesis.port import Evidence, Parameter
 
 Injection = Iterator[Evidence]
 Params = Mapping[str, Parameter]
-RECENT = 3
+CANDIDATES = 3
 """A fault on a single connection or thread picks among this many recently active candidates, because most others are idle."""
 
 
@@ -39,7 +39,7 @@ def hog(machine: Machine, params: Params, seed: int) -> Injection:
 
 
 def starve(machine: Machine, params: Params, seed: int) -> Injection:
-    if threads := sorted(machine.threads(), key=lambda one: -one.wait_count)[: 2 * RECENT]:
+    if threads := sorted(machine.threads(), key=lambda one: -one.wait_count)[: 2 * CANDIDATES]:
         yield from _hold_thread(random.Random(seed).choice(threads))
 
 
@@ -75,31 +75,31 @@ def clock_drift(machine: Machine, params: Params, seed: int) -> Injection:
     multiply_rate(1 / float(params["rate"]))
 
 
-def _connection(machine: Machine, seed: int) -> TcpSocket | None:
+def _recent_connection(machine: Machine, seed: int) -> TcpSocket | None:
     """Pick a recently used connection to another node, or to a client if there is none."""
     found = [one for one in machine.network.sockets if isinstance(one, TcpSocket) and one.machine is machine]
     found = [one for one in found if one.state == OPEN and one.target is not machine and one.peer is not None]
     found = [one for one in found if one.target.number >= 0] or found
     found.sort(key=lambda one: -max(one.last_sent_ns, one.peer.last_sent_ns if one.peer else 0))
-    return random.Random(seed).choice(found[:RECENT]) if found else None
+    return random.Random(seed).choice(found[:CANDIDATES]) if found else None
 
 
-def _described(connection: TcpSocket) -> Evidence:
+def _connection_evidence(connection: TcpSocket) -> Evidence:
     assert connection.remote is not None
     return {"connection": f"port {connection.local[1]} to {connection.target.name}:{connection.remote[1]}"}
 
 
 def reset(machine: Machine, params: Params, seed: int) -> Injection:
-    if connection := _connection(machine, seed):
+    if connection := _recent_connection(machine, seed):
         connection.abort()
-        yield _described(connection)
+        yield _connection_evidence(connection)
 
 
 def hold(machine: Machine, params: Params, seed: int) -> Injection:
-    if (connection := _connection(machine, seed)) and (peer := connection.peer):
+    if (connection := _recent_connection(machine, seed)) and (peer := connection.peer):
         connection.hold(1)
         peer.hold(1)
-        yield _described(connection)
+        yield _connection_evidence(connection)
         connection.hold(-1)
         peer.hold(-1)
 

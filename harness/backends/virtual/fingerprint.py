@@ -9,7 +9,7 @@ from functools import lru_cache
 from pathlib import Path
 
 
-def hashes(paths: Iterable[str]) -> dict[str, str]:
+def file_hashes(paths: Iterable[str]) -> dict[str, str]:
     """Path -> SHA-256, for those that are regular files of the host."""
     found = {}
     on_host = {path for path in paths if path.startswith("/") and not path.startswith(("/run/", "/proc/", "/dev/"))}

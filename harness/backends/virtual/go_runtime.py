@@ -79,13 +79,13 @@ def _monitor_sleep(thread: Thread) -> Waiting:
     return 0
 
 
-def _poll(thread: Thread, fd: int, events: int, most: int, timeout_ms: int, mask: int, size: int) -> Result:
+def _poll(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, size: int) -> Result:
     """Handle epoll_pwait. Add 1 ms to the runtime's timeout, which it rounds down, so that it does not need a second wait."""
-    if most & 0xFFFFFFFF != _RUNTIME_EVENTS:
+    if max_count & 0xFFFFFFFF != _RUNTIME_EVENTS:
         thread.machine.scheduler.wake_monitor(thread.process)
     elif 1 < timeout_ms < 10**9:
         timeout_ms += 1
-    return HANDLERS[_EPOLL_PWAIT](thread, fd, events, most, timeout_ms, mask, size)
+    return HANDLERS[_EPOLL_PWAIT](thread, fd, events, max_count, timeout_ms, mask, size)
 
 
 _GO_HANDLERS = SHORTCUT_HANDLERS | {_NANOSLEEP: _sleep, _EPOLL_PWAIT: _poll}

@@ -18,7 +18,7 @@ def fill_volumes(root: Root, disk: Disk) -> None:
     disk.volume.all_synced()
 
 
-def below_folder(root: Root, folder: Path, directory: bytes) -> bytes:
+def volume_path(root: Root, folder: Path, directory: bytes) -> bytes:
     """Translate a directory on one of the image's volumes to its path below ``folder``, where the disk model knows it."""
     fd = os.open(directory, os.O_PATH)
     seen = Path(f"/proc/self/fd/{fd}").readlink()

@@ -36,7 +36,7 @@ class Instructions:
         self._cpuid = native_function(x86_64.CPUID_FUNCTION)
         self._answers: dict[tuple[int, int], tuple[int, ...]] = {}
 
-    def forbid(self) -> None:
+    def enable_traps(self) -> None:
         """Trap the instructions in this process and its descendants. The process must already use the virtual clock."""
         libc.prctl(_SET_TSC, _RAISE_SIGSEGV, 0, 0, 0)
         libc.syscall(_ARCH_PRCTL, x86_64.ARCH_SET_CPUID, 0)

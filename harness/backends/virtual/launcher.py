@@ -21,9 +21,9 @@ from harness.backends.virtual import x86_64
 from harness.backends.virtual.messages import (
     BOOT_NS,
     Binary,
+    BreakpointOffsets,
     Descriptor,
     LimitExceeded,
-    Points,
     Reply,
     Request,
     Setup,
@@ -33,7 +33,7 @@ from harness.backends.virtual.remote import remote_simulation
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
 LAUNCH_S, EXIT_S = 60, 2.0
-LAUNCHERS_MAX = 4
+MAX_LAUNCHERS = 4
 _INHERITED = ("HOME", "USER", "LD_LIBRARY_PATH", "PYTHONHOME")
 _WITHOUT_RANDOM_ADDRESSES = (
     "import ctypes, os, sys; ctypes.CDLL(None).personality(0x40000); os.execv(sys.argv[1], sys.argv[1:])"
@@ -56,7 +56,7 @@ def _launcher(packages: tuple[str, ...]) -> socket.socket:
         if key in _launchers and _launchers[key][0].poll() is not None:
             _launchers.pop(key)[1].close()
         if key not in _launchers:
-            stop_launchers(keep=LAUNCHERS_MAX - 1)
+            stop_launchers(keep=MAX_LAUNCHERS - 1)
             near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
             kept = {name: os.environ[name] for name in _INHERITED if name in os.environ}
             environment = kept | {"PYTHONHASHSEED": "0", "LANG": "C.UTF-8", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
@@ -92,7 +92,7 @@ class Tracer:
         self.simulation = remote_simulation(self.call)
         self.reply = Reply(None, BOOT_NS, [], [])
         """The reply to the latest call."""
-        self.answer: Callable[[Binary, Path], Points | None] = lambda binary, tracer_root: None
+        self.answer: Callable[[Binary, Path], BreakpointOffsets | None] = lambda binary, tracer_root: None
         self.heartbeats = 0
         """Increases while the tracer makes progress in a long call."""
         try:

@@ -67,7 +67,7 @@ class Machine:
         self.devices: dict[int, int] = {}
         """Real device number -> the number that the programs see instead."""
         self.refused: dict[str, int] = {}
-        """Name of a refused call -> ``quiet_calls`` when the node last tried it."""
+        """Name of a refused call -> ``non_print_calls`` when the node last tried it."""
         self.prints = 0
         self.calls = 0
         self.processor_s = 0.0
@@ -81,7 +81,7 @@ class Machine:
         self._slice_ends_ns = 0
 
     @property
-    def quiet_calls(self) -> int:
+    def non_print_calls(self) -> int:
         """How many calls the node has made, other than to print."""
         return self.calls - self.prints
 
@@ -118,7 +118,7 @@ class Machine:
         for watcher in list(self.clock_watchers.values()):
             watcher()
 
-    def holds_back(self, thread: Thread, new_turn: bool = True) -> bool:
+    def park_if_held(self, thread: Thread, new_turn: bool = True) -> bool:
         """Whether the thread must not run now. If so, it is parked until ``holds_changed``."""
         now_ns = self.scheduler.now
         if self.hogs and new_turn and now_ns >= self._slice_ends_ns:

@@ -68,7 +68,7 @@ class Reply(NamedTuple):
 
 
 class Binary(NamedTuple):
-    """Sent by the tracer when a node has mapped a new program or library. The harness answers with ``Points | None``."""
+    """Sent by the tracer when a node maps a new binary. The harness answers with ``BreakpointOffsets | None``."""
 
     file: str
     root: str
@@ -80,7 +80,7 @@ class Binary(NamedTuple):
     changed_ns: int
 
 
-class Points(NamedTuple):
+class BreakpointOffsets(NamedTuple):
     """Breakpoint locations in a binary, as file offsets. ``original`` maps every possible location to its original byte;
     ``loader``, ``cover``, ``survey`` and ``watch`` are those needed now. ``table`` is the key of the binary's line table."""
 

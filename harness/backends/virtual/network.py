@@ -27,12 +27,12 @@ Address = tuple[str, int]
 WILDCARDS = ("0.0.0.0", "::")
 MAPPED = "::ffff:"
 FIRST_PORT, PORTS = 32768, 28232
-LEAST_LATENCY_NS = 100_000
+MIN_LATENCY_NS = 100_000
 MEAN_JITTERS_NS = (100_000, 300_000, 300_000, 2_000_000)
 """Candidate values for the mean latency jitter. Each run picks one."""
 SEGMENT_BYTES, LONG_SPLIT_SHARE = 1448, 0.4
 """The TCP segment size, and the probability that a longer message reaches the receiver in two pieces."""
-SHORTEST_GAP_NS, LONGEST_GAP_NS = 50_000, 500_000
+MIN_GAP_NS, MAX_GAP_NS = 50_000, 500_000
 """The range of the delay between the two pieces of a message."""
 ESTABLISHED, SYN_SENT, SYN_RECEIVED, FIN_WAIT_2, CLOSE, CLOSE_WAIT, LISTEN = 1, 2, 3, 5, 7, 8, 10
 """Linux's numbers for the states of a socket."""
@@ -84,7 +84,7 @@ class Network:
         draw = self._draws.get((source, target))
         if draw is None:
             draw = self._draws[source, target] = self.scheduler.stream(f"link/{source.name}/{target.name}").random
-        latency_ns = LEAST_LATENCY_NS - int(self._jitter_ns * math.log(1 - draw()))
+        latency_ns = MIN_LATENCY_NS - int(self._jitter_ns * math.log(1 - draw()))
         return [latency_ns] if extras is UNTOUCHED else [latency_ns + extra for extra in extras]
 
     def split(self, size: int) -> tuple[int, int] | None:
@@ -97,7 +97,7 @@ class Network:
             first = SEGMENT_BYTES * (1 + int(draw() * ((size - 1) // SEGMENT_BYTES)))
         else:
             return None
-        return first, SHORTEST_GAP_NS + int(draw() * (LONGEST_GAP_NS - SHORTEST_GAP_NS))
+        return first, MIN_GAP_NS + int(draw() * (MAX_GAP_NS - MIN_GAP_NS))
 
     def free_port(self, machine: Machine, kind: int) -> int:
         while True:

@@ -47,13 +47,13 @@ def inherited_environment() -> dict[str, str]:
     return {name: value for name, value in sorted(os.environ.items()) if INHERITED.fullmatch(name)} | FIXED
 
 
-def padded(path: str) -> str:
+def padded_path(path: str) -> str:
     """Pad PATH to a fixed length with a missing directory. Its length affects a program's memory layout, and so the run."""
     return f"{path}:/nonexistent".ljust((len(path) // PATH_STEP + 1) * PATH_STEP + 16, "/")
 
 
 @dataclass
-class Part:
+class ProgramState:
     """One program of a node: its only one, or a named process."""
 
     starts: int = 0
@@ -69,7 +69,7 @@ class VirtualNode:
         self.node, self.name, self.number = node, node.name, node.number
         self._system, self._cluster, self._directory, self._tracer = system, cluster, directory, tracer
         self.container: Container | None = None
-        self.parts: dict[str, Part] = {}
+        self.parts: dict[str, ProgramState] = {}
         self.incarnations = 0
         self.wiped = self.stopping = False
         self.conditions = Conditions()
@@ -81,7 +81,7 @@ class VirtualNode:
         """Whether a process runs. The node also counts as up if a fault has stopped a named process, not the whole node."""
         return any(part.alive or (name and part.kept_down and not self.stopping) for name, part in self.parts.items())
 
-    def selected(self, process: str) -> list[Part]:
+    def selected(self, process: str) -> list[ProgramState]:
         return [part for name, part in self.parts.items() if process in ("", name)]
 
     def runs(self, process: str) -> bool:
@@ -100,7 +100,7 @@ class VirtualNode:
 
         self.wiped = self.stopping = False
         self._tracer.prepare_disk(self.number, described.files, empty_disk)
-        self.parts = {process.name: self.parts.get(process.name) or Part() for process in described.processes}
+        self.parts = {process.name: self.parts.get(process.name) or ProgramState() for process in described.processes}
         return {"incarnation": self.incarnations} | self._start_parts(described, list(self.parts))
 
     def revive(self) -> Evidence:
@@ -119,7 +119,7 @@ class VirtualNode:
             part.alive, part.expected_to_die, part.kept_down, part.exit_code = True, False, False, None
             file = Path(assertions.environment(self._directory, source, part.starts)[assertions.VARIABLE])
             environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / file.name)}
-            environment["PATH"] = padded(environment["PATH"])
+            environment["PATH"] = padded_path(environment["PATH"])
             log = f"{source}.{part.starts}.log"
             if not self.container:
                 self.named_files |= dict.fromkeys(part for word in process.command for part in re.split("[=:]", word))

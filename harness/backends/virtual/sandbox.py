@@ -72,7 +72,7 @@ def make_disk(name: str) -> Path:
     return home
 
 
-def show_disk(name: str) -> None:
+def mount_disk(name: str) -> None:
     """Mount a node's disk for the tracer and the clients, at the path where the node sees it."""
     mount(str(_home(name) / "files"), FOLDERS / name, flags=Mount.BIND)
 
@@ -85,7 +85,7 @@ class Box:
     """The namespaces of one node. Its network interface carries no packets: it only lets programs see the node's address."""
 
     def __init__(self, name: str, address: str, image: Root | None = None) -> None:
-        """Call this after ``make_disk`` for this node, and before ``show_disk`` for any node."""
+        """Call this after ``make_disk`` for this node, and before ``mount_disk`` for any node."""
         self.name, self._image = name, image
         self._namespaces = {"net": make_box(address)}
         with _restoring_namespaces():

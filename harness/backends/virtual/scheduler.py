@@ -19,8 +19,8 @@ CALL_NS = 2_000
 """The virtual time that a system call takes. Computing takes none."""
 FOREVER_NS = 10**18
 """A deadline later than this is not worth a timer."""
-YIELD_NS, LONGEST_YIELD_NS = 2_000, 2_000_000
-STALE_TIMERS_MAX = 20_000
+YIELD_NS, MAX_YIELD_NS = 2_000, 2_000_000
+MAX_STALE_TIMERS = 20_000
 _NANOSLEEP = NUMBERS["nanosleep"]
 _IDLE_CALLS = frozenset({NUMBERS["futex"], NUMBERS["epoll_pwait"], _NANOSLEEP})
 """The calls in which Go's idle threads wait. If other code makes them, their handlers wake Go's monitor thread (sysmon)."""
@@ -46,7 +46,7 @@ class Scheduler:
         self._timers: list[tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]] = []
         """(time, serial number, action, arguments). For a wait's timeout: no action, and arguments (thread, ``wait_count``)."""
         self._serial = 0
-        self._sweep_at = STALE_TIMERS_MAX
+        self._sweep_at = MAX_STALE_TIMERS
         self._draw = self.stream("threads").random
 
     def stream(self, name: str) -> random.Random:
@@ -69,7 +69,7 @@ class Scheduler:
             self._sweep()
         if self.suspended is not None:
             thread, self.suspended = self.suspended, None
-            if thread.alive and not thread.machine.holds_back(thread, new_turn=False):
+            if thread.alive and not thread.machine.park_if_held(thread, new_turn=False):
                 next(thread.coroutine, None)
         quiet = False  # no descriptor can have become ready since the last poll
         while not events and self.now < until_ns:
@@ -82,7 +82,7 @@ class Scheduler:
             quiet = False
             if runnable and not (timers and timers[0][0] <= self.now):
                 thread = self.running = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
-                if thread.alive and not (thread.machine.may_hold_threads and thread.machine.holds_back(thread)):
+                if thread.alive and not (thread.machine.may_hold_threads and thread.machine.park_if_held(thread)):
                     next(thread.coroutine, None)
             elif timers and timers[0][0] < until_ns:
                 time_ns, _, action, arguments = pop(timers)
@@ -102,7 +102,7 @@ class Scheduler:
         """Drop the timers of waits that have already ended. With long timeouts, they would otherwise pile up."""
         self._timers[:] = [one for one in self._timers if one[2] is not None or one[3][0].wait_count == one[3][1]]
         heapq.heapify(self._timers)
-        self._sweep_at = 2 * len(self._timers) + STALE_TIMERS_MAX
+        self._sweep_at = 2 * len(self._timers) + MAX_STALE_TIMERS
 
     # -- waiting
 
@@ -111,7 +111,7 @@ class Scheduler:
         thread.waits = True
         thread.deadline, thread.deadline_is_wall = deadline, wall
         thread.wait_count += 1
-        if deadline is not None and (time_ns := thread.machine.clock.reaches(deadline, wall)) < FOREVER_NS:
+        if deadline is not None and (time_ns := thread.machine.clock.time_of_reading(deadline, wall)) < FOREVER_NS:
             self._serial += 1
             heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.wait_count)))
         if thread.number not in _IDLE_CALLS:
@@ -141,7 +141,7 @@ class Scheduler:
     def back_off(self, thread: Thread) -> Waiting:
         """Delay a spinning thread, exponentially longer for each round."""
         thread.yield_streak += 1
-        return self.delay(thread, min(YIELD_NS << min(thread.yield_streak, 20), LONGEST_YIELD_NS))
+        return self.delay(thread, min(YIELD_NS << min(thread.yield_streak, 20), MAX_YIELD_NS))
 
     def watch_descriptor(self, fd: int, events: int, action: Callable[[int], None]) -> None:
         self.ready.register(fd, events)

@@ -72,13 +72,13 @@ class Simulation:
         self._paused: set[Machine] = set()
         calls_per_turn = self.scheduler.stream("preemption").choice(CALLS_PER_TURN)
         for machine, box, home in zip(self.nodes, self._boxes, homes, strict=True):
-            sandbox.show_disk(machine.name)
+            sandbox.mount_disk(machine.name)
             machine.disk = Disk(machine, home, FOLDERS / machine.name)
             machine.interfaces, machine.calls_per_turn = box.interfaces, calls_per_turn
         if setup.trace:
             self.supervisor.print_call = CallPrinter(setup.trace, lambda: self._started_ns)
-        pages.adopt(shared=False)
-        instructions.forbid()
+        pages.map_here(shared=False)
+        instructions.enable_traps()
 
     def _add_machine(self, number: int, name: str, address: str) -> Machine:
         machine = Machine(number, name, address, self.supervisor, self.network, self.setup.virtual)
@@ -190,7 +190,7 @@ class Simulation:
         others = self._processes(machine, name)
         left, in_background = len(others), process.parent is None and all(one.pid != first for one in others)
         if process.pid == first or not left or (in_background and code in CRASHES):
-            recent = [call for call, count in machine.refused.items() if machine.quiet_calls - count < RECENT_CALLS]
+            recent = [call for call, count in machine.refused.items() if machine.non_print_calls - count < RECENT_CALLS]
             self._survived |= {(machine, name, call) for call in machine.refused if call not in recent}
             refused = [call for call in recent if (machine, name, call) not in self._survived]
             self.ended.append(Ended(machine.number, name, code, process.pid == first, left, refused))

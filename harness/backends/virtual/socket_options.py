@@ -13,8 +13,8 @@ from socket import IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKE
 
 Key = tuple[int, int]
 SEND_BUFFER, RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_SNDBUF), (SOL_SOCKET, socket.SO_RCVBUF)
-SMALLEST_BUFFERS = {SEND_BUFFER: 4608, RECEIVE_BUFFER: 2304}
-LARGEST_BUFFER = 4 << 20
+MIN_BUFFERS = {SEND_BUFFER: 4608, RECEIVE_BUFFER: 2304}
+MAX_BUFFER = 4 << 20
 """net.core.rmem_max and wmem_max. They are fixed, so that the host's settings cannot affect a run."""
 UNSUPPORTED = {(SOL_SOCKET, 57), (SOL_SOCKET, 60), (SOL_SOCKET, 71), (IPPROTO_TCP, 31)}
 UNSUPPORTED |= {(IPPROTO_UDP, 103), (IPPROTO_UDP, 104)}
@@ -35,7 +35,7 @@ class Options:
         """Linux doubles the size that a program asks for."""
         if key not in self.values:
             return default
-        return max(2 * min(int.from_bytes(self.values[key][:4], "little"), LARGEST_BUFFER), SMALLEST_BUFFERS[key])
+        return max(2 * min(int.from_bytes(self.values[key][:4], "little"), MAX_BUFFER), MIN_BUFFERS[key])
 
     def set(self, key: Key, value: bytes) -> None:
         """Raises OSError."""

@@ -22,7 +22,7 @@ class _Stopped(Exception):
     """Stepping cannot go on. The argument is the status of the thread's ptrace stop."""
 
 
-def examine(thread: Thread, longest: int) -> int:
+def detect_spin(thread: Thread, longest: int) -> int:
     """Stop a running thread and look for a loop of at most ``longest`` instructions.
 
     Returns SPINS and sets ``thread.loop`` to its length, or else returns the status of the thread's ptrace stop."""

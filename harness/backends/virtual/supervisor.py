@@ -17,7 +17,7 @@ from harness.backends.virtual.breakpoints import TRAPPED, Breakpoints
 from harness.backends.virtual.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.calls import FILTER, HANDLERS, refuse
 from harness.backends.virtual.calls.futexes import wake_all_shared
-from harness.backends.virtual.calls.processes import notify_family
+from harness.backends.virtual.calls.processes import notify_parent_and_children
 from harness.backends.virtual.calls.signals import report_state
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.descriptors import UNLOGGED, Description, describe
@@ -45,7 +45,7 @@ LONG_SPIN, SLICE_LENGTHS = 16, 61
 """After ``LONG_SPIN`` yields in a row, a thread's slices cycle through ``SLICE_LENGTHS`` different lengths."""
 CALLS_BEFORE_YIELD, UNLOGGED_BEFORE_YIELD = 500, 50_000
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
-SPIN_NS, LONGEST_SPIN_NS, SPINS_MAX = 10_000, 10**10, 25
+SPIN_NS, MAX_SPIN_NS, MAX_SPINS = 10_000, 10**10, 25
 """A spinning thread is delayed by ``SPIN_NS`` per instruction of its loop. The delay doubles with each consecutive spin."""
 FIRST_EXAMINED_S = 0.5
 """A thread is examined for a spin only after computing this long. A loop that counts in memory looks like a spin but ends by
@@ -55,7 +55,7 @@ EXAMINED_PER_S = 4000
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
 _MPROTECT = x86_64.NUMBERS["mprotect"]
 CANNOT_RUN = 127
-OPEN_FILES, MOST_OPEN_FILES = 16_384, 65_536
+OPEN_FILES, MAX_OPEN_FILES = 16_384, 65_536
 """The soft and the hard limit. Some programs call close for every possible descriptor."""
 _NO_ADDRESS_RANDOMIZATION, _PIDFD_THREAD = 0x40000, os.O_EXCL
 
@@ -79,8 +79,8 @@ def become_tracee(fds: Sequence[int], prepare: Callable[[], None], run: Callable
             os.dup2(source, fd)
         os.umask(0o022)
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        most = min(MOST_OPEN_FILES, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
-        resource.setrlimit(resource.RLIMIT_NOFILE, (min(OPEN_FILES, most), most))
+        hard_limit = min(MAX_OPEN_FILES, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
+        resource.setrlimit(resource.RLIMIT_NOFILE, (min(OPEN_FILES, hard_limit), hard_limit))
         stop_for_tracer = native_function(x86_64.BREAKPOINT_FUNCTION)
         prepare()
         listener = seccomp.install(FILTER)
@@ -189,7 +189,7 @@ class Supervisor:
     def _notify_relatives(self, process: Process) -> None:
         self._release_vfork_parent(process)
         wake_all_shared(process.machine)
-        notify_family(process)
+        notify_parent_and_children(process)
 
     def _forget(self, thread: Thread) -> None:
         thread.alive = False
@@ -217,7 +217,7 @@ class Supervisor:
             try:
                 process.handle = os.pidfd_open(process.threads[0].tid, _PIDFD_THREAD)
             except OSError:
-                self.watchdog.give_up(process.threads[0], "outlives its main thread, which needs Linux 6.9 or newer")
+                self.watchdog.abort_run(process.threads[0], "outlives its main thread, which needs Linux 6.9 or newer")
         wake_all_shared(thread.machine)
 
     def execute(self, thread: Thread) -> bool:
@@ -227,7 +227,7 @@ class Supervisor:
         thread.respond(None)
         while not os.WIFSTOPPED((found := os.waitpid(-1, ALL_CHILDREN))[1]):  # its other threads end first
             if found[0] == process.pid:
-                self.watchdog.give_up(thread, "was killed by the kernel while it called exec")
+                self.watchdog.abort_run(thread, "was killed by the kernel while it called exec")
         if found[1] >> 16 != tracee.EXECUTED:
             return False
         for other in [one for one in process.threads if one is not thread]:
@@ -393,12 +393,12 @@ class Supervisor:
             watchdog.child_changed = False
             tid, status = os.waitpid(thread.tid, os.WNOHANG | ALL_CHILDREN)
             if tid and not os.WIFSTOPPED(status):
-                watchdog.give_up(thread, KILLED)
+                watchdog.abort_run(thread, KILLED)
             if tid:
                 return status
             computed_s = watchdog.check(thread)
             if computed_s and (thread.loop or computed_s >= FIRST_EXAMINED_S) and watchdog.running is thread:
-                return spinning.examine(thread, max(thread.loop, int(computed_s * EXAMINED_PER_S)))
+                return spinning.detect_spin(thread, max(thread.loop, int(computed_s * EXAMINED_PER_S)))
             try:
                 if not watchdog.child_changed:
                     self._received[:] = EMPTY
@@ -418,12 +418,12 @@ class Supervisor:
         if status == spinning.SPINS:
             thread.calls, thread.spins = thread.calls + 1, thread.spins + 1
             self.log.add(self.scheduler.now, thread, call_log.SPIN, thread.loop)
-            if thread.spins > SPINS_MAX:
-                self.watchdog.give_up(thread, "is in an endless loop that makes no system call")
+            if thread.spins > MAX_SPINS:
+                self.watchdog.abort_run(thread, "is in an endless loop that makes no system call")
             self.watchdog.count_spin(thread, self.scheduler.now)
-            yield from self.scheduler.delay(thread, min(SPIN_NS * thread.loop << thread.spins, LONGEST_SPIN_NS))
+            yield from self.scheduler.delay(thread, min(SPIN_NS * thread.loop << thread.spins, MAX_SPIN_NS))
         elif not os.WIFSTOPPED(status):
-            self.watchdog.give_up(thread, KILLED)
+            self.watchdog.abort_run(thread, KILLED)
         elif event in (tracee.FORKED, tracee.VFORKED, tracee.CLONED):
             yield from self._on_clone(thread, event)
         elif not event and not (number == signal.SIGSEGV and self.instructions.emulate(thread)):

@@ -49,10 +49,10 @@ Segment = bytes | int
 WINDOW_BYTES = 1 << 20
 """The most bytes in flight: sent by the program, but not yet in the peer's receive buffer."""
 RECEIVE_BUFFER_BYTES, PLUG_BYTES = 100_000, 4096
-FIRST_RETRY_NS, FIRST_SYN_RETRY_NS, LONGEST_RETRY_NS = 200_000_000, 10**9, 120 * 10**9
+FIRST_RETRY_NS, FIRST_SYN_RETRY_NS, MAX_RETRY_NS = 200_000_000, 10**9, 120 * 10**9
 GIVE_UP_NS, GIVE_UP_CONNECTING_NS = 925 * 10**9, 127 * 10**9
 KEEPALIVE_IDLE_S, KEEPALIVE_INTERVAL_S, KEEPALIVE_PROBES = 7200, 75, 9
-LONGEST_BACKLOG = 4096
+MAX_BACKLOG = 4096
 _INLINE, _LOW_WATER = (socket.SOL_SOCKET, socket.SO_OOBINLINE), (socket.SOL_SOCKET, socket.SO_RCVLOWAT)
 _STARTS_KEEPALIVE = (None, (socket.SOL_SOCKET, socket.SO_KEEPALIVE), (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE))
 _QUIETLY, _URGENT = DONT_WAIT | int(socket.MSG_NOSIGNAL), int(socket.MSG_OOB)
@@ -140,7 +140,7 @@ class TcpSocket(InetSocket):
             elif self.port_is_taken():
                 return -errno.EADDRINUSE
             self._plug(thread, fd)  # a listener is never writable
-        self.state, self._backlog = LISTENING, min(backlog & 0xFFFFFFFF, LONGEST_BACKLOG)
+        self.state, self._backlog = LISTENING, min(backlog & 0xFFFFFFFF, MAX_BACKLOG)
         return 0
 
     def accept(self, thread: Thread, fd: int, name: int, size_at: int, flags: int) -> Waiting:
@@ -151,10 +151,10 @@ class TcpSocket(InetSocket):
         accepted: TcpSocket = self.items[0]
         assert accepted.remote is not None
         accepted.write_address(thread, name, size_at, accepted.remote)
-        if (new := accepted.hand_over(thread, flags)) < 0:
+        if (new := accepted.install(thread, flags)) < 0:
             return new
         self.items.popleft()
-        self.taken(thread, fd)
+        self.update_readiness(thread, fd)
         accepted._fill_buffer()
         if accepted.state == CLOSED:
             accepted.close_end()
@@ -189,7 +189,7 @@ class TcpSocket(InetSocket):
         self.abort()
         new = TcpSocket(self.machine, self.family)
         new.options.values.update(self.options.values)
-        new.hand_over(thread, flags, signed(fd))
+        new.install(thread, flags, signed(fd))
         if self.requested != new.requested:
             new.bind(self.requested)
         return new
@@ -402,10 +402,10 @@ class TcpSocket(InetSocket):
             return
         unanswered *= self._active_ns() == active_before_ns
         if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
-            gives_up = unanswered > 0 and now_ns - self._active_ns() >= limit_ms * 10**6
+            timed_out = unanswered > 0 and now_ns - self._active_ns() >= limit_ms * 10**6
         else:
-            gives_up = unanswered >= self.option(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, KEEPALIVE_PROBES)
-        if gives_up:
+            timed_out = unanswered >= self.option(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, KEEPALIVE_PROBES)
+        if timed_out:
             self.fail(errno.ETIMEDOUT)
             return
         if now_ns >= self._idle_until_ns() and not (self._unsent or self.held):
@@ -463,7 +463,7 @@ class TcpSocket(InetSocket):
             return
         self._stalled = True
         scheduler.at(scheduler.now + self._retry_ns, self._transmit)
-        self._retry_ns = min(2 * self._retry_ns, LONGEST_RETRY_NS)
+        self._retry_ns = min(2 * self._retry_ns, MAX_RETRY_NS)
 
     def _give_up_after_ns(self) -> int:
         if limit_ms := self.option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):

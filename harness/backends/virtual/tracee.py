@@ -229,7 +229,7 @@ class Thread:
                 done += len(part)
         return done
 
-    def give(self, fd: int, close_on_exec: bool, replacing: int | None = None) -> int:
+    def install_fd(self, fd: int, close_on_exec: bool, replacing: int | None = None) -> int:
         """Install a copy of the tracer's ``fd`` in the process. Returns its number there, or a negative errno."""
         assert self.notification is not None
         return seccomp.add_descriptor(self.process.listener, self.notification, fd, close_on_exec, replacing)
@@ -245,14 +245,14 @@ class Thread:
     def interrupt(self) -> None:
         """Make the thread enter a ptrace stop, and check for signals, when its call returns."""
         ptrace(INTERRUPT, self.tid, None, None)
-        self.settle()
+        self.wait_until_asleep()
 
-    def settle(self) -> None:
+    def wait_until_asleep(self) -> None:
         """Wait until the thread sleeps again. A signal wakes it briefly, and kernels before 6.17 drop an answer sent then."""
         while DROPS_EARLY_ANSWERS and self.state() == "R":
             os.sched_yield()
 
-    def perform(self) -> int:
+    def execute_call(self) -> int:
         """Have the kernel execute the call now, and return its result. The thread is then in a ptrace stop.
 
         The call cannot block: it sees the pending interrupt, and returns one of ``WOULD_BLOCK`` instead."""
@@ -267,7 +267,7 @@ class Thread:
         return int(self.registers[RESULT])
 
     def set_result(self, result: int) -> None:
-        """Change the result of a call after ``perform``."""
+        """Change the result of a call after ``execute_call``."""
         self.registers[RESULT] = result
         self.store_registers()
 

@@ -24,12 +24,20 @@ from typing import NoReturn
 
 from harness.backends.boxes.namespaces import die_with_parent, set_process_name, unshare_all
 from harness.backends.virtual.client_starter import ClientStarter
-from harness.backends.virtual.messages import Binary, Descriptor, LimitExceeded, Points, Reply, Setup, Unsupported
+from harness.backends.virtual.messages import (
+    Binary,
+    BreakpointOffsets,
+    Descriptor,
+    LimitExceeded,
+    Reply,
+    Setup,
+    Unsupported,
+)
 from harness.backends.virtual.shortcuts import socket_module_patches
 from harness.backends.virtual.simulation import Simulation
 
 PRELOADED = ("harness.clients.processes", "http.client", "json", "encodings.idna")
-SHARERS_MAX = 64
+MAX_SHARERS = 64
 STACK_BYTES = 8 << 20
 
 
@@ -91,7 +99,7 @@ def _pin_to_core(claim: socket.socket, starter: int) -> None:
     with open("/proc/self/stat", "rb") as status:  # noqa: PTH123
         current = int(status.read().rpartition(b")")[2].split()[36])
     cores.sort(key=lambda core: core != current)
-    for sharers, core in ((sharers, core) for sharers in range(SHARERS_MAX) for core in cores):
+    for sharers, core in ((sharers, core) for sharers in range(MAX_SHARERS) for core in cores):
         with suppress(OSError):
             claim.bind(f"\0paxos-torture/core/{core}/{sharers}")
             break
@@ -118,7 +126,7 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     simulation = Simulation(setup, starter)
     scheduler = simulation.scheduler
     simulation.supervisor.watchdog.start(heartbeats, lambda: scheduler.now)
-    simulation.breakpoints.request_points = partial(_request_breakpoints, connection)
+    simulation.breakpoints.request_offsets = partial(_request_breakpoints, connection)
     gc.enable()
     while True:
         method, sent, keywords = pickle.loads(connection.recv_bytes())
@@ -130,7 +138,7 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
         simulation.ended.clear()
 
 
-def _request_breakpoints(connection: Connection, binary: Binary) -> Points | None:
+def _request_breakpoints(connection: Connection, binary: Binary) -> BreakpointOffsets | None:
     connection.send(binary)
-    points: Points | None = connection.recv()
+    points: BreakpointOffsets | None = connection.recv()
     return points

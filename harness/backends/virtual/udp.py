@@ -18,7 +18,7 @@ from harness.backends.virtual.network import Address, InetSocket, destination
 from harness.backends.virtual.socket_options import RECEIVE_BUFFER
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 
-DATAGRAM_BYTES_MAX = 65507
+MAX_DATAGRAM_BYTES = 65507
 BUFFER_BYTES, OVERHEAD_BYTES = 212_992, 832
 """Linux's default receive buffer, and the overhead that each datagram adds to its payload there."""
 _PACKET_INFO, _RECEIVE_TTL, _TIMESTAMP, _TIMESTAMP_NS, _HOPS = 8, 12, 29, 35, 64
@@ -66,7 +66,7 @@ class UdpSocket(InetSocket):
         if not self.items or self.items[0] is not None:
             return 0
         self.items.popleft()
-        self.taken(thread, fd)
+        self.update_readiness(thread, fd)
         return errno.ECONNREFUSED
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
@@ -76,7 +76,7 @@ class UdpSocket(InetSocket):
         address = self.remote if address is None else destination(address)
         if address is None or not address[1]:
             return -errno.EDESTADDRREQ if address is None else -errno.EINVAL
-        if len(data) > DATAGRAM_BYTES_MAX:
+        if len(data) > MAX_DATAGRAM_BYTES:
             return -errno.EMSGSIZE
         if error := self.take_error(thread, fd) or (0 if self._writes else errno.EPIPE):
             return -error
@@ -130,7 +130,7 @@ class UdpSocket(InetSocket):
         datagram: Datagram = self.items[0]
         if not flags & PEEK:
             self._queued_bytes -= len(self.items.popleft().data) + OVERHEAD_BYTES
-            self.taken(thread, fd)
+            self.update_readiness(thread, fd)
         size = thread.scatter(spans, datagram.data)
         self.write_address(thread, name, size_at, datagram.source)
         if header:

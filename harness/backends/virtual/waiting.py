@@ -23,7 +23,7 @@ def announce_signal(process: Process, number: int, target: Thread | None = None)
     """A signal has been sent: wake the threads that may take it. Like Linux, prefer the main thread."""
     threads = process.threads
     for thread in threads:
-        thread.settle()
+        thread.wait_until_asleep()
     if target is not None:
         threads = [target]
     elif len(threads) > 1 and not threads[0].signal_state().blocked & bit(number):
@@ -129,7 +129,7 @@ def retry_in_kernel(thread: Thread, timeout_ns: int | None = None, on_timeout: i
     """Try the call. If it would block, wait a moment and let the kernel restart it, which brings it here again."""
     machine = thread.machine
     deadline, thread.retry_until = thread.retry_until, None
-    result = thread.perform()
+    result = thread.execute_call()
     if result not in WOULD_BLOCK:
         thread.yield_streak = 0 if result > 0 else thread.yield_streak
         return result

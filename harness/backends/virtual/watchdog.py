@@ -19,7 +19,7 @@ from harness.backends.virtual.x86_64 import NAMES
 TICK_S = 0.02
 SPIN_S = 5.0
 """Processor time that a thread may use between two system calls."""
-SPINS_MAX, SPINS_WITHIN_NS = 60, 10**9
+MAX_SPINS, SPINS_WITHIN_NS = 60, 10**9
 """Recognizing a spin takes tens of milliseconds, so a thread that spins more often makes a run too slow."""
 GROWTH_PAGES = 65_536
 """A thread's ``SPIN_S`` budget is reset whenever its process has grown by this many pages."""
@@ -35,7 +35,7 @@ class Watchdog:
         self._suspect: tuple[Thread, int] | None = None
         self._asleep_ticks = self._resident_pages = 0
         self._used_before_s = self._examine_at_s = self._grew_at_s = 0.0
-        self._spins: defaultdict[Thread, deque[int]] = defaultdict(lambda: deque(maxlen=SPINS_MAX))
+        self._spins: defaultdict[Thread, deque[int]] = defaultdict(lambda: deque(maxlen=MAX_SPINS))
 
     def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
         """``heartbeats``: a pipe that gets a byte each second in which a thread runs or virtual time passes."""
@@ -73,11 +73,11 @@ class Watchdog:
         if used_s - self._grew_at_s > SPIN_S:
             what = f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time"
             hint = ". If it busy-waits for another thread, try processors = (1,) in your system"
-            self.give_up(thread, what + (hint if thread.machine.virtual.processors > 1 else ""))
+            self.abort_run(thread, what + (hint if thread.machine.virtual.processors > 1 else ""))
         if self._asleep_ticks * TICK_S > STUCK_S:
             number = thread.proc_file("syscall").split()[0]
             name = NAMES.get(int(number), number.decode()) if number.isdigit() else "a page fault"
-            self.give_up(thread, f"waits in {name} for something that is not simulated")
+            self.abort_run(thread, f"waits in {name} for something that is not simulated")
         if fields[0] != b"R" or used_s - self._used_before_s < self._examine_at_s:
             return 0
         self._examine_at_s *= 2
@@ -87,14 +87,14 @@ class Watchdog:
         """Raises Unsupported if the thread spins too often."""
         times_ns = self._spins[thread]
         times_ns.append(now_ns)
-        if len(times_ns) == SPINS_MAX and now_ns - times_ns[0] < SPINS_WITHIN_NS:
-            self.give_up(
+        if len(times_ns) == MAX_SPINS and now_ns - times_ns[0] < SPINS_WITHIN_NS:
+            self.abort_run(
                 thread,
-                f"spins in a loop without a system call, such as `while True: pass`, and had to be stopped {SPINS_MAX} times "
+                f"spins in a loop without a system call, such as `while True: pass`, and had to be stopped {MAX_SPINS} times "
                 f"in {(now_ns - times_ns[0]) / 1e9:.2f} s of virtual time. Make that loop sleep or wait",
             )
 
-    def give_up(self, thread: Thread, what: str) -> NoReturn:
+    def abort_run(self, thread: Thread, what: str) -> NoReturn:
         try:
             program = f" ({thread.proc_file('comm').decode(errors='replace').strip()})"
         except OSError:

@@ -11,7 +11,7 @@ from elftools.elf.elffile import ELFFile
 
 from harness.lines import binaries, dwarf
 from harness.lines.own_code import OwnCode, own_go_packages
-from harness.lines.table import EMPTY, site_mistake
+from harness.lines.table import EMPTY, site_error
 
 C_FILES = {
     "store/log.c": "int entries;\nstatic inline void count(void) {\n    entries++;\n}\nvoid append(void) {\n    count();\n}\n",
@@ -128,7 +128,7 @@ def test_without_debug_information_the_sites_are_function_entries(build):
     program = build(C_FILES, gcc(""))
     named = table_of(program)
     assert {"function:append", "function:main"} <= set(named.sites) and "function:_start" not in named.sites
-    assert "-g" in site_mistake("line:main.c:3", [named])
+    assert "-g" in site_error("line:main.c:3", [named])
     assert set(table_of(build({}, "strip server")).lines_at) >= set(named.offsets("function:append"))
 
 
@@ -144,7 +144,7 @@ def test_without_debug_information_the_sites_are_function_entries(build):
     ],
 )
 def test_unknown_line_or_function_is_explained(build, site, message):
-    assert message in site_mistake(site, [table_of(build(C_FILES, gcc("-g")))])
+    assert message in site_error(site, [table_of(build(C_FILES, gcc("-g")))])
 
 
 @pytest.mark.parametrize(
@@ -196,7 +196,7 @@ def test_optimized_rust_line_of_inlined_calls_maps_near_the_function_entry(build
 
 
 def test_line_table_is_cached_by_binary_content(build, tmp_path, monkeypatch):
-    monkeypatch.setattr(binaries, "CACHED_FROM_LINES", 1)
+    monkeypatch.setattr(binaries, "MIN_CACHED_LINES", 1)
     program = build(C_FILES, gcc("-g"))
     first = table_of(program)
     with monkeypatch.context() as patch:

@@ -22,7 +22,7 @@ from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.waiting import takes_signal
 
 READ, WRITE, SYNC, SYNC_DATA, READ_VECTOR, WRITE_VECTOR = 0, 1, 2, 3, 7, 8
-REQUESTS_MAX = 65_536
+MAX_REQUESTS = 65_536
 """The value of /proc/sys/fs/aio-max-nr."""
 TRANSFER_NS = 200_000
 """The longest time that a direct read or write takes."""
@@ -68,7 +68,7 @@ def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
     find the ring's magic number there. So any readable address works as an id."""
     if signed(capacity) <= 0 or any(thread.read(address, 8)):
         return -errno.EINVAL
-    if signed(capacity) > REQUESTS_MAX:
+    if signed(capacity) > MAX_REQUESTS:
         return -errno.EAGAIN
     contexts = thread.process.aio_contexts
     number = next(one for one in range(CODE, CODE + len(contexts) + 1) if one not in contexts)
@@ -177,13 +177,15 @@ def _sync(file: DiskFile, data_only: bool, start: int = 0, end: int = END_OF_FIL
 
 
 @handles("io_getevents", "io_pgetevents")
-def get_events(thread: Thread, number: int, least: int, most: int, address: int, timeout: int, _: int) -> Waiting:
+def get_events(
+    thread: Thread, number: int, min_count: int, max_count: int, address: int, timeout: int, _: int
+) -> Waiting:
     """The signal mask of io_pgetevents is ignored."""
     machine, context = thread.machine, _context(thread, number)
-    if not 0 <= least <= most:
+    if not 0 <= min_count <= max_count:
         return -errno.EINVAL
     deadline = machine.monotonic() + thread.read_ns(timeout) if timeout else None
-    while len(context.events) < least and (deadline is None or machine.monotonic() < deadline):
+    while len(context.events) < min_count and (deadline is None or machine.monotonic() < deadline):
         if not context.capacity:
             return -errno.EINVAL
         if thread.signalled and takes_signal(thread):
@@ -195,6 +197,6 @@ def get_events(thread: Thread, number: int, least: int, most: int, address: int,
         machine.scheduler.block(thread, deadline)
         yield
         context.waiters.remove(thread)
-    events = [context.events.popleft() for _ in range(min(most, len(context.events)))]
+    events = [context.events.popleft() for _ in range(min(max_count, len(context.events)))]
     thread.write(address, b"".join(events))
     return len(events)

@@ -65,13 +65,13 @@ def _in_kernel(thread: Thread, target: Description, fd: int) -> Waiting:
 
 def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int) -> Waiting:
     target = describe(thread, signed(fd))
-    most = max(target.room_bytes(), 1 << 16) if isinstance(target, TcpSocket) else 64 << 20
+    chunk_bytes = max(target.room_bytes(), 1 << 16) if isinstance(target, TcpSocket) else 64 << 20
     with thread.process.borrowed(source) as own_fd:
         if not stat.S_ISREG(os.fstat(own_fd).st_mode):
             return -errno.EINVAL
         position = _offset(thread, offset_at) if offset_at else os.lseek(own_fd, 0, os.SEEK_CUR)
         size, done = min(size & 2**63 - 1, max(0, os.fstat(own_fd).st_size - position) or 1 << 16), 0
-        while done < size and (data := os.pread(own_fd, min(size - done, most), position + done)):
+        while done < size and (data := os.pread(own_fd, min(size - done, chunk_bytes), position + done)):
             if (count := (yield from _write(thread, fd, target_at, data))) <= 0 and not done:
                 return count
             done += max(count, 0)

@@ -22,7 +22,7 @@ from harness.backends.virtual.x86_64 import NUMBERS
 
 DISK_DEVICE = os.makedev(8, 1)
 DISK_BLOCKS, EXT4 = 25 << 20, 0xEF53
-LONGEST_RUN_NS = 86_400 * 10**9
+MAX_RUN_NS = 86_400 * 10**9
 BYTES_PER_INODE = 16_384
 _PUNCH_HOLE, _ZERO_RANGE = 2, 16
 _SYNCHRONOUSLY, _NO_FOLLOW, _NOW, _OMIT = 4, 0x100, 2**30 - 1, 2**30 - 2
@@ -191,12 +191,12 @@ def _deterministic_status(
         times = [times[0]] * 2
     if stat.S_ISDIR(mode):
         return device, number, links, modified_ns, modified_ns
-    return device, number, links, *(modified_ns if 0 <= one - began_ns < LONGEST_RUN_NS else one for one in times)
+    return device, number, links, *(modified_ns if 0 <= one - began_ns < MAX_RUN_NS else one for one in times)
 
 
 @handles("newfstatat")
 def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int) -> Result:
-    if _may_change(thread, directory, address) and thread.perform() == 0:
+    if _may_change(thread, directory, address) and thread.execute_call() == 0:
         data = bytearray(thread.read(buffer, x86_64.STAT_SIZE))
         device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
         times = [_read_time(data, x86_64.STAT_TIMES + 16 * place) for place in (1, 2)]
@@ -216,7 +216,7 @@ handles("fstat")(lambda thread, fd, buffer, *_: status_at(thread, fd, 0, buffer)
 
 @handles("statx")
 def extended_status(thread: Thread, directory: int, address: int, flags: int, mask: int, buffer: int, _: int) -> Result:
-    if _may_change(thread, directory, address) and thread.perform() == 0:
+    if _may_change(thread, directory, address) and thread.execute_call() == 0:
         data = bytearray(thread.read(buffer, _STATX_SIZE))
         links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
         device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))
@@ -254,7 +254,7 @@ def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
 def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
     """Report the node's disk as ext4 with its simulated size and free space, and every other file system as half empty."""
     path = _path_at(thread, AT_CWD, which) if thread.number == NUMBERS["statfs"] else _path_at(thread, which, 0)
-    if thread.perform() == 0:
+    if thread.execute_call() == 0:
         kind, disk, blocks, free = thread.read(buffer, 8), thread.machine.disk, DISK_BLOCKS, DISK_BLOCKS // 2
         with suppress(OSError):
             if disk is not None and os.stat(path).st_dev == disk.device:  # noqa: PTH116

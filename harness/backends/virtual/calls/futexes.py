@@ -71,15 +71,15 @@ def futex(thread: Thread, address: int, operation: int, value: int, timeout: int
     return refuse(thread, detail=f"operation {kind}")
 
 
-def wake_waiters(thread: Thread, address: int, private: int, most: int) -> int:
+def wake_waiters(thread: Thread, address: int, private: int, max_count: int) -> int:
     queue = thread.process.futexes.get(address) if private else thread.machine.shared_futexes.get(address & 0xFFF)
     if not queue:
         return 0
-    woken = queue[: max(most, 1)] if private else queue[:]
+    woken = queue[: max(max_count, 1)] if private else queue[:]
     for one in woken:
         _dequeue(one)
         thread.machine.scheduler.wake(one)
-    return min(len(woken), max(most, 1))
+    return min(len(woken), max(max_count, 1))
 
 
 def wake_all_shared(machine: Machine) -> None:

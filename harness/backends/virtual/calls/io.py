@@ -18,8 +18,8 @@ from harness.backends.virtual.waiting import retry_in_kernel
 from harness.backends.virtual.x86_64 import NUMBERS
 
 _LIST_INTERFACES, _INTERFACE_BYTES = 0x8912, 40
-_ASK_INTERFACE = (0x8910, 0x8913, 0x8915, 0x8917, 0x8919, 0x891B, 0x8921, 0x8927, 0x8933)
-_ASK_UNSENT = (termios.TIOCOUTQ, 0x894B)
+_INTERFACE_QUERIES = (0x8910, 0x8913, 0x8915, 0x8917, 0x8919, 0x891B, 0x8921, 0x8927, 0x8933)
+_UNSENT_QUERIES = (termios.TIOCOUTQ, 0x894B)
 _CLOSE_ON_EXEC_ONLY = 4
 
 
@@ -78,7 +78,7 @@ def close(thread: Thread, fd: int, *_: int) -> Result:
         found.release()
         thread.process.set_shortcuts(signed(fd), 0)
         if isinstance(found, InetSocket) and found.is_local() and thread.number == NUMBERS["close"]:
-            thread.perform()
+            thread.execute_call()
             found.notice_close()
     return UNLOGGED
 
@@ -104,7 +104,9 @@ def control(thread: Thread, fd: int, command: int, flags: int, *_: int) -> Resul
     return UNLOGGED
 
 
-@handles("ioctl", when=When(1, (termios.FIONBIO, termios.FIONREAD, *_ASK_UNSENT, _LIST_INTERFACES, *_ASK_INTERFACE)))
+@handles(
+    "ioctl", when=When(1, (termios.FIONBIO, termios.FIONREAD, *_UNSENT_QUERIES, _LIST_INTERFACES, *_INTERFACE_QUERIES))
+)
 def control_device(thread: Thread, fd: int, request: int, address: int, *_: int) -> Result:
     request = signed(request)
     if request == termios.FIONBIO:
@@ -113,7 +115,7 @@ def control_device(thread: Thread, fd: int, request: int, address: int, *_: int)
     found = describe(thread, signed(fd))
     if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):
         return UNLOGGED
-    if request in _ASK_UNSENT:
+    if request in _UNSENT_QUERIES:
         thread.write_int(address, found.queued()[0])
     elif request == termios.FIONREAD:
         thread.write_int(address, len(found.items[0].data) if found.items and found.items[0] else 0)

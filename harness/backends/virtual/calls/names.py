@@ -17,7 +17,7 @@ from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.devices import PRIVATE
 from harness.backends.virtual.disk import Disk
-from harness.backends.virtual.in_image import below_folder
+from harness.backends.virtual.in_image import volume_path
 from harness.backends.virtual.messages import FOLDERS
 from harness.backends.virtual.tracee import RESTART, Thread, Waiting, signed
 from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
@@ -27,7 +27,7 @@ AT_CWD = -100
 _ASSERTIONS = bytes(FOLDERS / assertions.FOLDER) + b"/"
 _EXCHANGE = 2
 _LINK_IN_PROC = re.compile(rb"(^|fd/)\d+$|ns/\w+$")
-_LINKS_MAX = 40
+_MAX_LINKS = 40
 
 
 class Entry(NamedTuple):
@@ -61,7 +61,7 @@ def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple
             target = os.readlink(here + b"/" + part) if part and (parts or follow) else b""  # noqa: PTH115
         except OSError:
             target = b""
-        if target and (links := links + 1) <= _LINKS_MAX:
+        if target and (links := links + 1) <= _MAX_LINKS:
             here = root if target.startswith(b"/") else here
             parts += target.split(b"/")[::-1]
         elif not parts:
@@ -82,7 +82,7 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
         return None
     folder = machine.disk.inode(status.st_ino)
     if machine.image is not None:
-        above = below_folder(machine.image, machine.disk.folder, above)
+        above = volume_path(machine.image, machine.disk.folder, above)
     return None if folder is None or name in (b"", b".", b"..") else Entry(folder, name, above + b"/" + name)
 
 
@@ -93,7 +93,7 @@ def _create(thread: Thread, place: Entry | None) -> Result:
     if new := place.name not in place.folder.entries:
         disk.volume.check_io()
     _check_room(disk, place)
-    if (result := thread.perform()) >= 0:
+    if (result := thread.execute_call()) >= 0:
         disk.adopt(place.folder, place.name, place.path)
         if new:
             thread.machine.scheduler.report(thread.machine.number, "created")
@@ -110,11 +110,11 @@ def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
     """Truncate a file by path: let the kernel execute the call, and update the disk model if it succeeds."""
     results: list[int] = []
 
-    def perform() -> bool:
-        results.append(thread.perform())
+    def execute_call() -> bool:
+        results.append(thread.execute_call())
         return results[0] >= 0
 
-    disk.resize(inode, size, perform)
+    disk.resize(inode, size, execute_call)
     return results[0]
 
 
@@ -191,7 +191,7 @@ def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
             if (yield from sleep_until(thread, thread.machine.monotonic() + RETRY_NS * min(attempt, 20))) == SIGNALLED:
                 return RESTART
         os.set_blocking(fd, True)
-        return thread.give(fd, bool(flags & os.O_CLOEXEC))
+        return thread.install_fd(fd, bool(flags & os.O_CLOEXEC))
     finally:
         if fd >= 0:
             os.close(fd)
@@ -202,14 +202,14 @@ def _open_text(thread: Thread, text: bytes, flags: int) -> int:
         return -errno.EACCES
     with os.fdopen(os.memfd_create("virtual"), "rb", buffering=0) as file:
         os.pwrite(file.fileno(), text, 0)
-        return thread.give(file.fileno(), bool(flags & os.O_CLOEXEC))
+        return thread.install_fd(file.fileno(), bool(flags & os.O_CLOEXEC))
 
 
 @handles("readlinkat")
 def read_link_at(thread: Thread, directory: int, address: int, buffer: int, size: int, *_: int) -> Result:
     """Links in /proc to sockets, pipes and namespaces contain an inode number; replace it with a deterministic one."""
     path = thread.read_path(address)
-    count = thread.perform() if _LINK_IN_PROC.search(path) else 0
+    count = thread.execute_call() if _LINK_IN_PROC.search(path) else 0
     if count > 0 and (match := re.fullmatch(rb"(\w+):\[\d+\]", thread.read(buffer, count))):
         with suppress(OSError):
             status = os.stat(tracer_path(thread, directory, path))  # noqa: PTH116
@@ -230,7 +230,7 @@ def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
     if place is None or disk is None or place.name not in place.folder.entries:
         return UNLOGGED
     disk.volume.check_io()
-    if (result := thread.perform()) == 0:
+    if (result := thread.execute_call()) == 0:
         disk.volume.remove(place.folder, place.name)
     return result
 
@@ -244,7 +244,7 @@ def rename_at(thread: Thread, old_directory: int, old: int, directory: int, new:
         return UNLOGGED
     disk.volume.check_io()
     _check_room(disk, target)
-    if (result := thread.perform()) == 0:
+    if (result := thread.execute_call()) == 0:
         disk.volume.rename(source.folder, source.name, target.folder, target.name, flags & _EXCHANGE)
         machine.scheduler.report(machine.number, "renamed")
     return result

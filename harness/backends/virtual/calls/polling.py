@@ -21,16 +21,18 @@ def read_mask(thread: Thread, address: int) -> int | None:
 
 
 @handles("epoll_wait", "epoll_pwait", when=When(3))
-def epoll_wait(thread: Thread, fd: int, events: int, most: int, timeout_ms: int, mask: int, _: int) -> Result:
+def epoll_wait(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, _: int) -> Result:
     found = thread.process.files.get(fd) or describe(thread, signed(fd))
-    if not isinstance(found, Epoll) or not 0 < most & 0xFFFFFFFF < 1 << 31:
+    if not isinstance(found, Epoll) or not 0 < max_count & 0xFFFFFFFF < 1 << 31:
         return -errno.EINVAL
     timeout_ns = None if timeout_ms & 0x80000000 else (timeout_ms & 0x7FFFFFFF) * 1_000_000
     return found.wait(thread, timeout_ns, read_mask(thread, mask) if mask and thread.number != _EPOLL_WAIT else None)
 
 
 @handles("epoll_pwait2")
-def epoll_wait_precisely(thread: Thread, fd: int, events: int, most: int, timeout: int, mask: int, _: int) -> Result:
+def epoll_wait_precisely(
+    thread: Thread, fd: int, events: int, max_count: int, timeout: int, mask: int, _: int
+) -> Result:
     found = describe(thread, signed(fd))
     if not isinstance(found, Epoll):
         return -errno.EINVAL
@@ -97,6 +99,6 @@ def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, ti
 def _without_real_time(thread: Thread, timeout: int) -> int:
     """Let the kernel execute the call, but keep it from subtracting real time from the timeout."""
     before = thread.read(timeout, 16)
-    result = thread.perform()
+    result = thread.execute_call()
     thread.write(timeout, before)
     return result

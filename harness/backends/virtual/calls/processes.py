@@ -52,7 +52,7 @@ def execute(thread: Thread, *_: int) -> Result:
     return 0
 
 
-def notify_family(process: Process) -> None:
+def notify_parent_and_children(process: Process) -> None:
     """The process has ended: signal its parent, and record the new parent of each child."""
     machine = process.machine
     if (parent := process.parent) is not None and parent.threads:
@@ -88,7 +88,7 @@ def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: in
         elif b and thread.number == NUMBERS["wait4"]:
             thread.write_int(b, number << 8 | 0x7F if stopped else 0xFFFF)
         return child.pid if thread.number == NUMBERS["wait4"] else 0
-    result = thread.perform()
+    result = thread.execute_call()
     if result >= 0 and usage:
         thread.write(usage, bytes(RUSAGE_BYTES))
     if result >= 0 and info:

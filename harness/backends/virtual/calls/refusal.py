@@ -8,5 +8,5 @@ from harness.backends.virtual.x86_64 import NAMES
 
 def refuse(thread: Thread, *_: int, detail: str = "", error: int = errno.ENOSYS) -> int:
     name = NAMES.get(thread.number, f"system call {thread.number}")
-    thread.machine.refused[f"{name} ({detail})" if detail else name] = thread.machine.quiet_calls
+    thread.machine.refused[f"{name} ({detail})" if detail else name] = thread.machine.non_print_calls
     return -error

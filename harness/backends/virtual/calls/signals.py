@@ -129,7 +129,7 @@ def _send(thread: Thread, targets: list[Process], number: int, to: Thread | None
         for process in sorted(targets, key=lambda one: one is thread.process):
             send_signal(process, number)
         return 0
-    if (result := thread.perform()) == 0:
+    if (result := thread.execute_call()) == 0:
         for process in targets:
             signal_sent(process, number, to)
     return result
@@ -202,7 +202,7 @@ def make_signal_file(thread: Thread, fd: int, mask: int, size: int, flags: int, 
         return -errno.EINVAL
     file.mask = read_mask(thread, mask) or 0
     flags = flags if thread.number == NUMBERS["signalfd4"] else 0
-    fd = file.hand_over(thread, flags) if signed(fd) == -1 else signed(fd)
+    fd = file.install(thread, flags) if signed(fd) == -1 else signed(fd)
     if fd >= 0:
         file.watch(thread)
         file.refresh(thread, fd)

@@ -39,7 +39,7 @@ _Simulated = TcpSocket | UdpSocket
 def create(thread: Thread, family: int, kind: int, protocol: int, *_: int) -> Result:
     family, protocol = signed(family), signed(protocol)
     if family == socket.AF_NETLINK and protocol == _SOCK_DIAG:
-        if (fd := thread.perform()) >= 0:
+        if (fd := thread.execute_call()) >= 0:
             thread.process.files[fd] = Diagnostics()
         return fd
     if family in (socket.AF_UNIX, socket.AF_NETLINK):
@@ -50,7 +50,7 @@ def create(thread: Thread, family: int, kind: int, protocol: int, *_: int) -> Re
     for class_, own_protocol in ((TcpSocket, socket.IPPROTO_TCP), (UdpSocket, socket.IPPROTO_UDP)):
         if kind & 15 == class_.kind and protocol in (0, own_protocol):
             made = class_(thread.machine, family)
-            if (fd := made.hand_over(thread, kind & ~15)) < 0:
+            if (fd := made.install(thread, kind & ~15)) < 0:
                 made.unbind()
             return fd
     return refuse(thread, detail=detail, error=errno.EPROTONOSUPPORT)
@@ -218,12 +218,14 @@ def receive_message(thread: Thread, fd: int, header: int, flags: int, *_: int) -
 
 
 @handles("sendmmsg", "recvmmsg")
-def several_messages(thread: Thread, fd: int, headers: int, most: int, flags: int, timeout: int, _: int) -> Waiting:
+def several_messages(
+    thread: Thread, fd: int, headers: int, max_count: int, flags: int, timeout: int, _: int
+) -> Waiting:
     found, sends = describe(thread, signed(fd)), thread.number == NUMBERS["sendmmsg"]
     if not isinstance(found, _Simulated if sends else UdpSocket):
         return (yield from retry_in_kernel(thread))
     deadline = thread.machine.monotonic() + thread.read_ns(timeout) if timeout and not sends else None
-    for done in range(signed(most)):
+    for done in range(signed(max_count)):
         if done and deadline is not None and thread.machine.monotonic() >= deadline:
             return done
         header = headers + done * _MANY_BYTES
@@ -233,4 +235,4 @@ def several_messages(thread: Thread, fd: int, headers: int, most: int, flags: in
         if result < 0:
             return done or result
         thread.write_int(header + _HEADER.size, result)
-    return signed(most)
+    return signed(max_count)

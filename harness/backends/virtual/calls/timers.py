@@ -16,10 +16,10 @@ from harness.backends.virtual.tracee import Spans, Thread, Waiting, signed
 from harness.backends.virtual.waiting import TIMED_OUT, sleep_until
 from harness.backends.virtual.x86_64 import NUMBERS
 
-SLACK_NS, LONGEST_SLACK_NS = 50_000, 10_000_000
+SLACK_NS, MAX_SLACK_NS = 50_000, 10_000_000
 """Extra time added to each sleep: Linux's timer slack, growing to the maximum for a thread that polls with short sleeps."""
 SHORT_SLEEP_NS = 1_000_000
-SHORTEST_INTERVAL_NS = 50_000
+MIN_INTERVAL_NS = 50_000
 ABSOLUTE, _CANCEL_ON_SET = 1, 2
 _NOTIFY_NONE, _NOTIFY_THREAD = 1, 4
 
@@ -89,7 +89,7 @@ def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
     thread.short_sleeps = thread.short_sleeps + 1 if duration_ns < SHORT_SLEEP_NS else 0
     deadline = machine.monotonic() + duration_ns
     if thread.short_sleeps > 2 and not thread.signalled:  # a signal or ``end_short_sleeps`` ends it early
-        machine.scheduler.block(thread, deadline + min(SLACK_NS << min(thread.short_sleeps, 10), LONGEST_SLACK_NS))
+        machine.scheduler.block(thread, deadline + min(SLACK_NS << min(thread.short_sleeps, 10), MAX_SLACK_NS))
         yield
     if (yield from sleep_until(thread, deadline + SLACK_NS)) == TIMED_OUT:
         return 0
@@ -133,7 +133,7 @@ class Timer:
         self.machine.clock_watchers.pop(self, None)
         if self.deadline and not _counts_processor_time(self.clock):
             self.machine.clock_watchers[self] = partial(self._clock_changed, self.machine.clock.wall_offset_ns)
-            due_ns = max(self.machine.clock.reaches(self.deadline, self.follows_wall), earliest_ns)
+            due_ns = max(self.machine.clock.time_of_reading(self.deadline, self.follows_wall), earliest_ns)
             self.machine.scheduler.at(due_ns, self._check, self._generation)
 
     def _clock_changed(self, offset_before_ns: int) -> None:
@@ -150,7 +150,7 @@ class Timer:
             periods = 1 + (self.interval_ns and late_ns // self.interval_ns)
             self.deadline = self.interval_ns and self.deadline + periods * self.interval_ns
             self.expire(periods)
-        self._schedule(self.machine.scheduler.now + SHORTEST_INTERVAL_NS)
+        self._schedule(self.machine.scheduler.now + MIN_INTERVAL_NS)
 
     def remaining_ns(self) -> int:
         return self.deadline and max(1000, self.deadline - self._now_ns())
@@ -245,7 +245,7 @@ class TimerFile(Queue):
 
 @handles("timerfd_create")
 def create_timer_file(thread: Thread, clock: int, flags: int, *_: int) -> Result:
-    return TimerFile(thread.machine, clock).hand_over(thread, flags)
+    return TimerFile(thread.machine, clock).install(thread, flags)
 
 
 @handles("timerfd_settime")

@@ -157,7 +157,7 @@ def test_lines_of_a_loaded_library_are_reached_in_forked_processes(cluster, tmp_
     gcc("-g", tmp_path / "main.c", "-o", tmp_path / "main", "-ldl")
     gcc("-g", "-shared", "-fPIC", tmp_path / "vote.c", "-o", tmp_path / "libvote.so")
     code = CodeSites(OwnCode(), cluster.simulation.breakpoints)
-    cluster.tracer.answer = code.points_for
+    cluster.tracer.answer = code.offsets_for
     site = "line:vote.c:3"
     code.watch([site])
     code.survey(["line:vote.c:4"])
