@@ -39,7 +39,7 @@ class Row(NamedTuple):
     def __str__(self) -> str:
         name = "the clients" if self.node < 0 else f"n{self.node + 1}"
         result = "" if self.result == NO_RESULT else f" {self.result}" if self.call < 0 else f" = {self.result}"
-        call = _NOT_CALLS.get(self.call) or NAMES.get(self.call, self.call)
+        call = _NOT_CALLS.get(self.call) or NAMES.get(self.call, str(self.call))
         return f"{call}{result} in thread {self.thread} of {name}"
 
 
