@@ -7,8 +7,8 @@ Little time remains after the heal, and often only one node can lead. The load i
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, inject
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise, stepped
 from nemesis.strategies.moves import agents, before_end, timeout_ns, timeouts, with_random_duration
@@ -34,28 +34,28 @@ def generate(seed: int, frame: Frame) -> Plan:
     return replace(plan, faults=tuple(faults))
 
 
-def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
+def _lost_elections(plan: Plan, draw: Draw) -> Faults:
     """Every candidate gets its pre-votes and then loses phase 1 to lost or slow promises, so backoffs grow."""
     first, way = choice(draw, (1, 1, 2)), choice(draw, ("in", "in", "out"))
     begin_ns = before_end(plan, timeouts(plan, draw, 1.0, 3.0))
     kind, length_ns = choice(draw, ("partition", "partition", "pause", "kill")), timeouts(plan, draw, 1.0, 4.0)
-    faults = [Fault(kind, "leader", at_ns=begin_ns, duration_ns=length_ns)] if first == 2 else []
-    slow: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 1.0, 2.5)}
+    if first == 2:
+        yield inject(kind, "leader", begin_ns, length_ns)
+    slow_ns = timeouts(plan, draw, 1.0, 2.5)
     if draw() < 0.2:
-        return [*faults, Fault("slow_sync", "all", at_ns=begin_ns, duration_ns=-1, params=slow)]
+        yield inject("slow_sync", "all", begin_ns, -1, delay_ns=slow_ns)
+        return
     for number in range(first, first + 16):
         early = number < first + len(playing(plan.cluster, "proposer"))
         lasts_ns = timeouts(plan, draw, 1.0, 2.5) if early else timeouts(plan, draw, 4.0, 12.0)
-        lost: dict[str, Parameter] = {"probability": choice(draw, (1.0, 1.0, 1.0, 0.9)), "way": way}
-        faults.append(Fault("drop", "it", trigger=f"{ordinal(number)} prepare", duration_ns=lasts_ns, params=lost))
-    return faults
+        probability = choice(draw, (1.0, 1.0, 1.0, 0.9))
+        yield inject("drop", "it", f"{ordinal(number)} prepare", lasts_ns, probability=probability, way=way)
 
 
-def _clocks_set_back(plan: Plan, draw: Draw) -> list[Fault]:
+def _clocks_set_back(plan: Plan, draw: Draw) -> Faults:
     """Most clocks jump ahead by more than the settle time. The leader fails, and they jump back before the next election."""
-    names = playing(plan.cluster, "proposer")
-    voters = playing(plan.cluster, "acceptor")
-    jump: dict[str, Parameter] = {"offset_ns": stepped(int(timeout_ns(plan) * 5 * 20 ** draw()))}
+    names, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
+    offset_ns = stepped(int(timeout_ns(plan) * 5 * 20 ** draw()))
     set_back_ns = plan.duration_ns - timeouts(plan, draw, 0.0, choice(draw, (0.5, 4.0)))
     begin_ns = max(0, set_back_ns - timeouts(plan, draw, 3.0, 6.0))
     gone_ns = max(0, set_back_ns - timeouts(plan, draw, 0.0, choice(draw, (0.5, 1.5))))
@@ -63,8 +63,5 @@ def _clocks_set_back(plan: Plan, draw: Draw) -> list[Fault]:
     jumping = choice(draw, ("all", agents(majority)))
     target = choice(draw, ("leader", "leader", f"agent:{choice(draw, names)}"))
     kind = choice(draw, ("kill", "partition", "pause"))
-    length_ns = choice(draw, (-1, timeouts(plan, draw, 1.0, 3.0)))
-    return [
-        Fault("clock_jump", jumping, at_ns=begin_ns, duration_ns=max(100_000, set_back_ns - begin_ns), params=jump),
-        Fault(kind, target, at_ns=gone_ns, duration_ns=length_ns),
-    ]
+    yield inject("clock_jump", jumping, begin_ns, max(100_000, set_back_ns - begin_ns), offset_ns=offset_ns)
+    yield inject(kind, target, gone_ns, choice(draw, (-1, timeouts(plan, draw, 1.0, 3.0))))

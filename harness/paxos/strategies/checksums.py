@@ -6,8 +6,9 @@ Everything is healed at the end, because only a majority can determine whose sta
 from msgspec.structs import replace
 
 from harness.paxos.strategies.members import can_change, with_changes
+from harness.paxos.strategies.script import inject
 from nemesis.draws import Draw, between, choice, stream
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Heal, Plan, playing
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
@@ -64,9 +65,8 @@ def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
 
 def damage(plan: Plan, draw: Draw) -> Fault:
     """Corrupt one entry of one learner's state, once it has applied a few slots."""
-    params: dict[str, Parameter] = {"part": choice(draw, ("entry", "entry", "session"))}
+    part = choice(draw, ("entry", "entry", "session"))
     if draw() < 0.3:
         target = "leader" if plan.cluster.deployment == "collapsed" else "role:learner"
-        return Fault("rot", target, at_ns=int(plan.duration_ns * (0.2 + 0.7 * draw())), params=params)
-    trigger = f"{ordinal(between(draw, 5, 80))} learner {choice(draw, _MOMENTS)}"
-    return Fault("rot", "it", trigger=trigger, params=params)
+        return inject("rot", target, int(plan.duration_ns * (0.2 + 0.7 * draw())), part=part)
+    return inject("rot", "it", f"{ordinal(between(draw, 5, 80))} learner {choice(draw, _MOMENTS)}", part=part)

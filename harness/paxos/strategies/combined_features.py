@@ -43,9 +43,9 @@ def with_several(plan: Plan, frame: Frame) -> Plan:
     draw = stream(f"{plan.seed}/together")
     old_leaders, lost_disk, changes, epochs, checksums = (draw() < _EACH for _ in range(5))
     drawn: Reads = choice(draw, _MODES)
-    way = frame.reads or drawn
-    if old_leaders and way != "log":
-        plan = with_old_leaders(plan, way, frame)
+    mode = frame.reads or drawn
+    if old_leaders and mode != "log":
+        plan = with_old_leaders(plan, mode, frame)
     if lost_disk and can_forget(plan):
         plan = with_lost_memory(plan)
     if changes and can_change(plan):
@@ -54,4 +54,4 @@ def with_several(plan: Plan, frame: Frame) -> Plan:
         plan = with_multi_ops(replace(plan, workload=replace(plan.workload, bound=0.5)))
     if checksums and frame.limits is None:
         plan = with_checksums(plan, damages=can_compare(plan))
-    return with_reads(plan, way)
+    return with_reads(plan, mode)

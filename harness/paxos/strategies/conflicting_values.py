@@ -12,12 +12,12 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election
+from harness.paxos.strategies.script import Faults, drop_all, if_power, inject, with_faults
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin
 from nemesis.strategies.moves import BACK_NS, DOWN_NS, hop, hops, timeout_ns, with_few_open_slots, with_random_duration
-from nemesis.strategies.permanent_faults import permanent_fault
 
 _RUN = (3.0, 6.0)
 """Length of a run in election timeouts. The scenario takes one or two timeouts; its effects may come later."""
@@ -31,7 +31,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     if frame.nodes is None and plan.cluster.proposers < 2:
         plan = replace(plan, cluster=replace(plan.cluster, proposers=2))
     plan = with_random_duration(plan, draw, frame, *_RUN)
-    return replace(plan, faults=(*scenario(plan, draw), *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, scenario(plan, draw))
 
 
 def scenario(plan: Plan, draw: Draw) -> list[Fault]:
@@ -40,9 +40,8 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
     first, second, other = (sample(draw, proposers, 3) * 3)[:3]
     third, slot = choice(draw, (first, second, other)), between(draw, 1, choice(draw, (2, 6)))
     first_accept, second_accept = (f"agent {name} sent_accept slot {slot}" for name in (first, second))
-    reached_first = _reached(
-        draw, first, [name for name in voters if name != second], between(draw, 1, len(voters) // 2)
-    )
+    without_second = [name for name in voters if name != second]
+    reached_first = _reached(draw, first, without_second, between(draw, 1, len(voters) // 2))
     reached_second = _reached(draw, second, [name for name in voters if name not in reached_first], 1)
     gone = [first, *(name for name in reached_first if name != first)]
     quorum, election_ns = bare_quorum(plan, draw, second, gone), hops(plan, draw, 2.0, 4.0)
@@ -50,7 +49,7 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
     faults = [
         campaign_first(plan, first),
         *_reach_only(plan, draw, first, reached_first, first_accept, sees_a_gap),
-        *_isolate(plan, gone, first_accept, 2 * hop(plan), election_ns + hops(plan, draw, 10.0, 16.0)),
+        *_isolate(gone, first_accept, 2 * hop(plan), election_ns + hops(plan, draw, 10.0, 16.0)),
         *force_election(plan, draw, second, quorum, first_accept, election_ns),
         *_reach_only(plan, draw, second, reached_second, second_accept),
     ]
@@ -61,7 +60,7 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
     election_ns = failure.after_ns + BACK_NS + hops(plan, draw, 4.0, 10.0)
     faults += [
         failure,
-        *_isolate(plan, rest, second_accept, 0, election_ns + hops(plan, draw, 8.0, 30.0)),
+        *_isolate(rest, second_accept, 0, election_ns + hops(plan, draw, 8.0, 30.0)),
         *force_election(plan, draw, third, quorum, second_accept, election_ns),
     ]
     if draw() < 0.4:
@@ -77,31 +76,23 @@ def _reached(draw: Draw, leader: str, voters: list[str], how_many: int) -> list[
 
 def _reach_only(
     plan: Plan, draw: Draw, leader: str, reached: list[str], trigger: str, miss_one: Sequence[str] = ()
-) -> list[Fault]:
+) -> Faults:
     """From the trigger on, drop the leader's messages to voters outside ``reached`` (one message for ``miss_one``)."""
     length_ns = hops(plan, draw, 6.0, 12.0)
-    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out"}
-    drop = Fault("drop", f"agent:{leader}", trigger=trigger, duration_ns=length_ns)
-    return [
-        replace(drop, params=lost | {"peer": name} | ({"limit": 1} if name in miss_one else {}))
-        for name in playing(plan.cluster, "acceptor")
-        if name != leader and name not in reached
-    ]
+    for name in playing(plan.cluster, "acceptor"):
+        if name != leader and name not in reached:
+            limit = {"limit": 1} if name in miss_one else {}
+            yield drop_all(f"agent:{leader}", trigger, length_ns, "out", peer=name, **limit)
 
 
-def _isolate(plan: Plan, names: list[str], trigger: str, after_ns: int, length_ns: int) -> list[Fault]:
+def _isolate(names: list[str], trigger: str, after_ns: int, until_ns: int) -> Faults:
     """Each of these nodes is cut off from all others."""
-    return [
-        Fault("partition", f"agent:{name}", trigger=trigger, after_ns=after_ns, duration_ns=length_ns - after_ns)
-        for name in names
-    ]
+    return [inject("partition", f"agent:{name}", trigger, until_ns - after_ns, after_ns=after_ns) for name in names]
 
 
 def _leader_fails(plan: Plan, draw: Draw, leader: str, trigger: str) -> Fault:
     """The leader crashes or steps down, soon after its Accepts were sent."""
     kind, after_ns = choice(draw, ("kill", "kill", "power", "clock_jump")), hops(plan, draw, 2.0, 4.0)
     length_ns = hops(plan, draw, 2.0, 4.0) if kind == "clock_jump" else DOWN_NS
-    params: dict[str, Parameter] = {}
-    if kind != "kill":
-        params = {"unsynced": "lost"} if kind == "power" else {"offset_ns": 2 * timeout_ns(plan)}
-    return Fault(kind, f"agent:{leader}", trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)
+    params = {"offset_ns": 2 * timeout_ns(plan)} if kind == "clock_jump" else if_power(kind, "lost")
+    return inject(kind, f"agent:{leader}", trigger, length_ns, after_ns=after_ns, **params)

@@ -7,12 +7,11 @@ several times in a row.
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, if_power, inject, random_times, with_faults
 from nemesis.draws import Draw, between, choice, weighted
-from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import BACK_NS, DOWN_NS, before_end, timeouts
-from nemesis.strategies.permanent_faults import permanent_fault
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -20,13 +19,10 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = _many_writes(plan, draw, frame)
     slow_ns = timeouts(plan, draw, 0.1, choice(draw, (0.4, 0.8)))
     faults = network_noise(plan, draw)
-    faults.append(Fault("slow_sync", "all", at_ns=0, duration_ns=-1, params={"delay_ns": slow_ns}))
-    at_ns = timeouts(plan, draw, 0.5, 3.0)
-    while at_ns < plan.duration_ns:
-        agent = choice(draw, playing(plan.cluster, "acceptor"))
-        faults += _short_incarnations(plan, draw, agent, at_ns, slow_ns)
-        at_ns += timeouts(plan, draw, 0.5, 2.0)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    faults.append(inject("slow_sync", "all", 0, -1, delay_ns=slow_ns))
+    for at_ns in random_times(plan, draw, first=(0.5, 3.0), gap=(0.5, 2.0)):
+        faults += _short_incarnations(plan, draw, at_ns, slow_ns)
+    return with_faults(plan, draw, faults)
 
 
 def _many_writes(plan: Plan, draw: Draw, frame: Frame) -> Plan:
@@ -38,14 +34,12 @@ def _many_writes(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     return replace(plan, disk=replace(plan.disk, sync_blocks=False))
 
 
-def _short_incarnations(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
+def _short_incarnations(plan: Plan, draw: Draw, at_ns: int, slow_ns: int) -> Faults:
     """Crash and restart one node, or sometimes all nodes, several times in quick succession."""
-    target = choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
-    faults: list[Fault] = []
+    one = f"agent:{choice(draw, playing(plan.cluster, 'acceptor'))}"
+    target = choice(draw, (one, one, one, "all"))
     for _ in range(between(draw, 2, 6)):
         kind = weighted(draw, {"power": 5.0, "kill": 1.0})
         unsynced = choice(draw, ("scattered", "scattered", "scattered", "garbled", "torn"))
-        params: dict[str, Parameter] = {"unsynced": unsynced} if kind == "power" else {}
-        faults.append(Fault(kind, target, at_ns=before_end(plan, at_ns), duration_ns=DOWN_NS, params=params))
+        yield inject(kind, target, before_end(plan, at_ns), DOWN_NS, **if_power(kind, unsynced))
         at_ns += BACK_NS + spread(draw, slow_ns, 0.1, 1.2)
-    return faults

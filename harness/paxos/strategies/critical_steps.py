@@ -4,14 +4,20 @@ A plan combines a few of the scenarios below, whose triggers hit an exact step. 
 timeouts forces leader changes.
 """
 
-from msgspec.structs import replace
-
+from harness.paxos.strategies.script import (
+    Params,
+    drop_all,
+    if_power,
+    inject,
+    random_times,
+    random_unsynced,
+    with_faults,
+)
 from nemesis.draws import Draw, between, choice, stream, weighted
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import before_end, nth, random_length, timeout_ns, timeouts
-from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 
@@ -23,12 +29,10 @@ def generate(seed: int, frame: Frame) -> Plan:
         if scenario is corrupt_log and any(fault.kind == "corrupt" for fault in faults):
             continue  # a second acceptor that refuses to start could leave no majority
         faults += scenario(plan, draw)
-    at_ns = timeouts(plan, draw, 1.0, 3.0)
-    while at_ns < plan.duration_ns:
+    for at_ns in random_times(plan, draw, first=(1.0, 3.0), gap=(1.0, 3.0)):
         kind = weighted(draw, {"kill": 1.0, "pause": 2.0, "partition": 2.0, "power": 1.0})
-        faults.append(Fault(kind, "leader", at_ns=at_ns, duration_ns=random_length(plan, draw, kind)))
-        at_ns += timeouts(plan, draw, 1.0, 3.0)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+        faults.append(inject(kind, "leader", at_ns, random_length(plan, draw, kind)))
+    return with_faults(plan, draw, faults)
 
 
 def _nth(draw: Draw, most: int) -> str:
@@ -36,35 +40,31 @@ def _nth(draw: Draw, most: int) -> str:
     return nth(draw, min(4, most), most)
 
 
-def _power(draw: Draw) -> dict[str, Parameter]:
-    return {"unsynced": choice(draw, ("lost", "lost", "torn", "garbled", "scattered"))}
-
-
 def between_append_and_sync(plan: Plan, draw: Draw) -> list[Fault]:
     """The power fails when records are appended and not synced, or synced and the answers not sent."""
     moment = choice(draw, ("appended", "appended", "synced"))
     target = choice(draw, ("it", "it", "all"))
     length_ns = random_length(plan, draw, "power")
-    return [Fault("power", target, trigger=f"{_nth(draw, 200)} {moment}", duration_ns=length_ns, params=_power(draw))]
+    return [inject("power", target, f"{_nth(draw, 200)} {moment}", length_ns, unsynced=random_unsynced(draw))]
 
 
 def after_a_promise_or_vote(plan: Plan, draw: Draw) -> list[Fault]:
     """An acceptor crashes right after a promise or vote, which it must not forget."""
     event = choice(draw, ("promised", "accepted", "sent_promise", "sent_accepted"))
-    kind, params = choice(draw, ("power", "power", "kill")), _power(draw)
-    trigger, length_ns = f"{_nth(draw, 150)} {event}", random_length(plan, draw, kind)
-    return [Fault(kind, "it", trigger=trigger, duration_ns=length_ns, params=params if kind == "power" else {})]
+    kind, unsynced = choice(draw, ("power", "power", "kill")), random_unsynced(draw)
+    trigger = f"{_nth(draw, 150)} {event}"
+    return [inject(kind, "it", trigger, random_length(plan, draw, kind), **if_power(kind, unsynced))]
 
 
 def leader_in_mid_proposal(plan: Plan, draw: Draw) -> list[Fault]:
     """The leader fails when its first Accepts leave, so its value is at some acceptors or at none."""
     kind = choice(draw, ("kill", "pause", "partition", "power"))
-    params: dict[str, Parameter] = {}
+    params: Params = {}
     if kind == "partition" and draw() < 0.5:
         params = {"shape": "one_way", "direction": choice(draw, ("deaf", "mute"))}
     length_ns = timeouts(plan, draw, 0.5, 4.0)
     trigger = f"{_nth(draw, 150)} {choice(draw, ('propose', 'sent_accept'))}"
-    return [Fault(kind, "it", trigger=trigger, duration_ns=length_ns, params=params)]
+    return [inject(kind, "it", trigger, length_ns, **params)]
 
 
 def value_at_one_acceptor(plan: Plan, draw: Draw) -> list[Fault]:
@@ -72,10 +72,9 @@ def value_at_one_acceptor(plan: Plan, draw: Draw) -> list[Fault]:
     event = choice(draw, ("sent_accept", "sent_accept", "sent_prepare"))
     number, lost = between(draw, 1, choice(draw, (4, 150))), between(draw, 1, 3)
     kind = choice(draw, ("kill", "pause", "partition", "power"))
-    lose: dict[str, Parameter] = {"probability": 1.0, "way": "out", "limit": lost}
     return [
-        Fault("drop", "it", trigger=f"{ordinal(number)} {event}", duration_ns=timeout_ns(plan), params=lose),
-        Fault(kind, "it", trigger=f"{ordinal(number + lost + 1)} {event}", duration_ns=timeouts(plan, draw, 0.5, 4.0)),
+        drop_all("it", f"{ordinal(number)} {event}", timeout_ns(plan), "out", limit=lost),
+        inject(kind, "it", f"{ordinal(number + lost + 1)} {event}", timeouts(plan, draw, 0.5, 4.0)),
     ]
 
 
@@ -84,7 +83,7 @@ def new_leader(plan: Plan, draw: Draw) -> list[Fault]:
     trigger = f"{_nth(draw, 6)} {choice(draw, ('leader', 'prepare'))}"
     kind = choice(draw, ("kill", "pause", "partition"))
     target = choice(draw, ("it", "it", "others")) if kind != "partition" else "it"
-    return [Fault(kind, target, trigger=trigger, duration_ns=timeouts(plan, draw, 0.3, 3.0))]
+    return [inject(kind, target, trigger, timeouts(plan, draw, 0.3, 3.0))]
 
 
 def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
@@ -95,8 +94,8 @@ def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
     second_ns = before_end(plan, at_ns + timeouts(plan, draw, 0.5, 4.0))
     voter, down_ns = choice(draw, ("role:acceptor", "leader")), random_length(plan, draw, "power")
     return [
-        Fault(kind, "minority", at_ns=at_ns, duration_ns=away_ns),
-        Fault("power", voter, at_ns=second_ns, duration_ns=down_ns, params=_power(draw)),
+        inject(kind, "minority", at_ns, away_ns),
+        inject("power", voter, second_ns, down_ns, unsynced=random_unsynced(draw)),
     ]
 
 
@@ -108,8 +107,8 @@ def handover(plan: Plan, draw: Draw) -> list[Fault]:
     fall_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.0, 0.3))
     kind = choice(draw, ("kill", "pause", "power"))
     return [
-        Fault("partition", "leader", at_ns=at_ns, duration_ns=away_ns),
-        Fault(kind, "leader", at_ns=fall_ns, duration_ns=timeouts(plan, draw, 3.0, 6.0)),
+        inject("partition", "leader", at_ns, away_ns),
+        inject(kind, "leader", fall_ns, timeouts(plan, draw, 3.0, 6.0)),
     ]
 
 
@@ -117,16 +116,16 @@ def whole_cluster(plan: Plan, draw: Draw) -> list[Fault]:
     """The power of all nodes fails at once while some slots are undecided."""
     event, most = choice(draw, (("accepted", 200), ("propose", 100), ("chosen", 200), ("snapshot", 6), ("cut", 6)))
     trigger = f"{_nth(draw, most)} {event}"
-    return [Fault("power", "all", trigger=trigger, duration_ns=random_length(plan, draw, "power"), params=_power(draw))]
+    return [inject("power", "all", trigger, random_length(plan, draw, "power"), unsynced=random_unsynced(draw))]
 
 
 def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
     """A learner is isolated until the others have compacted their logs, and loses its power while it catches up."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.4)
     target = choice(draw, ("role:learner", "minority"))
-    faults = [Fault("partition", target, at_ns=at_ns, duration_ns=timeouts(plan, draw, 4.0, 10.0))]
+    faults = [inject("partition", target, at_ns, timeouts(plan, draw, 4.0, 10.0))]
     if draw() < 0.5:
-        faults.append(Fault("power", "it", trigger=f"{_nth(draw, 3)} installed", params=_power(draw)))
+        faults.append(inject("power", "it", f"{_nth(draw, 3)} installed", unsynced=random_unsynced(draw)))
     return faults
 
 
@@ -135,7 +134,7 @@ def corrupt_log(plan: Plan, draw: Draw) -> list[Fault]:
     newest lines of its marker file (``paxos_impl/marker.py``), so only the log itself can reveal the damage."""
     at_ns, length_ns = spread(draw, plan.duration_ns, 0.2, 0.9), random_length(plan, draw, "kill")
     target = choice(stream(f"{plan.seed}/rotten disk"), playing(plan.cluster, "acceptor"))
-    return [Fault(kind, f"agent:{target}", at_ns=at_ns, duration_ns=length_ns) for kind in ("power", "corrupt")]
+    return [inject(kind, f"agent:{target}", at_ns, length_ns) for kind in ("power", "corrupt")]
 
 
 _SCENARIOS = (

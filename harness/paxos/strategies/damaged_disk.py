@@ -6,8 +6,10 @@ down, so some plans arrange that.
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, Params, inject
+from harness.paxos.system import may_forget
 from nemesis.draws import Draw, choice, sample, stream
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, spread
@@ -29,7 +31,7 @@ _MOMENTS_OF_LEADERS = ("leader", "propose")
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = generate_by_name("portfolio", seed, frame)
-    if not _damages_a_disk(plan) and can_forget(plan):
+    if not may_forget(plan) and can_forget(plan):
         plan = with_lost_memory(plan)
     return replace(plan, strategy=released("damaged-disk"))
 
@@ -44,16 +46,12 @@ def can_forget(plan: Plan) -> bool:
     return len(playing(plan.cluster, "acceptor")) > 2 and not any(fault.kind == "corrupt" for fault in plan.faults)
 
 
-def _damages_a_disk(plan: Plan) -> bool:
-    return any(fault.kind == "wipe" or fault.params.get("record") == "newest" for fault in plan.faults)
-
-
 def with_lost_memory(plan: Plan) -> Plan:
     draw = stream(f"{plan.seed}/forgetful")
     kind = choice(draw, ("wipe", "corrupt"))
     if any(fault.kind == "power" and fault.trigger != WOULD_FORGET for fault in plan.faults):
         kind = "wipe"  # a power cut and damage in the newest record together go unnoticed (``paxos_impl/marker.py``)
-    params: dict[str, Parameter] = {"record": "newest"} if kind == "corrupt" else {}
+    params: Params = {"record": "newest"} if kind == "corrupt" else {}
     length_ns = timeouts(plan, draw, 0.0, 1.0)
     others_away = draw() < _OTHERS_AWAY and plan.duration_ns > timeout_ns(plan)
     leads = draw() < 0.25 and len(playing(plan.cluster, "proposer")) > 1
@@ -61,29 +59,25 @@ def with_lost_memory(plan: Plan) -> Plan:
     # Usually early, while there are few promises and leaders. A log with one record is a special case.
     trigger = f"{ordinal(1 + int(60 * draw() ** 3))} {who} {moment}"
     if others_away:
-        faults = _while_others_are_away(plan, draw, Fault(kind, "it", at_ns=0, duration_ns=length_ns, params=params))
+        faults = _while_others_are_away(plan, draw, inject(kind, "it", 0, length_ns, **params))
     else:
-        faults = [Fault(kind, "it", trigger=trigger, duration_ns=length_ns, params=params)]
+        faults = [inject(kind, "it", trigger, length_ns, **params)]
     if draw() < _AGAIN and plan.cluster.deployment == "collapsed":
         again_ns = timeouts(plan, draw, 0.0, 3.0)
-        faults.append(Fault(kind, "it", trigger="first rejoined", after_ns=again_ns, params=params))
+        faults.append(inject(kind, "it", "first rejoined", after_ns=again_ns, **params))
     faults += _faults_during_rejoin(plan, draw)
     return replace(plan, faults=(*plan.faults[:-1], *faults, *plan.faults[-1:]))
 
 
-def _faults_during_rejoin(plan: Plan, draw: Draw) -> list[Fault]:
+def _faults_during_rejoin(plan: Plan, draw: Draw) -> Faults:
     """The node restarts just before or after its readmission, or the leader is isolated once it is asked to readmit it."""
-    faults = [
-        Fault("kill", "it", trigger=trigger, after_ns=timeouts(plan, draw, 0.0, 1.5))
-        for trigger in ("first memory_lost", "2nd memory_lost", "first rejoined")
-        if draw() < 0.4
-    ]
+    for trigger in ("first memory_lost", "2nd memory_lost", "first rejoined"):
+        if draw() < 0.4:
+            yield inject("kill", "it", trigger, after_ns=timeouts(plan, draw, 0.0, 1.5))
     if draw() < 0.3:
-        mute: dict[str, Parameter] = {"shape": "one_way", "direction": "mute"}
         after_ns, length_ns = timeouts(plan, draw, 0.6, 1.0), timeouts(plan, draw, 1.0, 3.0)
-        isolate = Fault("partition", "leader", trigger="first memory_lost", params=mute)
-        faults.append(replace(isolate, after_ns=after_ns, duration_ns=length_ns))
-    return faults
+        mute = {"shape": "one_way", "direction": "mute"}
+        yield inject("partition", "leader", "first memory_lost", length_ns, after_ns=after_ns, **mute)
 
 
 def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
@@ -97,7 +91,7 @@ def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
     length_ns, away_ns = timeouts(plan, draw, 1.0, 4.0), timeouts(plan, draw, 2.0, 5.0)
     gone_ns = min(at_ns + length_ns, plan.duration_ns) - 2 * DOWN_NS
     return [
-        Fault("partition", agents(cut_off), at_ns=at_ns, duration_ns=length_ns),
-        Fault("kill", agents(others), at_ns=gone_ns, duration_ns=away_ns),
+        inject("partition", agents(cut_off), at_ns, length_ns),
+        inject("kill", agents(others), gone_ns, away_ns),
         replace(loss, target=f"agent:{victim}", at_ns=gone_ns + DOWN_NS),
     ]

@@ -2,10 +2,9 @@
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
+from harness.paxos.strategies.script import Faults, Params, inject
 from nemesis.draws import Draw, choice, sample
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.moves import agents, hops, timeout_ns, timeouts
 
@@ -24,10 +23,9 @@ def force_election(
 ) -> list[Fault]:
     """Make exactly this quorum elect the candidate: advance their clocks until they would grant a pre-vote, and the candidate's
     clock until it campaigns."""
-    jump = Fault("clock_jump", trigger=trigger, after_ns=after_ns)
     voters = [name for name in quorum if name != candidate]
     return [
-        replace(jump, target=agents(names), duration_ns=hops(plan, draw, 2.0, 6.0), params={"offset_ns": ahead_ns})
+        inject("clock_jump", agents(names), trigger, hops(plan, draw, 2.0, 6.0), after_ns=after_ns, offset_ns=ahead_ns)
         for names, ahead_ns in ((voters, timeout_ns(plan)), ([candidate], 5 * timeout_ns(plan)))
         if names
     ]
@@ -38,7 +36,7 @@ def clock_jumps(
 ) -> list[Fault]:
     """Advance the voters' clocks until they would grant a pre-vote, and the candidates' clocks until they campaign."""
     return [
-        Fault("clock_jump", agents(names), at_ns=at_ns, duration_ns=length_ns, params={"offset_ns": ahead_ns})
+        inject("clock_jump", agents(names), at_ns, length_ns, offset_ns=ahead_ns)
         for names, ahead_ns in ((voters, timeout_ns(plan)), (candidates, 2 * timeout_ns(plan)))
         if names
     ]
@@ -46,31 +44,28 @@ def clock_jumps(
 
 def campaign_first(plan: Plan, name: str) -> Fault:
     """Advance the node's clock at the start of the run, so that it is the first candidate."""
-    jump: dict[str, Parameter] = {"offset_ns": 2 * timeout_ns(plan)}
-    return Fault("clock_jump", f"agent:{name}", at_ns=0, duration_ns=timeout_ns(plan), params=jump)
+    return inject("clock_jump", f"agent:{name}", 0, timeout_ns(plan), offset_ns=2 * timeout_ns(plan))
 
 
-def jump_past_timeout(plan: Plan, draw: Draw) -> dict[str, Parameter]:
-    """The parameters of a clock jump that makes the leader seem silent for more than an election timeout."""
-    return {"offset_ns": timeouts(plan, draw, 1.0, 2.5)}
+def jump_past_timeout(plan: Plan, draw: Draw) -> int:
+    """The offset of a clock jump that makes the leader seem silent for more than an election timeout."""
+    return timeouts(plan, draw, 1.0, 2.5)
 
 
-def reelect_leader(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None = None) -> list[Fault]:
+def reelect_leader(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None = None) -> Faults:
     """Make the leader step down and win the next election, so that replies to its old ballot arrive during its new one.
     One clock jump makes it step down, and a second ends its backoff. Starts at ``at_ns``, or at the trigger."""
     steps_down_ns, again_ns = hops(plan, draw, 0.0, 3.0), hops(plan, draw, 4.0, 7.0)
     probability, jitter_ns = choice(draw, (0.3, 0.6, 0.9)), hops(plan, draw, 6.0, 24.0)
     leader, short_ns = "leader" if trigger is None else "it", hops(plan, draw, 2.0, 6.0)
-    steps: list[tuple[str, str, int, int, dict[str, Parameter]]] = [
+    steps: list[tuple[str, str, int, int, Params]] = [
         ("reorder", leader, 0, again_ns, {"probability": probability, "jitter_ns": jitter_ns, "way": "in"}),
         ("clock_jump", leader, steps_down_ns, short_ns, {"offset_ns": 2 * timeout_ns(plan)}),
         ("clock_jump", leader, again_ns, short_ns, {"offset_ns": 5 * timeout_ns(plan)}),
         ("clock_jump", "others", again_ns, short_ns, {"offset_ns": timeout_ns(plan)}),
     ]
-    return [
-        Fault(kind, target, at_ns=at_ns + after_ns, duration_ns=length_ns, params=params)
-        if trigger is None
-        else Fault(kind, target, trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)
-        for kind, target, after_ns, length_ns, params in steps
-        if trigger is not None or at_ns + after_ns < plan.duration_ns
-    ]
+    for kind, target, after_ns, length_ns, params in steps:
+        if trigger is not None:
+            yield inject(kind, target, trigger, length_ns, after_ns=after_ns, **params)
+        elif at_ns + after_ns < plan.duration_ns:
+            yield inject(kind, target, at_ns + after_ns, length_ns, **params)

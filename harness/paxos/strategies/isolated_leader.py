@@ -7,14 +7,11 @@ In other plans most voters are down, so the leader must step down. Or the leader
 it must not refuse commands that it has proposed, and if it leads again it must not propose those that it refused.
 """
 
-from msgspec.structs import replace
-
+from harness.paxos.strategies.script import Faults, Params, inject, with_faults
 from nemesis.draws import Draw, between, choice
-from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, Plan, Timing
 from nemesis.strategies.frame import Frame, begin, network_noise
 from nemesis.strategies.moves import before_end, hops, timeout_ns, timeouts
-from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _WAIT_NS = 200 * MILLISECOND
@@ -39,14 +36,14 @@ def generate(seed: int, frame: Frame) -> Plan:
         if draw() < _VOTERS_DOWN:
             away_ns = timeouts(plan, draw, 2.5, 5.0)
             kind, target = choice(draw, ("kill", "pause", "partition", "power")), choice(draw, ("majority", "minority"))
-            faults.append(Fault(kind, target, at_ns=at_ns, duration_ns=away_ns))
+            faults.append(inject(kind, target, at_ns, away_ns))
         else:
             faults += _isolate_leader(plan, draw, at_ns, away_ns, deaf)
         at_ns += away_ns
         if at_ns < plan.duration_ns:
             faults += _faults_on_return(plan, draw, at_ns)
         at_ns += timeouts(plan, draw, 1.0, 2.5)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
 def _many_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
@@ -59,34 +56,25 @@ def _many_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     )
 
 
-def _isolate_leader(plan: Plan, draw: Draw, at_ns: int, away_ns: int, deaf: bool) -> list[Fault]:
+def _isolate_leader(plan: Plan, draw: Draw, at_ns: int, away_ns: int, deaf: bool) -> Faults:
     """Drop most or all of the leader's outgoing messages or, if ``deaf``, its incoming ones."""
-    faults: list[Fault] = []
     if draw() < 0.4:
-        lossy: dict[str, Parameter] = {"probability": round(0.5 + 0.4 * draw(), 2), "way": "out"}
-        faults.append(Fault("drop", "leader", at_ns=at_ns, duration_ns=hops(plan, draw, 2.0, 12.0), params=lossy))
+        probability = round(0.5 + 0.4 * draw(), 2)
+        yield inject("drop", "leader", at_ns, hops(plan, draw, 2.0, 12.0), probability=probability, way="out")
         at_ns = before_end(plan, at_ns + hops(plan, draw, 1.0, 8.0))
     shape = choice(draw, ("isolate", "one_way", "one_way") if deaf else ("isolate", "isolate", "one_way"))
-    params: dict[str, Parameter] = {"shape": shape}
-    if shape == "one_way":
-        params["direction"] = "deaf" if deaf else "mute"
-    faults.append(Fault("partition", "leader", at_ns=at_ns, duration_ns=away_ns, params=params))
-    return faults
+    direction: Params = {"direction": "deaf" if deaf else "mute"} if shape == "one_way" else {}
+    yield inject("partition", "leader", at_ns, away_ns, shape=shape, **direction)
 
 
-def _faults_on_return(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    faults: list[Fault] = []
+def _faults_on_return(plan: Plan, draw: Draw, at_ns: int) -> Faults:
     if draw() < 0.5:
-        slow: dict[str, Parameter] = {"delay_ns": hops(plan, draw, 0.5, 6.0)}
-        faults.append(Fault("slow_sync", "all", at_ns=at_ns, duration_ns=timeout_ns(plan), params=slow))
+        yield inject("slow_sync", "all", at_ns, timeout_ns(plan), delay_ns=hops(plan, draw, 0.5, 6.0))
     for _ in range(between(draw, 0, 2)):
         trigger = f"{ordinal(between(draw, 1, 6))} {choice(draw, ('installed', 'installed', 'snapshot'))}"
         after_ns = choice(draw, (0, hops(plan, draw, 0.0, 4.0)))
-        lost: dict[str, Parameter] = {"unsynced": choice(draw, ("lost", "torn", "scattered"))}
-        down_ns = timeouts(plan, draw, 0.1, 1.0)
-        faults.append(Fault("power", "it", trigger=trigger, after_ns=after_ns, duration_ns=down_ns, params=lost))
+        unsynced = choice(draw, ("lost", "torn", "scattered"))
+        yield inject("power", "it", trigger, timeouts(plan, draw, 0.1, 1.0), after_ns=after_ns, unsynced=unsynced)
     if draw() < 0.3:
-        jump: dict[str, Parameter] = {"offset_ns": 2 * timeout_ns(plan)}
         begin_ns = before_end(plan, at_ns + hops(plan, draw, 0.0, 6.0))
-        faults.append(Fault("clock_jump", "all", at_ns=begin_ns, duration_ns=timeout_ns(plan) // 4, params=jump))
-    return faults
+        yield inject("clock_jump", "all", begin_ns, timeout_ns(plan) // 4, offset_ns=2 * timeout_ns(plan))

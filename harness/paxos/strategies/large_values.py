@@ -7,8 +7,8 @@ results. Unlike in ``sizes.py``, processing and transfer take no time, so a few 
 from msgspec.structs import replace
 
 from harness.paxos.strategies.checksums import can_compare
+from harness.paxos.strategies.script import Faults, drop_all, inject
 from nemesis.draws import Draw, between, choice, stream
-from nemesis.faults import Fault, Parameter
 from nemesis.plan import Limits, Plan, Workload, playing
 from nemesis.strategies.frame import Frame, framed, settle_share, spread
 from nemesis.strategies.moves import agents, hop, hops, timeout_ns, timeouts
@@ -59,64 +59,50 @@ def generate(seed: int, frame: Frame) -> Plan:
     return replace(plan, faults=tuple(fault for fault in faults if (fault.at_ns or 0) < plan.duration_ns))
 
 
-def _full_window(plan: Plan, draw: Draw) -> list[Fault]:
+def _full_window(plan: Plan, draw: Draw) -> Faults:
     """The leader's Accepts or their votes are lost until its window is full, perhaps until it steps down."""
-    faults, at_ns = [], 2 * timeout_ns(plan)
+    at_ns = 2 * timeout_ns(plan)
     while at_ns < plan.duration_ns:
-        lost: dict[str, Parameter] = {"probability": 1.0, "way": choice(draw, ("in", "out"))}
-        length_ns = timeouts(plan, draw, 0.3, choice(draw, (0.7, 1.5)))
-        faults.append(Fault("drop", "others", at_ns=at_ns, duration_ns=length_ns, params=lost))
+        way, length_ns = choice(draw, ("in", "out")), timeouts(plan, draw, 0.3, choice(draw, (0.7, 1.5)))
+        yield drop_all("others", at_ns, length_ns, way)
         at_ns += length_ns + timeouts(plan, draw, 1.0, 4.0)
-    return faults
 
 
-def _crashes_between_pieces(plan: Plan, draw: Draw) -> list[Fault]:
+def _crashes_between_pieces(plan: Plan, draw: Draw) -> Faults:
     """Crashes while a checkpoint is written in pieces."""
     sync_ns = plan.disk.sync_ns + plan.disk.jitter_ns
-    faults = []
     for count in range(between(draw, 2, 5), 16):
         kind, after_ns = choice(draw, ("kill", "power")), spread(draw, sync_ns, 0, 9)
-        faults.append(Fault(kind, "it", trigger=f"{ordinal(count)} snapshot", after_ns=after_ns))
-    return faults
+        yield inject(kind, "it", f"{ordinal(count)} snapshot", after_ns=after_ns)
 
 
-def _sender_fails(plan: Plan, draw: Draw) -> list[Fault]:
+def _sender_fails(plan: Plan, draw: Draw) -> Faults:
     """A returning learner needs a snapshot, and its peer fails after a few round trips."""
     learners = playing(plan.cluster, "learner")
     away, back_ns = f"agent:{choice(draw, learners)}", spread(draw, plan.duration_ns, 0.5, 0.7)
-    slow: dict[str, Parameter] = {"delay_ns": timeout_ns(plan) // 4, "way": "out"}
     sender = "leader" if plan.cluster.deployment == "collapsed" else "role:learner"
     gone_ns = back_ns + spread(draw, timeout_ns(plan) + 4 * hop(plan), 0.5, 0.9)
-    return [
-        Fault("kill", away, at_ns=0, duration_ns=back_ns),
-        Fault("delay", away, at_ns=back_ns, duration_ns=2 * timeout_ns(plan), params=slow),
-        Fault("kill", sender, at_ns=gone_ns, duration_ns=-1),
-    ]
+    yield inject("kill", away, 0, back_ns)
+    yield inject("delay", away, back_ns, 2 * timeout_ns(plan), delay_ns=timeout_ns(plan) // 4, way="out")
+    yield inject("kill", sender, gone_ns, -1)
 
 
-def _answers_lost(plan: Plan, draw: Draw) -> list[Fault]:
+def _answers_lost(plan: Plan, draw: Draw) -> Faults:
     """Clients ask again for results that their sessions may have evicted from the cache."""
     if not plan.client_links_faulty:
         return _full_window(plan, draw)
-    lost: dict[str, Parameter] = {"probability": choice(draw, (0.4, 0.6)), "peer": "clients", "way": "out"}
-    return [Fault("drop", "all", at_ns=0, duration_ns=-1, params=lost)]
+    return [inject("drop", "all", 0, -1, probability=choice(draw, (0.4, 0.6)), peer="clients", way="out")]
 
 
-def _learners_away(plan: Plan, draw: Draw) -> list[Fault]:
+def _learners_away(plan: Plan, draw: Draw) -> Faults:
     """Learners are down or partitioned for so long that the leader compacts the log without them."""
     one = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
     early_ns, late_ns = timeouts(plan, draw, 2, 3), timeouts(plan, draw, 3, 6)
-    gone, at_ns = choice(draw, ((_all_learners(plan), late_ns), (one, early_ns), (one, 0)))
-    return [Fault(choice(draw, ("kill", "partition")), gone, at_ns=at_ns, duration_ns=-1)]
+    gone, at_ns = choice(draw, ((agents(playing(plan.cluster, "learner")), late_ns), (one, early_ns), (one, 0)))
+    return [inject(choice(draw, ("kill", "partition")), gone, at_ns, -1)]
 
 
-def _learners_restart(plan: Plan, draw: Draw) -> list[Fault]:
+def _learners_restart(plan: Plan, draw: Draw) -> Faults:
     """A new leader skips the slots that the learners have applied, and then they restart from their snapshots."""
-    return [
-        Fault("kill", "leader", at_ns=spread(draw, plan.duration_ns, 0.15, 0.6), duration_ns=timeout_ns(plan)),
-        Fault("kill", _all_learners(plan), trigger="2nd leader", after_ns=hops(plan, draw, 0, 4)),
-    ]
-
-
-def _all_learners(plan: Plan) -> str:
-    return agents(playing(plan.cluster, "learner"))
+    yield inject("kill", "leader", spread(draw, plan.duration_ns, 0.15, 0.6), timeout_ns(plan))
+    yield inject("kill", agents(playing(plan.cluster, "learner")), "2nd leader", after_ns=hops(plan, draw, 0, 4))

@@ -7,8 +7,9 @@ back at that moment: the sender must still retransmit it.
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, Params, drop_all, inject, random_times
 from nemesis.draws import Draw, between, choice
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin
 from nemesis.strategies.moves import hops, nth, random_length, timeout_ns, timeouts
@@ -20,35 +21,28 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "late-messages", frame)
     faults = [_one_message(plan, draw) for _ in range(between(draw, 1, 4))]
     faults += _loss_with_clock_set_back(plan, draw) if draw() < 0.4 else []
-    at_ns = timeouts(plan, draw, 1.0, 4.0)
-    while at_ns < plan.duration_ns:
+    for at_ns in random_times(plan, draw, first=(1.0, 4.0), gap=(3.0, 8.0)):
         kind = choice(draw, ("pause", "kill", "partition"))
-        faults.append(Fault(kind, "leader", at_ns=at_ns, duration_ns=random_length(plan, draw, kind)))
-        at_ns += timeouts(plan, draw, 3.0, 8.0)
+        faults.append(inject(kind, "leader", at_ns, random_length(plan, draw, kind)))
     return replace(plan, faults=tuple(faults))
 
 
 def _one_message(plan: Plan, draw: Draw) -> Fault:
     """Affect the first one or two messages that a node sends after the trigger."""
     trigger = f"{nth(draw, 3, 20, 100)} {choice(draw, _MESSAGES)}"
-    first_few: dict[str, Parameter] = {"way": "out", "limit": choice(draw, (1, 1, 2))}
-    late_ns = timeouts(plan, draw, 0.5, 8.0)
+    limit, late_ns = choice(draw, (1, 1, 2)), timeouts(plan, draw, 0.5, 8.0)
     kind = choice(draw, ("delay", "delay", "duplicate", "drop"))
-    params: dict[str, dict[str, Parameter]] = {
+    params: dict[str, Params] = {
         "delay": {"delay_ns": late_ns, "jitter_ns": 0},
         "duplicate": {"probability": 1.0, "jitter_ns": late_ns},
         "drop": {"probability": 1.0},
     }
-    return Fault(kind, "it", trigger=trigger, duration_ns=timeout_ns(plan), params=params[kind] | first_few)
+    return inject(kind, "it", trigger, timeout_ns(plan), **params[kind], way="out", limit=limit)
 
 
-def _loss_with_clock_set_back(plan: Plan, draw: Draw) -> list[Fault]:
+def _loss_with_clock_set_back(plan: Plan, draw: Draw) -> Faults:
     """All copies of an Accept are lost, and perhaps some of the next ones."""
     trigger = f"{nth(draw, 20, 100)} sent_accept"
-    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "limit": between(draw, 2, 12)}
-    back: dict[str, Parameter] = {"offset_ns": -timeouts(plan, draw, 3.0, 30.0)}
-    after_ns = hops(plan, draw, 0.0, 4.0)
-    return [
-        Fault("drop", "it", trigger=trigger, duration_ns=timeout_ns(plan), params=lost),
-        Fault("clock_jump", "it", trigger=trigger, after_ns=after_ns, duration_ns=-1, params=back),
-    ]
+    yield drop_all("it", trigger, timeout_ns(plan), "out", limit=between(draw, 2, 12))
+    back_ns = timeouts(plan, draw, 3.0, 30.0)
+    yield inject("clock_jump", "it", trigger, -1, after_ns=hops(plan, draw, 0.0, 4.0), offset_ns=-back_ns)

@@ -14,8 +14,9 @@ There are few commands, and snapshots every few slots.
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first, force_election
+from harness.paxos.strategies.script import Faults, drop_all, inject
 from nemesis.draws import Draw, choice, sample
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, playing
 from nemesis.strategies.frame import Frame, begin
 from nemesis.strategies.moves import DOWN_NS, agents, hop, hops, nth, timeouts, with_random_duration
@@ -59,14 +60,16 @@ def _voters_needed(plan: Plan, leader: str) -> int:
     return len(voters) // 2 + 1 - (leader in voters)
 
 
-def _cut_off(names: list[str], trigger: str, after_ns: int, lasts_ns: int, direction: str = "") -> list[Fault]:
-    shape: dict[str, Parameter] = {"shape": "one_way", "direction": direction} if direction else {"shape": "isolate"}
-    target = agents(names)
-    partition = Fault("partition", target, trigger=trigger, after_ns=after_ns, duration_ns=lasts_ns, params=shape)
-    return [partition] if names else []
+def _cut_off(names: list[str], trigger: str, after_ns: int, lasts_ns: int) -> Faults:
+    if names:
+        yield inject("partition", agents(names), trigger, lasts_ns, after_ns=after_ns, shape="isolate")
 
 
-def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
+def _mute(name: str, trigger: str, lasts_ns: int) -> Fault:
+    return inject("partition", f"agent:{name}", trigger, lasts_ns, shape="one_way", direction="mute")
+
+
+def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
     """The informed node misses the Prepare, votes for slots that its snapshot covers, and crashes."""
     event = choice(draw, ("chosen", "chosen", "applied"))
     trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
@@ -74,35 +77,27 @@ def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> 
     voter = informed if plan.cluster.deployment == "collapsed" else others.pop()
     election_ns = hops(plan, draw, 3.0, 8.0)
     silent_ns = election_ns + hops(plan, draw, 2.0, 6.0)
-    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "peer": voter}
     lost_ns, after_ns = hops(plan, draw, 0.5, 2.5), hops(plan, draw, 0.3, 4.0)
     kind, elected = choice(draw, ("kill", "kill", "power")), f"first agent {leader} leader"
-    return [
-        *_cut_off([informed], trigger, 0, silent_ns, "mute"),
-        *force_election(plan, draw, leader, others[: _voters_needed(plan, leader)], trigger, election_ns),
-        Fault("drop", f"agent:{leader}", trigger=f"first agent {leader} prepare", duration_ns=lost_ns, params=lost),
-        Fault(kind, f"agent:{voter}", trigger=elected, after_ns=after_ns, duration_ns=DOWN_NS),
-    ]
+    yield _mute(informed, trigger, silent_ns)
+    yield from force_election(plan, draw, leader, others[: _voters_needed(plan, leader)], trigger, election_ns)
+    yield drop_all(f"agent:{leader}", f"first agent {leader} prepare", lost_ns, "out", peer=voter)
+    yield inject(kind, f"agent:{voter}", elected, DOWN_NS, after_ns=after_ns)
 
 
-def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
+def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
     """The informed node misses the Prepare, and answers Truncated while other votes wait for slow disks."""
     trigger = f"{nth(draw, 4, 12)} agent {informed} {choice(draw, ('applied', 'snapshot'))}"
     others = _others(plan, draw, informed, leader)
     election_ns = hops(plan, draw, 3.0, 8.0)
-    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "peer": informed}
-    slow: dict[str, Parameter] = {"delay_ns": hops(plan, draw, 1.0, 8.0)}
-    voting, prepares = agents([leader, *others]), f"first agent {leader} prepare"
-    lost_ns, slow_ns = hops(plan, draw, 0.5, 2.0), hops(plan, draw, 8.0, 20.0)
-    return [
-        *_cut_off([informed], trigger, 0, election_ns + hops(plan, draw, 1.0, 4.0), "mute"),
-        *force_election(plan, draw, leader, others[: _voters_needed(plan, leader)], trigger, election_ns),
-        Fault("drop", f"agent:{leader}", trigger=prepares, duration_ns=lost_ns, params=lost),
-        Fault("slow_sync", voting, trigger=f"first agent {leader} leader", duration_ns=slow_ns, params=slow),
-    ]
+    delay_ns, lost_ns, slow_ns = hops(plan, draw, 1.0, 8.0), hops(plan, draw, 0.5, 2.0), hops(plan, draw, 8.0, 20.0)
+    yield _mute(informed, trigger, election_ns + hops(plan, draw, 1.0, 4.0))
+    yield from force_election(plan, draw, leader, others[: _voters_needed(plan, leader)], trigger, election_ns)
+    yield drop_all(f"agent:{leader}", f"first agent {leader} prepare", lost_ns, "out", peer=informed)
+    yield inject("slow_sync", agents([leader, *others]), f"first agent {leader} leader", slow_ns, delay_ns=delay_ns)
 
 
-def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
+def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
     """The informed node is muted until it has compacted values that only it knows, votes for the next leader, and dies."""
     event = choice(draw, ("chosen", "chosen", "applied", "snapshot"))
     trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
@@ -112,15 +107,13 @@ def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> list[
     quorum = [voter, *others[: _voters_needed(plan, leader) - 1]]
     rest = others[_voters_needed(plan, leader) - 1 :]
     kind, after_ns = choice(draw, ("kill", "pause", "partition")), choice(draw, (0, 0, hops(plan, draw, 0.0, 2.0)))
-    return [
-        *_cut_off([informed], trigger, 0, silent_ns, "mute"),
-        *_cut_off(rest, trigger, max(0, silent_ns - hop(plan)), hops(plan, draw, 5.0, 15.0)),
-        *force_election(plan, draw, leader, quorum, trigger, silent_ns),
-        Fault(kind, f"agent:{voter}", trigger=f"first agent {leader} leader", after_ns=after_ns, duration_ns=-1),
-    ]
+    yield _mute(informed, trigger, silent_ns)
+    yield from _cut_off(rest, trigger, max(0, silent_ns - hop(plan)), hops(plan, draw, 5.0, 15.0))
+    yield from force_election(plan, draw, leader, quorum, trigger, silent_ns)
+    yield inject(kind, f"agent:{voter}", f"first agent {leader} leader", -1, after_ns=after_ns)
 
 
-def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> list[Fault]:
+def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
     """The next leader is partitioned while the others choose and compact values. Then the informed node helps elect it."""
     absent = leader if plan.cluster.deployment == "collapsed" else choice(draw, _others(plan, draw))
     trigger = f"{nth(draw, 4, 12)} agent {absent} accepted"
@@ -128,8 +121,6 @@ def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> list[
     away_ns = hops(plan, draw, 2.0, 4.0) + timeouts(plan, draw, 0.0, 0.8)
     quorum = [*others[:1], *([absent] if absent != leader else []), *others[1:]][: _voters_needed(plan, leader)]
     rest = [name for name in others if name not in quorum]
-    return [
-        *_cut_off([absent], trigger, 0, away_ns),
-        *_cut_off(rest, trigger, away_ns, hops(plan, draw, 5.0, 15.0)),
-        *force_election(plan, draw, leader, quorum, trigger, away_ns + hops(plan, draw, 0.0, 1.0)),
-    ]
+    yield from _cut_off([absent], trigger, 0, away_ns)
+    yield from _cut_off(rest, trigger, away_ns, hops(plan, draw, 5.0, 15.0))
+    yield from force_election(plan, draw, leader, quorum, trigger, away_ns + hops(plan, draw, 0.0, 1.0))

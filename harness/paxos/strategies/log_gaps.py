@@ -11,8 +11,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election
+from harness.paxos.strategies.script import Faults, drop_all, if_power, inject
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, stepped
 from nemesis.strategies.moves import (
@@ -41,97 +42,71 @@ def generate(seed: int, frame: Frame) -> Plan:
     faults, reached = _leave_gap(plan, draw, first, slot)
     trigger = f"agent {first} propose slot {slot + between(draw, 1, 2)}"
     unreached = [name for name in playing(plan.cluster, "acceptor") if name not in reached]
-    faults = [
-        campaign_first(plan, first),
-        *faults,
-        *_next_leader_campaigns(plan, draw, trigger, first, second, unreached),
-    ]
+    faults += _next_leader_campaigns(plan, draw, trigger, first, second, unreached)
     again = slot + choice(draw, (0, 1, 1, 2))
     faults += _leave_gap(plan, draw, second, again)[0]
     trigger = f"agent {second} propose slot {choice(draw, (slot, slot + 1, again + 1))}"
     faults += ending(plan, draw, trigger, (first, second, third), reached)
-    return replace(plan, faults=tuple(faults))
+    return replace(plan, faults=(campaign_first(plan, first), *faults))
 
 
 def _leave_gap(plan: Plan, draw: Draw, leader: str, slot: int) -> tuple[list[Fault], list[str]]:
     """The leader's value in ``slot`` reaches no other node, and its next values reach only a few. Returns the faults and
     those nodes."""
-    lost: dict[str, Parameter] = {"probability": 1.0, "way": "out", "limit": len(playing(plan.cluster, "acceptor"))}
-    faults = []
-    if draw() < 0.9:
-        trigger = f"agent {leader} sent_accept slot {slot}"
-        faults.append(Fault("drop", f"agent:{leader}", trigger=trigger, duration_ns=_instant_ns(plan), params=lost))
-    trigger = f"agent {leader} sent_accept slot {slot + 1}"
-    others = [name for name in playing(plan.cluster, "acceptor") if name != leader]
+    target, voters = f"agent:{leader}", playing(plan.cluster, "acceptor")
+    accept, next_accept = (f"agent {leader} sent_accept slot {number}" for number in (slot, slot + 1))
+    instant_ns = max(100_000, stepped(hop(plan) // 4))
+    faults = [drop_all(target, accept, instant_ns, "out", limit=len(voters))] if draw() < 0.9 else []
+    others = [name for name in voters if name != leader]
     cut_off = sample(draw, others, len(others) - choice(draw, (1, 1, 1, 0)))
-    for peer in cut_off:
-        to_peer: dict[str, Parameter] = {"probability": 1.0, "way": "out", "peer": peer}
-        length_ns = timeouts(plan, draw, 0.1, 1.0)
-        faults.append(Fault("drop", f"agent:{leader}", trigger=trigger, duration_ns=length_ns, params=to_peer))
+    faults += [drop_all(target, next_accept, timeouts(plan, draw, 0.1, 1.0), "out", peer=peer) for peer in cut_off]
     return faults, [name for name in others if name not in cut_off]
-
-
-def _instant_ns(plan: Plan) -> int:
-    return max(100_000, stepped(hop(plan) // 4))
 
 
 def _next_leader_campaigns(
     plan: Plan, draw: Draw, trigger: str, leader: str, successor: str, without: Sequence[str]
-) -> list[Fault]:
+) -> Faults:
     """The leader is isolated, and the next one campaigns. Often the voters outside its quorum are isolated too."""
     kind, after_ns = choice(draw, ("partition", "partition", "kill", "power")), hops(plan, draw, 0.1, 3.0)
     waits_ns = after_ns + BACK_NS + hops(plan, draw, 1.0, 12.0)
     away_ns = waits_ns + hops(plan, draw, 4.0, choice(draw, (12.0, 40.0)))
     quorum = bare_quorum(plan, draw, successor, (leader, *without))
     rest = [name for name in playing(plan.cluster, "acceptor") if name not in quorum and name != leader]
-    lost: dict[str, Parameter] = {"unsynced": "lost"} if kind == "power" else {}
-    faults = [
-        Fault(kind, f"agent:{leader}", trigger=trigger, after_ns=after_ns, duration_ns=away_ns, params=lost),
-        *force_election(plan, draw, successor, quorum, trigger, waits_ns),
-    ]
-    if kind == "partition":
-        step_down = Fault("clock_jump", f"agent:{leader}", trigger=trigger, params={"offset_ns": 2 * timeout_ns(plan)})
-        faults.append(replace(step_down, after_ns=after_ns, duration_ns=waits_ns - after_ns))
+    target = f"agent:{leader}"
+    yield inject(kind, target, trigger, away_ns, after_ns=after_ns, **if_power(kind, "lost"))
+    yield from force_election(plan, draw, successor, quorum, trigger, waits_ns)
+    if kind == "partition":  # make it step down
+        offset_ns = 2 * timeout_ns(plan)
+        yield inject("clock_jump", target, trigger, waits_ns - after_ns, after_ns=after_ns, offset_ns=offset_ns)
     if rest and draw() < 0.7:
-        lasts_ns = waits_ns + hops(plan, draw, 4.0, 10.0)
-        target = agents(rest)
-        faults.append(Fault("partition", target, trigger=trigger, after_ns=after_ns, duration_ns=lasts_ns))
-    return faults
+        yield inject("partition", agents(rest), trigger, waits_ns + hops(plan, draw, 4.0, 10.0), after_ns=after_ns)
 
 
-def _second_leader_fails(
-    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], reached: list[str]
-) -> list[Fault]:
+def _second_leader_fails(plan: Plan, draw: Draw, trigger: str, who: Sequence[str], reached: list[str]) -> Faults:
     """The second leader fails too. The third is often elected without the node that has the values after the gap."""
     first, second, third = who
-    faults = _next_leader_campaigns(plan, draw, trigger, second, third, choice(draw, ((), reached)))
+    yield from _next_leader_campaigns(plan, draw, trigger, second, third, choice(draw, ((), reached)))
     crash = _crash(plan, draw, choice(draw, (first, third)), "3rd leader", 6.0)
-    return [*faults, *(crash if draw() < 0.3 else [])]
+    if draw() < 0.3:
+        yield crash
 
 
-def _second_leader_promises(
-    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], reached: list[str]
-) -> list[Fault]:
+def _second_leader_promises(plan: Plan, draw: Draw, trigger: str, who: Sequence[str], reached: list[str]) -> Faults:
     """The second leader promises to the third, and reports chosen slots after an open one. Then the third crashes."""
     _, second, third = who
     after_ns = BACK_NS + hops(plan, draw, 4.0, 16.0)
     rest = [name for name in playing(plan.cluster, "acceptor") if name not in (second, third)]
-    quorum = bare_quorum(plan, draw, third, rest)
-    faults = force_election(plan, draw, third, quorum, trigger, after_ns)
-    return faults + _crash(plan, draw, third, "3rd leader", 16.0)
+    yield from force_election(plan, draw, third, bare_quorum(plan, draw, third, rest), trigger, after_ns)
+    yield _crash(plan, draw, third, "3rd leader", 16.0)
 
 
-def _second_leader_stays(
-    plan: Plan, draw: Draw, trigger: str, who: tuple[str, str, str], reached: list[str]
-) -> list[Fault]:
+def _second_leader_stays(plan: Plan, draw: Draw, trigger: str, who: Sequence[str], reached: list[str]) -> Faults:
     """The second leader stays. The first installs a snapshot over its own votes, and crashes before the snapshot is durable."""
-    slow: dict[str, Parameter] = {"delay_ns": hops(plan, draw, 2.0, 12.0)}
     installed = f"first agent {who[0]} installed"
-    crash = _crash(plan, draw, who[0], installed, 16.0)
-    return [Fault("slow_sync", f"agent:{who[0]}", trigger=installed, duration_ns=timeout_ns(plan), params=slow), *crash]
+    yield inject("slow_sync", f"agent:{who[0]}", installed, timeout_ns(plan), delay_ns=hops(plan, draw, 2.0, 12.0))
+    yield _crash(plan, draw, who[0], installed, 16.0)
 
 
-def _crash(plan: Plan, draw: Draw, who: str, trigger: str, most_hops: float) -> list[Fault]:
+def _crash(plan: Plan, draw: Draw, who: str, trigger: str, most_hops: float) -> Fault:
     kind, after_ns = choice(draw, ("kill", "kill", "power")), hops(plan, draw, 0.0, most_hops)
-    length_ns = timeouts(plan, draw, 0.1, 1.0)
-    return [Fault(kind, f"agent:{who}", trigger=trigger, after_ns=after_ns, duration_ns=length_ns)]
+    return inject(kind, f"agent:{who}", trigger, timeouts(plan, draw, 0.1, 1.0), after_ns=after_ns)

@@ -7,8 +7,9 @@ acceptor restarts or compacts its log. No spare acceptor can supply the missing 
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election
+from harness.paxos.strategies.script import Faults, drop_all, inject
 from nemesis.draws import Draw, between, choice, sample, stream
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, framed
 from nemesis.strategies.moves import agents, before_end, hop, hops, timeout_ns, timeouts, with_few_open_slots
@@ -38,39 +39,33 @@ def generate(seed: int, frame: Frame) -> Plan:
     gone = sorted({leader, *playing(plan.cluster, "acceptor")} - {*quorum})
     gone_ns = before_end(plan, timeouts(plan, draw, 1.0, 2.0))
     prepare, after_ns = f"first agent {candidate} prepare", between(draw, 2, 8) * hop(plan)
-    all_incoming: dict[str, Parameter] = {"probability": 1.0, "way": "in"}
     needed = choice(draw, [one for one in quorum if one != candidate])
     interruptions = (
-        Fault("drop", "it", trigger=prepare, after_ns=after_ns, duration_ns=2 * timeout_ns(plan), params=all_incoming),
-        Fault(choice(draw, ("kill", "power")), f"agent:{needed}", trigger=prepare, after_ns=after_ns),
+        inject("drop", "it", prepare, 2 * timeout_ns(plan), after_ns=after_ns, probability=1.0, way="in"),
+        inject(choice(draw, ("kill", "power")), f"agent:{needed}", prepare, after_ns=after_ns),
     )
-    faults = (
+    faults: tuple[Fault, ...] = (
         campaign_first(plan, leader),
-        Fault("partition", f"agent:{candidate}", at_ns=0, duration_ns=gone_ns + 2 * hop(plan)),
-        Fault("kill", agents(gone), at_ns=gone_ns, duration_ns=-1),
+        inject("partition", f"agent:{candidate}", 0, gone_ns + 2 * hop(plan)),
+        inject("kill", agents(gone), gone_ns, -1),
         choice(draw, interruptions),
     )
     if frame.limits is None and plan.cluster.deployment == "collapsed" and draw() < _COMPACTS:
         limits = replace(limits, page_bytes=64, window=16, keep_slots=0, snapshot_every=between(draw, 8, 14))
         trigger = f"first agent {needed} snapshot"
-        return replace(
-            plan, limits=limits, faults=_compaction_between_pages(plan, draw, leader, candidate, quorum, trigger)
-        )
+        faults = tuple(_compaction_between_pages(plan, draw, leader, candidate, quorum, trigger))
+        plan = replace(plan, limits=limits)
     return replace(plan, faults=faults)
 
 
 def _compaction_between_pages(
     plan: Plan, draw: Draw, leader: str, candidate: str, quorum: list[str], trigger: str
-) -> tuple[Fault, ...]:
+) -> Faults:
     """A candidate that never heard the leader campaigns while its quorum writes its first snapshots to slow disks, so its
     later requests concern compacted slots."""
-    from_leader: dict[str, Parameter] = {"probability": 1.0, "way": "in", "peer": leader}
-    slow: dict[str, Parameter] = {"delay_ns": hops(plan, draw, 2.0, 8.0)}
-    others = ",".join(one for one in quorum if one != candidate)
-    return (
-        campaign_first(plan, leader),
-        Fault("drop", f"agent:{candidate}", at_ns=0, duration_ns=plan.duration_ns, params=from_leader),
-        Fault("kill", f"agent:{leader}", trigger=trigger, duration_ns=-1),
-        Fault("slow_sync", f"agent:{others}", trigger=trigger, duration_ns=2 * timeout_ns(plan), params=slow),
-        *force_election(plan, draw, candidate, quorum, trigger, hop(plan)),
-    )
+    others = agents(one for one in quorum if one != candidate)
+    yield campaign_first(plan, leader)
+    yield drop_all(f"agent:{candidate}", 0, plan.duration_ns, "in", peer=leader)
+    yield inject("kill", f"agent:{leader}", trigger, -1)
+    yield inject("slow_sync", others, trigger, 2 * timeout_ns(plan), delay_ns=hops(plan, draw, 2.0, 8.0))
+    yield from force_election(plan, draw, candidate, quorum, trigger, hop(plan))

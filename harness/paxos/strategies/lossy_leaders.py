@@ -6,14 +6,12 @@ Prepares and promises arrive, since a leader that hears of no votes tests nothin
 candidates of the same round both lead, one after the other.
 """
 
-from msgspec.structs import replace
-
+from harness.paxos.strategies.script import Faults, inject, with_faults
 from nemesis.draws import Draw, between, choice
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin
 from nemesis.strategies.moves import random_length, timeout_ns, timeouts, with_contended_slots
-from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _TAKEOVER = 0.6
@@ -31,28 +29,26 @@ def generate(seed: int, frame: Frame) -> Plan:
         faults += _leader_faults(plan, draw, number, losses[0] + draw() * (losses[1] - losses[0]), term)
         if draw() < late:
             faults.append(_late_prepare(plan, draw, number))
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
 def _late_prepare(plan: Plan, draw: Draw, number: int) -> Fault:
     """The Prepares of the ``number``-th candidate arrive when another one with the same round may already lead."""
-    first_few: dict[str, Parameter] = {"way": "out", "limit": between(draw, 1, 5)}
+    trigger, limit = f"{ordinal(number)} prepare", between(draw, 1, 5)
     late_ns, jitter_ns = timeouts(plan, draw, 0.03, 0.6), timeouts(plan, draw, 0.0, 0.3)
-    params: dict[str, Parameter] = {"delay_ns": late_ns, "jitter_ns": jitter_ns, **first_few}
-    return Fault("delay", "it", trigger=f"{ordinal(number)} prepare", duration_ns=timeout_ns(plan), params=params)
+    return inject(
+        "delay", "it", trigger, timeout_ns(plan), delay_ns=late_ns, jitter_ns=jitter_ns, way="out", limit=limit
+    )
 
 
-def _leader_faults(plan: Plan, draw: Draw, number: int, loss: float, term: float) -> list[Fault]:
+def _leader_faults(plan: Plan, draw: Draw, number: int, loss: float, term: float) -> Faults:
     """Drop messages of the ``number``-th leader, and replace or crash it within ``term`` election timeouts."""
     trigger = f"{ordinal(number)} leader"
-    lossy: dict[str, Parameter] = {"probability": round(loss, 2), "way": "out"}
-    lost = Fault("drop", "it", trigger=trigger, duration_ns=timeouts(plan, draw, term, 2 * term), params=lossy)
+    yield inject("drop", "it", trigger, timeouts(plan, draw, term, 2 * term), probability=round(loss, 2), way="out")
     after_ns, offset_ns = timeouts(plan, draw, 0.02, term), timeouts(plan, draw, 1.0, 2.5)
     kind = choice(draw, ("clock_jump", "clock_jump", "clock_jump", "clock_jump", "kill", "power", "pause"))
     length_ns = random_length(plan, draw, "kill", 1.0)
-    end = Fault(kind, "it", trigger=trigger, after_ns=after_ns, duration_ns=length_ns)
     if kind == "clock_jump":
-        end = replace(
-            end, target="others", duration_ns=timeouts(plan, draw, 0.05, 0.3), params={"offset_ns": offset_ns}
-        )
-    return [lost, end]
+        yield inject(kind, "others", trigger, timeouts(plan, draw, 0.05, 0.3), after_ns=after_ns, offset_ns=offset_ns)
+    else:
+        yield inject(kind, "it", trigger, length_ns, after_ns=after_ns)

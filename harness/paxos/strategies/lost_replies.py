@@ -10,12 +10,12 @@ session. Or every server refuses a client while copies of its request are still 
 from msgspec.structs import asdict, replace
 
 from harness.paxos.strategies.elections import jump_past_timeout
+from harness.paxos.strategies.script import Faults, Params, inject, random_times, with_faults
 from nemesis.draws import Draw, between, choice, stream
-from nemesis.faults import ALL_CLIENTS, Fault, Parameter
+from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.strategies.frame import Frame, framed, network_noise, spread
 from nemesis.strategies.moves import before_end, client_timing, timeouts
-from nemesis.strategies.permanent_faults import permanent_fault
 
 _MIXES: tuple[dict[str, float], ...] = (
     {"read": 0.3, "write": 0.3, "cas": 0.3, "delete": 0.1},
@@ -33,13 +33,11 @@ def generate(seed: int, frame: Frame) -> Plan:
     if draw() < 0.4 and links:
         return _evicted_sessions(plan, draw, frame)
     faults = network_noise(plan, draw)
-    at_ns = timeouts(plan, draw, 0.5, 2.0)
-    while at_ns < plan.duration_ns:
+    for at_ns in random_times(plan, draw, first=(0.5, 2.0), gap=(0.5, 2.5)):
         faults += _client_link_faults(plan, draw, at_ns) if links else []
         if draw() < 0.6:
             faults.append(_leader_change(plan, draw, at_ns))
-        at_ns += timeouts(plan, draw, 0.5, 2.5)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
 def _short_client_timeouts(plan: Plan, draw: Draw, frame: Frame) -> Plan:
@@ -58,25 +56,19 @@ def _evicted_sessions(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     plan = frame.with_load(plan, clients=choice(draw, (1, 1, 2)), rate=30.0)
     plan = frame.with_limits(frame.with_timing(plan, **asdict(timing)), max_sessions=1)
     probability, jitter_ns = choice(draw, (0.3, 1.0)), spread(draw, timing.operation_timeout_ns, 2.0, 8.0)
-    late: dict[str, Parameter] = {"probability": probability, "jitter_ns": jitter_ns, "way": "in", "peer": ALL_CLIENTS}
-    lost: dict[str, Parameter] = {"probability": round(0.4 + 0.5 * draw(), 2), "way": "out", "peer": ALL_CLIENTS}
-    faults = [Fault("duplicate", "all", at_ns=0, duration_ns=-1, params=late)]
-    faults += _leaderless(plan, draw) if draw() < 0.4 else [Fault("drop", "all", at_ns=0, duration_ns=-1, params=lost)]
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    late = inject("duplicate", "all", 0, -1, probability=probability, jitter_ns=jitter_ns, way="in", peer=ALL_CLIENTS)
+    lost = inject("drop", "all", 0, -1, probability=round(0.4 + 0.5 * draw(), 2), way="out", peer=ALL_CLIENTS)
+    return with_faults(plan, draw, [late, *_leaderless(plan, draw)] if draw() < 0.4 else [late, lost])
 
 
-def _leaderless(plan: Plan, draw: Draw) -> list[Fault]:
+def _leaderless(plan: Plan, draw: Draw) -> Faults:
     """There is no leader until clients time out: the old one is down, and disks are too slow for an election. A client that
     every server refused reports a definite failure, and then copies of its request arrive."""
-    faults: list[Fault] = []
-    at_ns = timeouts(plan, draw, 0.5, 2.0)
-    while at_ns < plan.duration_ns:
-        slow: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.8, 1.5)}
-        faults.append(Fault("slow_sync", "all", at_ns=at_ns, duration_ns=timeouts(plan, draw, 1.5, 3.0), params=slow))
+    for at_ns in random_times(plan, draw, first=(0.5, 2.0), gap=(3.0, 6.0)):
+        slow_ns = timeouts(plan, draw, 0.8, 1.5)
+        yield inject("slow_sync", "all", at_ns, timeouts(plan, draw, 1.5, 3.0), delay_ns=slow_ns)
         down_ns = timeouts(plan, draw, 0.5, 3.0)
-        faults.append(Fault(choice(draw, ("kill", "pause")), "leader", at_ns=at_ns, duration_ns=down_ns))
-        at_ns += timeouts(plan, draw, 3.0, 6.0)
-    return faults
+        yield inject(choice(draw, ("kill", "pause")), "leader", at_ns, down_ns)
 
 
 def _client_link_faults(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
@@ -85,14 +77,14 @@ def _client_link_faults(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     kind = choice(draw, ("drop", "drop", "duplicate", "duplicate", "delay", "reorder"))
     late_ns = timeouts(plan, draw, 0.3, choice(draw, (2.0, 8.0)))
     probability = choice(draw, (0.3, 0.6, 1.0))
-    params: dict[str, dict[str, Parameter]] = {
+    params: dict[str, Params] = {
         "drop": {"probability": probability, "way": choice(draw, ("out", "out", "in"))},
         "duplicate": {"probability": probability, "jitter_ns": late_ns, "way": choice(draw, ("in", "in", "out"))},
         "delay": {"delay_ns": late_ns // 4, "jitter_ns": late_ns, "way": choice(draw, ("in", "out"))},
         "reorder": {"probability": probability, "jitter_ns": late_ns, "way": choice(draw, ("in", "out"))},
     }
-    clients_only: dict[str, Parameter] = {"peer": ALL_CLIENTS, "limit": choice(draw, (0, 0, between(draw, 1, 5)))}
-    return [Fault(kind, who, at_ns=at_ns, duration_ns=length_ns, params=params[kind] | clients_only)]
+    limit = choice(draw, (0, 0, between(draw, 1, 5)))
+    return [inject(kind, who, at_ns, length_ns, **params[kind], peer=ALL_CLIENTS, limit=limit)]
 
 
 def _leader_change(plan: Plan, draw: Draw, at_ns: int) -> Fault:
@@ -100,5 +92,5 @@ def _leader_change(plan: Plan, draw: Draw, at_ns: int) -> Fault:
     begin_ns = before_end(plan, at_ns + timeouts(plan, draw, 0.0, 0.5))
     length_ns = timeouts(plan, draw, 0.3, 2.0)
     if kind == "clock_jump":
-        return Fault(kind, "others", at_ns=begin_ns, duration_ns=length_ns, params=jump_past_timeout(plan, draw))
-    return Fault(kind, "leader", at_ns=begin_ns, duration_ns=length_ns)
+        return inject(kind, "others", begin_ns, length_ns, offset_ns=jump_past_timeout(plan, draw))
+    return inject(kind, "leader", begin_ns, length_ns)

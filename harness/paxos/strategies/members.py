@@ -8,8 +8,9 @@ changes follow each other as soon as allowed.
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first
+from harness.paxos.strategies.script import Faults, Params, inject
 from nemesis.draws import Draw, between, choice, stream, weighted
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, changes_members, playing
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, spread
@@ -52,12 +53,11 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
     spares, kept = choice(draw, (1, 1, 2)), choice(draw, _KEPT)
     others = tuple(fault for fault in plan.faults[:-1] if draw() < kept and fault.kind != "rot")
     wipes = draw() < _WIPED or any(fault.kind == "wipe" for fault in others)
-    faults = []
+    faults: list[Fault] = []
     for number in range(between(draw, 1, 4)):
         # Start the next change as soon as one was chosen, or at a random time.
         trigger = f"{ordinal(between(draw, 1, 4 * number))} members" if number and draw() < 0.5 else None
-        at_ns = spread(draw, plan.duration_ns, 0.02, 0.7) if trigger is None else None
-        faults.append(_change_request(plan, draw, at_ns, trigger))
+        faults.append(_change_request(plan, draw, trigger or spread(draw, plan.duration_ns, 0.02, 0.7)))
     if wipes:
         faults.append(_lost_disk(plan, draw))
     for _ in range(between(draw, 2, 4)):
@@ -70,119 +70,103 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
     return replace(plan, cluster=cluster, heal="all", faults=(*others, *faults, *plan.faults[-1:]))
 
 
-def _change_request(plan: Plan, draw: Draw, at_ns: int | None, trigger: str | None) -> Fault:
+def _change_request(plan: Plan, draw: Draw, start: int | str) -> Fault:
     """An operator asks for one change."""
     change = weighted(draw, {"add": 2.0, "remove": 2.0, "replace": 3.0})
     target = "one" if change == "add" else choice(draw, ("leader", "leader", "one", "one", "agent:r0", "agent:r1"))
-    length_ns = timeouts(plan, draw, *_RETRY_TIMEOUTS)
-    return Fault("members", target, at_ns=at_ns, trigger=trigger, duration_ns=length_ns, params={"change": change})
+    return inject("members", target, start, timeouts(plan, draw, *_RETRY_TIMEOUTS), change=change)
 
 
-def _fault_before_change_takes_effect(plan: Plan, draw: Draw) -> list[Fault]:
+def _fault_before_change_takes_effect(plan: Plan, draw: Draw) -> Faults:
     """A node fails just after applying the decree. The leader is the first to apply it."""
     kind = choice(draw, ("kill", "pause", "partition", "power"))
     target, params = choice(draw, ("it", "it", "leader", "others", "minority")), _params(draw, kind)
     trigger = f"{nth(draw, 2, 12)} members"
     after_ns = choice(draw, (0, 0, timeouts(plan, draw, 0.0, 0.5)))
     length_ns = timeouts(plan, draw, 0.5, 6.0)
-    return [Fault(kind, target, trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)]
+    return [inject(kind, target, trigger, length_ns, after_ns=after_ns, **params)]
 
 
-def _removed_while_away(plan: Plan, draw: Draw) -> list[Fault]:
+def _removed_while_away(plan: Plan, draw: Draw) -> Faults:
     """A member is removed while isolated, and returns unaware just after the leader has failed."""
     at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.4), timeouts(plan, draw, 4.0, 9.0)
     name = f"agent:{choice(draw, playing(plan.cluster, 'acceptor'))}"
     change, kind = choice(draw, ("remove", "replace")), choice(draw, ("kill", "pause", "partition"))
     gone_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.5, 1.5))
-    return [
-        Fault("partition", name, at_ns=at_ns, duration_ns=away_ns),
-        Fault("members", name, at_ns=at_ns, duration_ns=away_ns, params={"change": change}),
-        Fault(kind, "leader", at_ns=gone_ns, duration_ns=timeouts(plan, draw, 3.0, 6.0)),
-    ]
+    yield inject("partition", name, at_ns, away_ns)
+    yield inject("members", name, at_ns, away_ns, change=change)
+    yield inject(kind, "leader", gone_ns, timeouts(plan, draw, 3.0, 6.0))
 
 
-def _added_while_away(plan: Plan, draw: Draw) -> list[Fault]:
+def _added_while_away(plan: Plan, draw: Draw) -> Faults:
     """A node that is to be added is down, or hears nothing. It must not count towards a quorum before it is back."""
     name, kind = f"agent:r{plan.cluster.nodes}", choice(draw, ("kill", "pause", "partition"))
     at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.3), timeouts(plan, draw, 6.0, 10.0)
     asked_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.5, 2.0))
-    return [
-        Fault(kind, name, at_ns=at_ns, duration_ns=away_ns),
-        Fault("members", name, at_ns=asked_ns, duration_ns=timeouts(plan, draw, 3.0, 9.0), params={"change": "add"}),
-    ]
+    yield inject(kind, name, at_ns, away_ns)
+    yield inject("members", name, asked_ns, timeouts(plan, draw, 3.0, 9.0), change="add")
 
 
-def _needed_member_removed(plan: Plan, draw: Draw) -> list[Fault]:
+def _needed_member_removed(plan: Plan, draw: Draw) -> Faults:
     """Some members are down, and the operator removes one that the quorum needs."""
     at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.5), timeouts(plan, draw, 4.0, 9.0)
     asked_ns = before_end(plan, at_ns + timeouts(plan, draw, 2.2, 3.5))
-    return [
-        Fault(choice(draw, ("kill", "pause")), "minority", at_ns=at_ns, duration_ns=away_ns),
-        Fault("members", "one", at_ns=asked_ns, duration_ns=timeout_ns(plan), params={"change": "remove"}),
-    ]
+    yield inject(choice(draw, ("kill", "pause")), "minority", at_ns, away_ns)
+    yield inject("members", "one", asked_ns, timeout_ns(plan), change="remove")
 
 
-def _overlapping_changes(plan: Plan, draw: Draw) -> list[Fault]:
+def _overlapping_changes(plan: Plan, draw: Draw) -> Faults:
     """Two operators request changes at once, and slow disks delay the point at which the first change takes effect."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
-    slow: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.2, 0.7)}
-    trigger = f"{nth(draw, 1, 6)} members"
-    return [
-        *(_change_request(plan, draw, at_ns, None) for _ in range(2)),
-        Fault("slow_sync", "all", trigger=trigger, duration_ns=timeouts(plan, draw, 1.0, 3.0), params=slow),
-    ]
+    slow_ns, trigger = timeouts(plan, draw, 0.2, 0.7), f"{nth(draw, 1, 6)} members"
+    yield from (_change_request(plan, draw, at_ns) for _ in range(2))
+    yield inject("slow_sync", "all", trigger, timeouts(plan, draw, 1.0, 3.0), delay_ns=slow_ns)
 
 
-def _leader_fails_after_proposing(plan: Plan, draw: Draw) -> list[Fault]:
+def _leader_fails_after_proposing(plan: Plan, draw: Draw) -> Faults:
     """With two operators, the leader fails just after proposing a change, which the next leader may or may not find."""
     at_ns = spread(draw, plan.duration_ns, 0.1, 0.8)
     gone_ns = before_end(plan, at_ns + hops(plan, draw, 1.0, 7.0))
     kind, length_ns = choice(draw, ("kill", "pause", "partition")), timeouts(plan, draw, 0.5, 4.0)
-    return [
-        *(_change_request(plan, draw, at_ns, None) for _ in range(2)),
-        Fault(kind, "leader", at_ns=gone_ns, duration_ns=length_ns),
-    ]
+    yield from (_change_request(plan, draw, at_ns) for _ in range(2))
+    yield inject(kind, "leader", gone_ns, length_ns)
 
 
-def _alone_with_spares(plan: Plan, draw: Draw) -> list[Fault]:
+def _alone_with_spares(plan: Plan, draw: Draw) -> Faults:
     """A leader can reach only non-members."""
     name = choice(draw, playing(plan.cluster, "acceptor"))
     at_ns, length_ns = timeouts(plan, draw, 2.0, 5.0), timeouts(plan, draw, 3.0, 6.0)
-    return [
-        campaign_first(plan, name),
-        Fault("partition", f"agent:{name},r{plan.cluster.nodes}", at_ns=at_ns, duration_ns=length_ns),
-    ]
+    yield campaign_first(plan, name)
+    yield inject("partition", f"agent:{name},r{plan.cluster.nodes}", at_ns, length_ns)
 
 
-def _undo_at_stale_leader(plan: Plan, draw: Draw) -> list[Fault]:
+def _undo_at_stale_leader(plan: Plan, draw: Draw) -> Faults:
     """A leader is paused through a change while its clock hardly moves. Then an operator asks it to undo that change."""
     spare, at_ns = f"agent:r{plan.cluster.nodes}", timeouts(plan, draw, 1.0, 2.0)
     away_ns = timeouts(plan, draw, 5.0, 8.0)
     longer_ns = away_ns + timeout_ns(plan)
-    return [
-        campaign_first(plan, "r0"),  # operators ask this one first
-        Fault("clock_drift", "agent:r0", at_ns=at_ns, duration_ns=longer_ns, params={"rate": 0.1}),
-        Fault("partition", "agent:r0", at_ns=at_ns, duration_ns=longer_ns),
-        Fault("pause", "agent:r0", at_ns=at_ns, duration_ns=away_ns),
-        Fault("members", spare, at_ns=at_ns, duration_ns=away_ns - hop(plan), params={"change": "add"}),
-        Fault("members", spare, at_ns=at_ns + away_ns, duration_ns=4 * timeout_ns(plan), params={"change": "remove"}),
-    ]
+    yield campaign_first(plan, "r0")
+    yield inject("clock_drift", "agent:r0", at_ns, longer_ns, rate=0.1)
+    yield inject("partition", "agent:r0", at_ns, longer_ns)
+    yield inject("pause", "agent:r0", at_ns, away_ns)
+    yield inject("members", spare, at_ns, away_ns - hop(plan), change="add")
+    yield inject("members", spare, at_ns + away_ns, 4 * timeout_ns(plan), change="remove")
 
 
-def _all_power_fails(plan: Plan, draw: Draw) -> list[Fault]:
+def _all_power_fails(plan: Plan, draw: Draw) -> Faults:
     """After a power cut of all nodes, each must still know the membership."""
     trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", timeouts(plan, draw, 0.0, 2.0)
     length_ns, params = timeouts(plan, draw, 0.0, 1.0), _params(draw, "power")
-    return [Fault("power", "all", trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params)]
+    return [inject("power", "all", trigger, length_ns, after_ns=after_ns, **params)]
 
 
 def _lost_disk(plan: Plan, draw: Draw) -> Fault:
     """A node loses its disk at about the time when the members change."""
     trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", timeouts(plan, draw, 0.0, 2.0)
-    return Fault("wipe", "it", trigger=trigger, after_ns=after_ns, duration_ns=timeouts(plan, draw, 0.0, 1.0))
+    return inject("wipe", "it", trigger, timeouts(plan, draw, 0.0, 1.0), after_ns=after_ns)
 
 
-def _params(draw: Draw, kind: str) -> dict[str, Parameter]:
+def _params(draw: Draw, kind: str) -> Params:
     if kind == "power":
         return {"unsynced": choice(draw, ("lost", "lost", "torn", "scattered"))}
     if kind == "partition" and draw() < 0.4:

@@ -9,8 +9,9 @@ another needed node) goes down. Snapshots are frequent, hardly any log is kept, 
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first
+from harness.paxos.strategies.script import Faults, inject
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, members
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import before_end, nth, timeouts
@@ -31,30 +32,21 @@ def generate(seed: int, frame: Frame) -> Plan:
     names = [name for name, role in members(plan.cluster) if role in ("replica", "acceptor", "learner")]
     informed, away, third = (sample(draw, names, 3) * 3)[:3]
     faults = network_noise(plan, draw) if draw() < 0.3 else []
-    faults += _first_leader(plan, draw, informed) + _silence(plan, draw, informed, away)
+    if draw() >= 0.3 and plan.cluster.deployment != "classic":
+        faults.append(campaign_first(plan, informed))
+    faults += _silence(plan, draw, informed, away)
     faults.append(_permanent_failure(plan, draw, choice(draw, (informed, informed, third))))
     return replace(plan, faults=tuple(faults))
 
 
-def _first_leader(plan: Plan, draw: Draw, informed: str) -> list[Fault]:
-    """Often make the informed node the first leader, by a clock jump."""
-    if draw() < 0.3 or plan.cluster.deployment == "classic":
-        return []
-    return [campaign_first(plan, informed)]
-
-
-def _silence(plan: Plan, draw: Draw, informed: str, away: str) -> list[Fault]:
+def _silence(plan: Plan, draw: Draw, informed: str, away: str) -> Faults:
     """Silence the informed node from some step on. Another node is isolated at about the same time."""
     event = choice(draw, ("chosen", "snapshot", "cut", "applied"))
     trigger = f"{nth(draw, 5, 20, 60)} agent {informed} {event}"
     lasts_ns, before_ns = timeouts(plan, draw, 1.0, 4.0), timeouts(plan, draw, 0.5, 2.5)
-    params: dict[str, Parameter] = {"shape": choice(draw, ("one_way", "one_way", "isolate")), "direction": "mute"}
-    length_ns = timeouts(plan, draw, 2.0, 8.0)
-    before_ns = before_end(plan, before_ns)
-    return [
-        Fault("partition", f"agent:{informed}", trigger=trigger, duration_ns=lasts_ns, params=params),
-        Fault("partition", f"agent:{away}", at_ns=before_ns, duration_ns=length_ns, params={"shape": "isolate"}),
-    ]
+    shape, length_ns = choice(draw, ("one_way", "one_way", "isolate")), timeouts(plan, draw, 2.0, 8.0)
+    yield inject("partition", f"agent:{informed}", trigger, lasts_ns, shape=shape, direction="mute")
+    yield inject("partition", f"agent:{away}", before_end(plan, before_ns), length_ns, shape="isolate")
 
 
 def _permanent_failure(plan: Plan, draw: Draw, name: str) -> Fault:
@@ -63,4 +55,4 @@ def _permanent_failure(plan: Plan, draw: Draw, name: str) -> Fault:
     trigger = f"{ordinal(between(draw, 2, 3) if event != 'promised' else between(draw, 2, 9))} {event}"
     kind = choice(draw, ("kill", "kill", "pause", "partition"))
     after_ns = choice(draw, (0, 0, spread(draw, plan.network.latency_ns, 0.0, 4.0)))
-    return Fault(kind, f"agent:{name}", trigger=trigger, after_ns=after_ns, duration_ns=-1)
+    return inject(kind, f"agent:{name}", trigger, -1, after_ns=after_ns)

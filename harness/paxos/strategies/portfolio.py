@@ -23,6 +23,7 @@ from harness.paxos.strategies.members import draws_changes, with_changes
 from harness.paxos.strategies.multi_ops import draws_multi_ops, with_multi_ops
 from harness.paxos.strategies.reads import read_mode_of, with_old_leaders
 from harness.paxos.strategies.resumed_election import draws_second_try
+from harness.paxos.strategies.script import inject
 from harness.paxos.strategies.sizes import draws_sizes, with_sizes
 from nemesis.draws import Draw, choice, stream, weighted
 from nemesis.faults import Fault
@@ -49,9 +50,9 @@ def generate(seed: int, frame: Frame) -> Plan:
         return with_several(plan, frame)
     if draws_lost_memory(plan):
         plan = with_lost_memory(plan)
-    way = frame.reads or read_mode_of(plan)
-    if way != "log":
-        plan = with_old_leaders(plan, way, frame)
+    mode = frame.reads or read_mode_of(plan)
+    if mode != "log":
+        plan = with_old_leaders(plan, mode, frame)
     elif draws_changes(plan):
         plan = with_changes(plan, frame)
     if draws_sizes(seed, frame):
@@ -82,7 +83,7 @@ def plain(seed: int, frame: Frame) -> Plan:
 
 def cut_if_unsynced(plan: Plan) -> Fault:
     """Return the power cut that is triggered by ``would_forget``. It never fires in correct code."""
-    return Fault("power", "it", trigger=WOULD_FORGET, duration_ns=timeout_ns(plan) // 2)
+    return inject("power", "it", WOULD_FORGET, timeout_ns(plan) // 2)
 
 
 def opening(plan: Plan, draw: Draw) -> list[Fault]:
@@ -90,10 +91,10 @@ def opening(plan: Plan, draw: Draw) -> list[Fault]:
     kind = choice(draw, _KINDS)
     trigger = f"{nth(draw, 4, 12, 40)} {choice(draw, ('sent_accept', 'propose'))}"
     if kind == "reelection":
-        return reelect_leader(plan, draw, trigger=trigger)
+        return list(reelect_leader(plan, draw, trigger=trigger))
     if kind == "conflict":
         return scenario(plan, draw)
     if kind == "clock_jump":
-        params, length_ns = jump_past_timeout(plan, draw), timeouts(plan, draw, 0.05, 0.6)
-        return [Fault(kind, "others", trigger=trigger, duration_ns=length_ns, params=params)]
-    return [Fault(kind, "it", trigger=trigger, duration_ns=timeouts(plan, draw, 0.5, 3.0))]
+        offset_ns = jump_past_timeout(plan, draw)
+        return [inject(kind, "others", trigger, timeouts(plan, draw, 0.05, 0.6), offset_ns=offset_ns)]
+    return [inject(kind, "it", trigger, timeouts(plan, draw, 0.5, 3.0))]

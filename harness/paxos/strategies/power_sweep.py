@@ -8,8 +8,8 @@ from itertools import product
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import inject
 from nemesis.draws import between, choice
-from nemesis.faults import Fault
 from nemesis.plan import Plan, members
 from nemesis.strategies.frame import Frame, begin, spread
 from nemesis.strategies.moves import nth, random_length, timeout_ns
@@ -29,7 +29,9 @@ def sweep(
     """
     for (agent, counts), event in product(boundaries.items(), BOUNDARIES):
         for number, target, unsynced in product(range(1, counts.get(event, 0) + 1), targets, UNSYNCED):
-            cut = _cut(agent, event, ordinal(number), target, unsynced, timeout_ns(plan))
+            cut = inject(
+                "power", target, f"{ordinal(number)} agent {agent} {event}", timeout_ns(plan), unsynced=unsynced
+            )
             yield replace(plan, strategy="power_sweep", faults=(cut, *plan.faults))
 
 
@@ -37,13 +39,9 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "power_sweep", frame)
     agent = choice(draw, [name for name, role in members(plan.cluster) if role != "learner"])
     event, which, target = choice(draw, BOUNDARIES), nth(draw, 5, 30, 150), choice(draw, ("it", "it", "all"))
-    faults = [_cut(agent, event, which, target, choice(draw, UNSYNCED), random_length(plan, draw, "power"))]
+    unsynced, length_ns = choice(draw, UNSYNCED), random_length(plan, draw, "power")
+    faults = [inject("power", target, f"{which} agent {agent} {event}", length_ns, unsynced=unsynced)]
     for _ in range(between(draw, 0, 3)):
         at_ns = spread(draw, plan.duration_ns, 0.05, 0.9)
-        faults.append(Fault("kill", "leader", at_ns=at_ns, duration_ns=random_length(plan, draw, "kill")))
+        faults.append(inject("kill", "leader", at_ns, random_length(plan, draw, "kill")))
     return replace(plan, faults=tuple(faults))
-
-
-def _cut(agent: str, event: str, which: str, target: str, unsynced: str, length_ns: int) -> Fault:
-    trigger = f"{which} agent {agent} {event}"
-    return Fault("power", target, trigger=trigger, duration_ns=length_ns, params={"unsynced": unsynced})

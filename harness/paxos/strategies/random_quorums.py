@@ -9,8 +9,9 @@ a round, or a node that campaigns again gets late answers to its earlier attempt
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import clock_jumps
+from harness.paxos.strategies.script import Faults, Params, inject, with_faults
 from nemesis.draws import Draw, between, choice, sample, stream
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, playing
 from nemesis.strategies.frame import Frame, begin, stepped
 from nemesis.strategies.moves import (
@@ -23,7 +24,6 @@ from nemesis.strategies.moves import (
     timeouts,
     with_contended_slots,
 )
-from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _HOPS = 6
@@ -51,12 +51,13 @@ def generate(seed: int, frame: Frame) -> Plan:
     at_ns, candidates = timeouts(plan, draw, 0.2, 1.0), _candidates(plan, draw)
     while at_ns < plan.duration_ns:
         elections.append((at_ns, candidates[0]))
-        faults += _election(plan, draw, at_ns, candidates) + _leader_faults(plan, draw, len(elections), lossy_share)
+        faults += _election(plan, draw, at_ns, candidates)
+        faults += _leader_faults(plan, draw, len(elections), lossy_share)
         others, same = _candidates(plan, draw), draw() < repeat_share
         candidates = candidates if same else others
         at_ns += hops(plan, draw, _HOPS, _HOPS + 2 * term_hops)
     faults += _old_answers(plan, stream(f"{seed}/coup/answers"), elections)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
 def _candidates(plan: Plan, draw: Draw) -> list[str]:
@@ -65,67 +66,56 @@ def _candidates(plan: Plan, draw: Draw) -> list[str]:
     return candidates[: 2 if draw() < 0.25 else 1]
 
 
-def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> list[Fault]:
+def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> Faults:
     """An election that only a bare quorum hears. A second candidate's Prepares may arrive after the first has won."""
     voters = playing(plan.cluster, "acceptor")
     others = sample(draw, [name for name in voters if name not in candidates], len(voters))
     needed = len(voters) // 2 + 1 - sum(name in voters for name in candidates[:1])
     quorum, away = others[:needed], others[needed:]
     short_ns, lasts_ns = hops(plan, draw, 2.0, 6.0), hops(plan, draw, 4.0, 12.0)
-    faults = clock_jumps(plan, quorum, candidates, at_ns, short_ns)
-    late: dict[str, Parameter] = {"way": "out", "delay_ns": hops(plan, draw, 2.0, 8.0)}
+    yield from clock_jumps(plan, quorum, candidates, at_ns, short_ns)
+    delay_ns = hops(plan, draw, 2.0, 8.0)
     if len(candidates) > 1:
         late_ns = before_end(plan, at_ns + hops(plan, draw, 0.5, 2.5))
-        faults.append(
-            Fault("delay", f"agent:{candidates[0]}", at_ns=late_ns, duration_ns=timeout_ns(plan) // 3, params=late)
-        )
+        yield inject("delay", f"agent:{candidates[0]}", late_ns, timeout_ns(plan) // 3, way="out", delay_ns=delay_ns)
     if draw() < 0.7 and away:
-        shape: dict[str, Parameter] = {"shape": choice(draw, ("isolate", "one_way"))}
-        faults.append(Fault("partition", agents(away), at_ns=at_ns, duration_ns=lasts_ns, params=shape))
-    return faults
+        yield inject("partition", agents(away), at_ns, lasts_ns, shape=choice(draw, ("isolate", "one_way")))
 
 
-def _old_answers(plan: Plan, draw: Draw, elections: list[tuple[int, str]]) -> list[Fault]:
+def _old_answers(plan: Plan, draw: Draw, elections: list[tuple[int, str]]) -> Faults:
     """Delay one voter's replies to a candidate until that node campaigns again."""
     share = choice(draw, (0.0, 0.4, 0.8))
     voters = playing(plan.cluster, "acceptor")
-    faults = []
-    for (at_ns, candidate), later in zip(elections, range(1, len(elections)), strict=False):
+    for later, (at_ns, candidate) in enumerate(elections[:-1], 1):
         voter, begin_ns = choice(draw, voters), at_ns + hops(plan, draw, 1.5, 3.0)
         spared_ns, jitter_ns = hops(plan, draw, 0.0, 2.5), hops(plan, draw, 0.0, 2.0)
         again_ns = next((then_ns for then_ns, name in elections[later:] if name == candidate), None)
         if again_ns is None or voter == candidate or draw() >= share:
             continue
         delay_ns = max(0, again_ns - at_ns - spared_ns)
-        params: dict[str, Parameter] = {"way": "out", "peer": candidate, "delay_ns": delay_ns, "jitter_ns": jitter_ns}
-        faults.append(Fault("delay", f"agent:{voter}", at_ns=begin_ns, duration_ns=again_ns - begin_ns, params=params))
-    return faults
+        params: Params = {"way": "out", "peer": candidate, "delay_ns": delay_ns, "jitter_ns": jitter_ns}
+        yield inject("delay", f"agent:{voter}", begin_ns, again_ns - begin_ns, **params)
 
 
-def _leader_faults(plan: Plan, draw: Draw, number: int, share: float) -> list[Fault]:
+def _leader_faults(plan: Plan, draw: Draw, number: int, share: float) -> Faults:
     """Lose or delay some messages of the ``number``-th leader, and sometimes crash it."""
     trigger = f"{ordinal(number)} leader"
-    voters = playing(plan.cluster, "acceptor")
-    faults = [_lost_messages(plan, draw, trigger, name) for name in voters if draw() < share]
+    yield from (
+        _lost_messages(plan, draw, trigger, name) for name in playing(plan.cluster, "acceptor") if draw() < share
+    )
     if draw() < 0.3:
-        late: dict[str, Parameter] = {
-            "way": choice(draw, ("in", "in", "out")),
-            "delay_ns": hops(plan, draw, 4.0, 40.0),
-            "limit": between(draw, 2, 12),
-        }
-        faults.append(Fault("delay", "it", trigger=trigger, duration_ns=timeout_ns(plan), params=late))
+        way, delay_ns = choice(draw, ("in", "in", "out")), hops(plan, draw, 4.0, 40.0)
+        yield inject("delay", "it", trigger, timeout_ns(plan), way=way, delay_ns=delay_ns, limit=between(draw, 2, 12))
     if draw() < 0.1:
         kind, after_ns = choice(draw, ("kill", "power", "pause")), hops(plan, draw, 0.0, 3.0)
-        length_ns = random_length(plan, draw, kind, 1.0)
-        faults.append(Fault(kind, "it", trigger=trigger, after_ns=after_ns, duration_ns=length_ns))
-    return faults
+        yield inject(kind, "it", trigger, random_length(plan, draw, kind, 1.0), after_ns=after_ns)
 
 
 def _lost_messages(plan: Plan, draw: Draw, trigger: str, peer: str) -> Fault:
     what, first = choice(draw, ("first", "later", "some", "some", "some", "all")), between(draw, 1, 4)
     after_ns, lasts_ns = hops(plan, draw, 0.2, 3.0), timeouts(plan, draw, 0.3, 1.0)
-    params: dict[str, Parameter] = {"probability": 0.5 if what == "some" else 1.0, "way": "out", "peer": peer}
+    params: Params = {"probability": 0.5 if what == "some" else 1.0, "way": "out", "peer": peer}
     if what == "first":
         params["limit"] = first
     after_ns = after_ns if what == "later" else 0
-    return Fault("drop", "it", trigger=trigger, after_ns=after_ns, duration_ns=lasts_ns, params=params)
+    return inject("drop", "it", trigger, lasts_ns, after_ns=after_ns, **params)

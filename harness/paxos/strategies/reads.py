@@ -8,12 +8,13 @@ also jump ahead to force an election. With leases, clocks stay within the drift 
 from msgspec.structs import asdict, replace
 
 from harness.paxos.strategies.elections import jump_past_timeout
+from harness.paxos.strategies.script import Faults, Params, inject, random_times
 from nemesis.draws import Draw, choice, stream
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Network, Plan, Reads, playing
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.moves import before_end, client_timing, hops, perhaps_short_logs, timeout_ns, timeouts
+from nemesis.strategies.moves import agents, before_end, client_timing, hops, perhaps_short_logs, timeout_ns, timeouts
 from nemesis.strategies.read_modes import with_reads
 from nemesis.triggers import ordinal
 
@@ -62,14 +63,12 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
     # The last fault is the portfolio's ``cut_if_unsynced``.
     kept = plan.faults if draw() < _KEEPS_FAULTS else plan.faults[-1:]
     faults: list[Fault] = []
-    at_ns = timeouts(plan, draw, 1.5, 4.0)
-    while at_ns < plan.duration_ns:
+    for at_ns in random_times(plan, draw, first=(1.5, 4.0), gap=(2.0, 5.0)):
         faults += _replaced_leader(plan, draw, at_ns) if way == "index" else _isolated_with_leases(plan, draw, at_ns)
-        at_ns += timeouts(plan, draw, 2.0, 5.0)
     if way == "lease" and draw() < _DRIFTING:
-        faults.append(Fault("clock_drift", "all", at_ns=0, duration_ns=-1))  # ``with_reads`` chooses the rates
+        faults.append(inject("clock_drift", "all", 0, -1))  # ``with_reads`` chooses the rates
     if way == "lease" and draw() < _RESTARTED:
-        faults += [Fault("kill", "minority", trigger=f"{ordinal(count)} prepare") for count in range(2, 8)]
+        faults += [inject("kill", "minority", f"{ordinal(count)} prepare") for count in range(2, 8)]
     plan = perhaps_short_logs(_read_heavy(plan, draw, frame), draw, frame)
     return with_reads(replace(plan, faults=(*kept[:-1], *faults, *kept[-1:])), way)
 
@@ -85,53 +84,31 @@ def _read_heavy(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     return replace(plan, network=Network(latency_ns=200_000, jitter_ns=100_000)) if draw() < _FAST else plan
 
 
-def _replaced_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+def _replaced_leader(plan: Plan, draw: Draw, at_ns: int) -> Faults:
     """A clock jump makes the followers elect a new leader. The old leader learns of it late or not at all."""
     kind = choice(draw, ("delay", "delay", "delay", "partition", "pause"))
-    late: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.5, 0.95), "way": "in"}
-    length_ns = timeouts(plan, draw, 1.0, 2.0)
+    late: Params = {"delay_ns": timeouts(plan, draw, 0.5, 0.95), "way": "in"}
+    yield inject(kind, "leader", at_ns, timeouts(plan, draw, 1.0, 2.0), **(late if kind == "delay" else {}))
     soon_ns = before_end(plan, at_ns + hops(plan, draw, 0.0, 6.0))
-    return [
-        Fault(kind, "leader", at_ns=at_ns, duration_ns=length_ns, params=late if kind == "delay" else {}),
-        Fault(
-            "clock_jump",
-            "others",
-            at_ns=soon_ns,
-            duration_ns=timeout_ns(plan) // 2,
-            params=jump_past_timeout(plan, draw),
-        ),
-    ]
+    yield inject("clock_jump", "others", soon_ns, timeout_ns(plan) // 2, offset_ns=jump_past_timeout(plan, draw))
 
 
-def _isolated_with_leases(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+def _isolated_with_leases(plan: Plan, draw: Draw, at_ns: int) -> Faults:
     """The leader is isolated while it holds leases. Either the replies that granted them were delayed, or a node that has
     long been cut off from it campaigns just after the granting acceptors restart."""
     voters = playing(plan.cluster, "acceptor")
     candidate = choice(draw, voters)
     if draw() < _GRANTORS_RESTART and len(voters) > 2:
-        away: dict[str, Parameter] = {"probability": 1.0, "peer": candidate}
+        yield inject("drop", "leader", at_ns, 5 * timeout_ns(plan), probability=1.0, peer=candidate)
         restart_ns = before_end(plan, at_ns + timeouts(plan, draw, 2.0, 4.0))
-        others = ",".join(name for name in voters if name != candidate)
-        return [
-            Fault("drop", "leader", at_ns=at_ns, duration_ns=5 * timeout_ns(plan), params=away),
-            Fault("kill", f"agent:{others}", at_ns=restart_ns, duration_ns=0),
-        ]
-    if draw() < _LATE_HEARTBEATS:
-        return _heartbeats_during_phase_1(plan, draw, at_ns)
-    late: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.2, 0.6), "way": "in"}
-    cut_ns = before_end(plan, at_ns + timeouts(plan, draw, 0.5, 1.5))
-    kind, length_ns = choice(draw, ("partition", "partition", "pause")), timeouts(plan, draw, 1.0, 2.5)
-    return [
-        Fault("delay", "leader", at_ns=at_ns, duration_ns=3 * timeout_ns(plan), params=late),
-        Fault(kind, "leader", at_ns=cut_ns, duration_ns=length_ns),
-    ]
-
-
-def _heartbeats_during_phase_1(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """Heartbeats are so late that a candidate gets its pre-votes, and arrive while its Prepare waits for the disk."""
-    late: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 1.2, 2.0), "way": "out"}
-    slow: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.2, 0.6)}
-    return [
-        Fault("delay", "leader", at_ns=at_ns, duration_ns=timeout_ns(plan), params=late),
-        Fault("slow_sync", "others", at_ns=at_ns, duration_ns=2 * timeout_ns(plan), params=slow),
-    ]
+        yield inject("kill", agents(name for name in voters if name != candidate), restart_ns)
+    elif draw() < _LATE_HEARTBEATS:
+        # Heartbeats are so late that a candidate gets its pre-votes, and arrive while its Prepare waits for the disk.
+        yield inject("delay", "leader", at_ns, timeout_ns(plan), delay_ns=timeouts(plan, draw, 1.2, 2.0), way="out")
+        yield inject("slow_sync", "others", at_ns, 2 * timeout_ns(plan), delay_ns=timeouts(plan, draw, 0.2, 0.6))
+    else:
+        yield inject("delay", "leader", at_ns, 3 * timeout_ns(plan), delay_ns=timeouts(plan, draw, 0.2, 0.6), way="in")
+        cut_ns = before_end(plan, at_ns + timeouts(plan, draw, 0.5, 1.5))
+        yield inject(
+            choice(draw, ("partition", "partition", "pause")), "leader", cut_ns, timeouts(plan, draw, 1.0, 2.5)
+        )

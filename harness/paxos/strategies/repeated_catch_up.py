@@ -7,8 +7,8 @@ to return must catch up from the others.
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, Params, inject, random_times
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise
 from nemesis.strategies.moves import before_end, timeouts
@@ -23,42 +23,33 @@ def generate(seed: int, frame: Frame) -> Plan:
     order = sample(draw, playing(plan.cluster, "learner"), 99)
     last_ns = timeouts(plan, draw, 2.0, 8.0)
     faults = network_noise(plan, draw)
-    at_ns, count = timeouts(plan, draw, 0.5, 2.0), 0
-    while at_ns < plan.duration_ns:
+    for count, at_ns in enumerate(random_times(plan, draw, first=(0.5, 2.0), gap=(0.3, 2.0))):
         late = at_ns >= plan.duration_ns - last_ns
         eligible = (order[1:-1] if late else order[:-1]) or order
         faults += _absence(plan, draw, eligible[count % len(eligible)], at_ns)
-        at_ns += timeouts(plan, draw, 0.3, 2.0)
-        count += 1
     faults += _last_catch_up(plan, draw, order, last_ns) if draw() < 0.7 else permanent_fault(plan, draw)
     return replace(plan, faults=tuple(faults))
 
 
-def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> list[Fault]:
+def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> Faults:
     """The node misses a few slots, and its incoming messages are duplicated when it returns."""
     away_ns = timeouts(plan, draw, 0.2, 1.5)
     kind = choice(draw, ("partition", "partition", "drop", "pause", "kill"))
-    params: dict[str, Parameter] = {"probability": 0.5, "way": "in"} if kind == "drop" else {}
-    late: dict[str, Parameter] = {
-        "probability": choice(draw, (1.0, 0.9, 0.5)),
-        "jitter_ns": timeouts(plan, draw, 0.5, 4.0),
-        "way": "in",
-    }
-    back_ns = before_end(plan, at_ns + away_ns)
-    return [
-        Fault(kind, f"agent:{name}", at_ns=at_ns, duration_ns=away_ns, params=params),
-        Fault("duplicate", f"agent:{name}", at_ns=back_ns, duration_ns=timeouts(plan, draw, 0.3, 1.0), params=late),
-    ]
+    params: Params = {"probability": 0.5, "way": "in"} if kind == "drop" else {}
+    yield inject(kind, f"agent:{name}", at_ns, away_ns, **params)
+    probability, jitter_ns = choice(draw, (1.0, 0.9, 0.5)), timeouts(plan, draw, 0.5, 4.0)
+    back_ns, length_ns = before_end(plan, at_ns + away_ns), timeouts(plan, draw, 0.3, 1.0)
+    yield inject(
+        "duplicate", f"agent:{name}", back_ns, length_ns, probability=probability, jitter_ns=jitter_ns, way="in"
+    )
 
 
-def _last_catch_up(plan: Plan, draw: Draw, order: list[str], last_ns: int) -> list[Fault]:
+def _last_catch_up(plan: Plan, draw: Draw, order: list[str], last_ns: int) -> Faults:
     """One node misses many slots. Just before it returns, the node that missed nothing fails permanently."""
     kind, back_ns = choice(draw, ("kill", "pause", "partition")), timeouts(plan, draw, 0.05, 0.5)
     before_ns = back_ns + timeouts(plan, draw, 0.0, between(draw, 1, 2))
     gone_ns = max(0, plan.duration_ns - before_ns)
     away_ns = max(0, plan.duration_ns - last_ns)
     length_ns = max(1, plan.duration_ns - back_ns - away_ns)  # a very short plan has no room for all of it
-    return [
-        Fault("partition", f"agent:{order[0]}", at_ns=away_ns, duration_ns=length_ns),
-        Fault(kind, f"agent:{order[-1]}", at_ns=gone_ns, duration_ns=-1),
-    ]
+    yield inject("partition", f"agent:{order[0]}", away_ns, length_ns)
+    yield inject(kind, f"agent:{order[-1]}", gone_ns, -1)

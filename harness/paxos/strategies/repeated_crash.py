@@ -7,12 +7,11 @@ while syncs are slow, starting at any append or sync, or just after a snapshot i
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, if_power, inject, random_times, with_faults
 from nemesis.draws import Draw, between, choice, weighted
-from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, members
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import BACK_NS, DOWN_NS, before_end, timeouts
-from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _BEHIND = 0.4
@@ -29,42 +28,35 @@ def generate(seed: int, frame: Frame) -> Plan:
     slow_ns = timeouts(plan, draw, 0.02, choice(draw, (0.1, 0.5)))
     faults = network_noise(plan, draw)
     if draw() < 0.8:
-        faults.append(Fault("slow_sync", "all", at_ns=0, duration_ns=-1, params={"delay_ns": slow_ns}))
-    at_ns = timeouts(plan, draw, 0.5, 2.0)
-    while at_ns < plan.duration_ns:
+        faults.append(inject("slow_sync", "all", 0, -1, delay_ns=slow_ns))
+    for at_ns in random_times(plan, draw, first=(0.5, 2.0), gap=(0.5, 2.5)):
         agent = choice(draw, [name for name, _ in members(plan.cluster)])
-        behind, chain = draw() < _BEHIND, _chain(plan, draw, agent, at_ns, slow_ns)
+        behind, chain = draw() < _BEHIND, list(_chain(plan, draw, agent, at_ns, slow_ns))
         faults += _behind(plan, draw, agent, at_ns, chain) if behind else chain
-        at_ns += timeouts(plan, draw, 0.5, 2.5)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
-def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: list[Fault]) -> list[Fault]:
+def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: Faults) -> Faults:
     """The node lags until it needs a snapshot, and crashes before that checkpoint is durable."""
     kind, away_ns = choice(draw, ("partition", "partition", "kill", "pause")), timeouts(plan, draw, 1.0, 4.0)
     trigger = f"{ordinal(between(draw, 1, 3))} agent {agent} installed"
     begun_ns = timeouts(plan, draw, 0.0, 0.2)
-    crashes = [
-        replace(fault, at_ns=None, trigger=trigger, after_ns=begun_ns + max(0, fault.after_ns)) for fault in chain
-    ]
-    return [Fault(kind, f"agent:{agent}", at_ns=at_ns, duration_ns=away_ns), *crashes]
+    yield inject(kind, f"agent:{agent}", at_ns, away_ns)
+    for fault in chain:
+        yield replace(fault, at_ns=None, trigger=trigger, after_ns=begun_ns + max(0, fault.after_ns))
 
 
-def _chain(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> list[Fault]:
+def _chain(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> Faults:
     """Two or three crashes of one node or of all, each within about two syncs of the previous restart."""
     rank, event = between(draw, 1, choice(draw, (10, 60, 200))), choice(draw, _MOMENTS)
     triggered, target = draw() < 0.7, choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
-    chain: list[Fault] = []
     after_ns = 0
     for _ in range(between(draw, 2, 3)):
         kind = weighted(draw, {"kill": 1.0, "power": 1.5})
         unsynced = choice(draw, ("lost", "torn", "garbled", "scattered", "scattered", "scattered"))
-        fault = Fault(kind, target, duration_ns=DOWN_NS, params={"unsynced": unsynced} if kind == "power" else {})
+        params = if_power(kind, unsynced)
         if triggered:
-            trigger = f"{ordinal(rank)} agent {agent} {event}"
-            fault = replace(fault, trigger=trigger, after_ns=after_ns)
+            yield inject(kind, target, f"{ordinal(rank)} agent {agent} {event}", DOWN_NS, after_ns=after_ns, **params)
         else:
-            fault = replace(fault, at_ns=before_end(plan, at_ns + after_ns))
-        chain.append(fault)
+            yield inject(kind, target, before_end(plan, at_ns + after_ns), DOWN_NS, **params)
         after_ns += BACK_NS + spread(draw, 2 * slow_ns + MILLISECOND, 0.0, 1.0)
-    return chain

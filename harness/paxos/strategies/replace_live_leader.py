@@ -9,15 +9,13 @@ In other cases the leader's own clock jumps: it steps down and leads again at on
 ballot are still on their way.
 """
 
-from msgspec.structs import replace
-
 from harness.paxos.strategies.elections import jump_past_timeout, reelect_leader
+from harness.paxos.strategies.script import inject, random_times, with_faults
 from nemesis.draws import Draw, choice
 from nemesis.faults import Fault
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin, stragglers
 from nemesis.strategies.moves import nth, random_fault, timeouts, with_contended_slots
-from nemesis.strategies.permanent_faults import permanent_fault
 
 _MOMENTS = ("propose", "propose", "accepted", "sent_accept", "sent_accepted", "leader", "promised", "chosen")
 _REELECTED = 0.35
@@ -30,33 +28,29 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = with_contended_slots(plan, draw, frame)
     faults = [stragglers(plan, draw), *_losses(draw)]
     pace, share = choice(draw, (0.25, 0.5, 1.0, 2.0)), choice(draw, (0.1, 0.3, 0.5))
-    at_ns = timeouts(plan, draw, 1.0, 3.0)
-    while at_ns < plan.duration_ns:
+    for at_ns in random_times(plan, draw, first=(1.0, 3.0), gap=(0.5 * pace, 1.5 * pace)):
         if draw() < share:
             faults.append(random_fault(plan, draw, choice(draw, _OTHER_KINDS), at_ns, 2.0))
         elif draw() < _REELECTED:
             faults += reelect_leader(plan, draw, at_ns)
         else:
             faults.append(_clock_jump(plan, draw, at_ns))
-        at_ns += timeouts(plan, draw, 0.5 * pace, 1.5 * pace)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
 def _losses(draw: Draw) -> list[Fault]:
     """Drop many messages at random, so that slots stay undecided for long and their values reach few nodes."""
     lossy, probability = draw() < 0.6, round(0.1 + 0.5 * draw(), 2)
-    return [Fault("drop", "all", at_ns=0, duration_ns=-1, params={"probability": probability})] if lossy else []
+    return [inject("drop", "all", 0, -1, probability=probability)] if lossy else []
 
 
 def _clock_jump(plan: Plan, draw: Draw, at_ns: int) -> Fault:
     """Advance clocks briefly by more than an election timeout, at a fixed time or just after a protocol step."""
     target = choice(draw, ("others", "others", "others", "majority", "one", "all"))
-    params, length_ns = jump_past_timeout(plan, draw), timeouts(plan, draw, 0.05, 0.6)
+    offset_ns, length_ns = jump_past_timeout(plan, draw), timeouts(plan, draw, 0.05, 0.6)
     if draw() < 0.5:
-        return Fault("clock_jump", target, at_ns=at_ns, duration_ns=length_ns, params=params)
+        return inject("clock_jump", target, at_ns, length_ns, offset_ns=offset_ns)
     trigger = f"{nth(draw, 10, 100, 300)} {choice(draw, _MOMENTS)}"
     after_ns = choice(draw, (0, timeouts(plan, draw, 0.0, 0.1)))
     triggered_target = "leader" if target == "all" else target
-    return Fault(
-        "clock_jump", triggered_target, trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=params
-    )
+    return inject("clock_jump", triggered_target, trigger, length_ns, after_ns=after_ns, offset_ns=offset_ns)

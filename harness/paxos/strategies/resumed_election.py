@@ -7,8 +7,8 @@ The scenario needs separate roles, because only then does a leader propose chose
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first
+from harness.paxos.strategies.script import drop_all, inject
 from nemesis.draws import choice, sample, stream
-from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, framed
 from nemesis.strategies.moves import before_end, timeout_ns, timeouts, with_few_open_slots
@@ -45,24 +45,15 @@ def generate(seed: int, frame: Frame) -> Plan:
     others = [voter for voter in voters if voter not in (promiser, candidate)]
     faults = [
         campaign_first(plan, leader),
-        Fault("drop", f"agent:{candidate}", at_ns=0, duration_ns=-1, params=_all_from(leader)),
-        Fault("kill", f"agent:{leader}", at_ns=gone_ns, duration_ns=3 * timeout_ns(plan)),
-        *(Fault("drop", "it", trigger=prepare, duration_ns=lost_ns, params=_all_from(voter)) for voter in others),
-        Fault("kill", f"agent:{restarted}", trigger=prepare, after_ns=lost_ns, duration_ns=timeout_ns(plan)),
-        Fault("pause", f"agent:{leader}", trigger=prepare, after_ns=lost_ns + 2 * timeout_ns(plan), duration_ns=-1),
+        drop_all(f"agent:{candidate}", 0, -1, "in", peer=leader),
+        inject("kill", f"agent:{leader}", gone_ns, 3 * timeout_ns(plan)),
+        *(drop_all("it", prepare, lost_ns, "in", peer=voter) for voter in others),
+        inject("kill", f"agent:{restarted}", prepare, timeout_ns(plan), after_ns=lost_ns),
+        inject("pause", f"agent:{leader}", prepare, -1, after_ns=lost_ns + 2 * timeout_ns(plan)),
     ]
     if frame.workload is None and draw() < _SHORT_LOAD:
         plan = replace(plan, workload=replace(plan.workload, operations=_FEW))
     if draw() < _SAME_ROUND:
-        faults.append(
-            Fault("drop", f"agent:{leader}", trigger=prepare, duration_ns=lost_ns, params=_all_from(promiser))
-        )
-        lost = _all_from(candidate)
-        faults += [
-            Fault("drop", f"agent:{voter}", trigger=prepare, duration_ns=lost_ns, params=lost) for voter in others
-        ]
+        faults.append(drop_all(f"agent:{leader}", prepare, lost_ns, "in", peer=promiser))
+        faults += [drop_all(f"agent:{voter}", prepare, lost_ns, "in", peer=candidate) for voter in others]
     return replace(plan, faults=tuple(faults))
-
-
-def _all_from(peer: str) -> dict[str, Parameter]:
-    return {"probability": 1.0, "way": "in", "peer": peer}

@@ -6,8 +6,9 @@ turn is next fails permanently. Some plans have few snapshots, so that nodes cat
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, Params, inject
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import before_end, timeouts
@@ -38,25 +39,22 @@ def _late_copies(plan: Plan, draw: Draw) -> list[Fault]:
     late = round(0.02 + 0.2 * draw(), 2), timeouts(plan, draw, 0.3, 3.0)
     kind = choice(draw, ("duplicate", "duplicate", "reorder"))
     probability, jitter_ns = copies if kind == "duplicate" else late
-    params: dict[str, Parameter] = {"probability": probability, "jitter_ns": jitter_ns}
-    return [Fault(kind, "all", at_ns=0, duration_ns=-1, params=params)] if draw() < 0.8 else []
+    return [inject(kind, "all", 0, -1, probability=probability, jitter_ns=jitter_ns)] if draw() < 0.8 else []
 
 
-def _absence(plan: Plan, draw: Draw, name: str, at_ns: int, away_ns: int) -> list[Fault]:
+def _absence(plan: Plan, draw: Draw, name: str, at_ns: int, away_ns: int) -> Faults:
     kind = choice(draw, ("partition", "partition", "partition", "pause", "kill", "power"))
-    params: dict[str, Parameter] = {}
+    params: Params = {}
     if kind == "partition":
         params = {"shape": choice(draw, ("isolate", "isolate", "one_way")), "direction": "deaf"}
-    faults = [Fault(kind, f"agent:{name}", at_ns=at_ns, duration_ns=away_ns, params=params)]
+    yield inject(kind, f"agent:{name}", at_ns, away_ns, **params)
     if draw() < 0.2:
         crash_ns = before_end(plan, at_ns + spread(draw, away_ns, 0.0, 1.5))
-        kind, length_ns = choice(draw, ("kill", "power", "pause")), timeouts(plan, draw, 0.1, 1.0)
-        faults.append(Fault(kind, "leader", at_ns=crash_ns, duration_ns=length_ns))
-    return faults
+        yield inject(choice(draw, ("kill", "power", "pause")), "leader", crash_ns, timeouts(plan, draw, 0.1, 1.0))
 
 
 def _permanent_failure(plan: Plan, draw: Draw, name: str) -> list[Fault]:
     """At the end one node fails, and stays down while the others continue."""
     before_ns = timeouts(plan, draw, 0.05, between(draw, 1, 3))
     kind = choice(draw, ("kill", "pause", "partition"))
-    return [Fault(kind, f"agent:{name}", at_ns=max(0, plan.duration_ns - before_ns), duration_ns=-1)]
+    return [inject(kind, f"agent:{name}", max(0, plan.duration_ns - before_ns), -1)]

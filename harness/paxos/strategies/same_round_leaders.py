@@ -8,12 +8,12 @@ the second's reaches others, and a third leader finds both.
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import clock_jumps
+from harness.paxos.strategies.script import Faults, inject, with_faults
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, playing
 from nemesis.strategies.frame import Frame, begin, stepped
 from nemesis.strategies.moves import hop, hops, timeout_ns, timeouts, with_contended_slots
-from nemesis.strategies.permanent_faults import permanent_fault
 
 _PAIRS = 6
 """The approximate number of leader pairs in a run."""
@@ -38,7 +38,7 @@ def generate(seed: int, frame: Frame) -> Plan:
             faults += _third_leader(plan, draw, at_ns)
             at_ns += hops(plan, draw, 10.0, 20.0)
     faults = [fault for fault in faults if fault.at_ns is not None and fault.at_ns < plan.duration_ns]
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
 def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> list[Fault]:
@@ -46,23 +46,20 @@ def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> list
     return clock_jumps(plan, voters, candidates, at_ns, hops(plan, draw, 2.0, 6.0))
 
 
-def _leader_pair(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
+def _leader_pair(plan: Plan, draw: Draw, at_ns: int) -> Faults:
     order, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
     pair = sorted(sample(draw, order, 2), key=order.index)
     early, later = pair[0], pair[-1]
     reached = early if early in voters else choice(draw, voters)
-    faults = _election(plan, draw, at_ns, pair)
-    late: dict[str, Parameter] = {"way": "out", "delay_ns": hops(plan, draw, 2.0, 8.0)}
+    yield from _election(plan, draw, at_ns, pair)
+    delay_ns = hops(plan, draw, 2.0, 8.0)
     late_ns, accepts_ns = at_ns + hops(plan, draw, 0.5, 2.5), at_ns + hops(plan, draw, 3.0, 6.0)
     apart_ns, lasts_ns = hops(plan, draw, 10.0, 24.0), hops(plan, draw, 10.0, 24.0)
-    faults.append(Fault("delay", f"agent:{later}", at_ns=late_ns, duration_ns=timeout_ns(plan) // 3, params=late))
+    yield inject("delay", f"agent:{later}", late_ns, timeout_ns(plan) // 3, way="out", delay_ns=delay_ns)
     for peer in voters:
         if peer not in (reached, early):
-            lost: dict[str, Parameter] = {"way": "out", "peer": peer, "probability": 1.0}
-            faults.append(Fault("drop", f"agent:{early}", at_ns=accepts_ns, duration_ns=lasts_ns, params=lost))
-    cut: dict[str, Parameter] = {"way": "both", "peer": reached, "probability": 1.0}
-    faults.append(Fault("drop", f"agent:{later}", at_ns=late_ns, duration_ns=apart_ns, params=cut))
-    return faults
+            yield inject("drop", f"agent:{early}", accepts_ns, lasts_ns, way="out", peer=peer, probability=1.0)
+    yield inject("drop", f"agent:{later}", late_ns, apart_ns, way="both", peer=reached, probability=1.0)
 
 
 def _third_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
@@ -71,5 +68,5 @@ def _third_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     away = sample(draw, [name for name in playing(plan.cluster, "acceptor") if name != candidate], 1)
     faults, lasts_ns = _election(plan, draw, at_ns, [candidate]), hops(plan, draw, 5.0, 15.0)
     if draw() < 0.8:
-        faults += [Fault("partition", f"agent:{name}", at_ns=at_ns, duration_ns=lasts_ns) for name in away]
+        faults += [inject("partition", f"agent:{name}", at_ns, lasts_ns) for name in away]
     return faults

@@ -5,15 +5,13 @@ leaders must follow each other without a quiet time in which the slot could be d
 messages on some links, or their messages arrive too late; and often the leader crashes or is replaced before its links recover.
 """
 
-from msgspec.structs import replace
-
 from harness.paxos.strategies.elections import jump_past_timeout
+from harness.paxos.strategies.script import Faults, inject, with_faults
 from nemesis.draws import Draw, between, choice
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin
 from nemesis.strategies.moves import random_length, timeouts, with_contended_slots
-from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 
@@ -23,38 +21,28 @@ def generate(seed: int, frame: Frame) -> Plan:
     faults: list[Fault] = []
     for number in range(1, between(draw, 3, 10)):
         faults += _takeover(plan, draw, number)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
-def _takeover(plan: Plan, draw: Draw, number: int) -> list[Fault]:
+def _takeover(plan: Plan, draw: Draw, number: int) -> Faults:
     """Link faults for the ``number``-th candidate's Prepare, and for the ``number``-th leader's first Accepts."""
-    faults = []
+    voters = playing(plan.cluster, "acceptor")
     for event, shares in (("prepare", (0.0, 0.0, 0.3)), ("leader", (0.5, 0.7, 0.9))):
         trigger, share = f"{ordinal(number)} {event}", choice(draw, shares)
-        voters = playing(plan.cluster, "acceptor")
-        faults += [_link_fault(plan, draw, trigger, name) for name in voters if draw() < share]
+        yield from (_link_fault(plan, draw, trigger, name) for name in voters if draw() < share)
         if draw() < 0.15:
             kind = choice(draw, ("kill", "pause", "power"))
-            faults.append(Fault(kind, "it", trigger=trigger, duration_ns=random_length(plan, draw, kind)))
-    if draw() < 0.5:
-        faults.append(_early_election(plan, draw, number))
-    return faults
-
-
-def _early_election(plan: Plan, draw: Draw, number: int) -> Fault:
-    """The others elect a new leader while the first Accepts of the present one are on their way."""
-    trigger, after_ns = f"{ordinal(number)} leader", timeouts(plan, draw, 0.02, 0.5)
-    length_ns, jump = timeouts(plan, draw, 0.05, 0.3), jump_past_timeout(plan, draw)
-    return Fault("clock_jump", "others", trigger=trigger, after_ns=after_ns, duration_ns=length_ns, params=jump)
+            yield inject(kind, "it", trigger, random_length(plan, draw, kind))
+    if draw() < 0.5:  # the others elect a new leader while the first Accepts of this one are on their way
+        after_ns, length_ns = timeouts(plan, draw, 0.02, 0.5), timeouts(plan, draw, 0.05, 0.3)
+        trigger, offset_ns = f"{ordinal(number)} leader", jump_past_timeout(plan, draw)
+        yield inject("clock_jump", "others", trigger, length_ns, after_ns=after_ns, offset_ns=offset_ns)
 
 
 def _link_fault(plan: Plan, draw: Draw, trigger: str, peer: str) -> Fault:
     way = choice(draw, ("out", "out", "out", "out", "in"))
     length_ns = timeouts(plan, draw, 1.0, choice(draw, (2.0, 5.0)))
-    link: dict[str, Parameter] = {"way": way, "peer": peer}
     if draw() < 0.5:
-        probability = choice(draw, (1.0, 0.7, 0.4))
-        return Fault("drop", "it", trigger=trigger, duration_ns=length_ns, params={"probability": probability, **link})
-    late_ns = timeouts(plan, draw, 0.5, 4.0)
-    params: dict[str, Parameter] = {"delay_ns": late_ns, "jitter_ns": timeouts(plan, draw, 0.0, 1.0), **link}
-    return Fault("delay", "it", trigger=trigger, duration_ns=length_ns, params=params)
+        return inject("drop", "it", trigger, length_ns, probability=choice(draw, (1.0, 0.7, 0.4)), way=way, peer=peer)
+    late_ns, jitter_ns = timeouts(plan, draw, 0.5, 4.0), timeouts(plan, draw, 0.0, 1.0)
+    return inject("delay", "it", trigger, length_ns, delay_ns=late_ns, jitter_ns=jitter_ns, way=way, peer=peer)

@@ -7,12 +7,12 @@ events.
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, Params, inject, with_faults
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin, spread, stepped
 from nemesis.strategies.moves import before_end, random_fault, timeout_ns, timeouts
-from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 _LONG_FAULTS = (
@@ -38,26 +38,24 @@ def generate(seed: int, frame: Frame) -> Plan:
     for _ in range(between(draw, 0, 6)):
         at_ns = before_end(plan, spread(draw, plan.duration_ns, 0.1, 1.0))
         faults.append(random_fault(plan, draw, choice(draw, _SHORT_FAULTS), at_ns, 6.0))
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
-def _lost_elections(plan: Plan, draw: Draw) -> list[Fault]:
+def _lost_elections(plan: Plan, draw: Draw) -> Faults:
     """Each candidate's promises are lost, or arrive after it has given up."""
     first, last = choice(draw, (1, 1, 2, 4)), between(draw, 4, 16)
-    faults = []
     for number in range(first, last + 1):
-        late: dict[str, Parameter] = {"delay_ns": timeouts(plan, draw, 0.5, 3.0), "jitter_ns": 0, "way": "in"}
-        lost: dict[str, Parameter] = {"probability": choice(draw, (1.0, 1.0, 0.8)), "way": "in"}
+        late: Params = {"delay_ns": timeouts(plan, draw, 0.5, 3.0), "jitter_ns": 0, "way": "in"}
+        lost: Params = {"probability": choice(draw, (1.0, 1.0, 0.8)), "way": "in"}
         kind, params = choice(draw, (("drop", lost), ("drop", lost), ("delay", late)))
         length_ns = timeouts(plan, draw, 0.5, choice(draw, (2.5, 10.0)))
-        faults.append(Fault(kind, "it", trigger=f"{ordinal(number)} prepare", duration_ns=length_ns, params=params))
-    return faults
+        yield inject(kind, "it", f"{ordinal(number)} prepare", length_ns, **params)
 
 
 def _long_fault(plan: Plan, draw: Draw, kind: str, at_ns: int, length_ns: int) -> Fault:
     target = choice(draw, ("all", "all", "majority", "minority", "leader"))
     timeout = timeout_ns(plan)
-    params: dict[str, dict[str, Parameter]] = {
+    params: dict[str, Params] = {
         "delay": {"delay_ns": spread(draw, timeout, 0.2, 1.5), "jitter_ns": spread(draw, timeout, 0.0, 1.0)},
         "drop": {"probability": round(0.3 + 0.55 * draw(), 2), "way": choice(draw, ("both", "in", "out"))},
         "holes": {"shape": "holes", "share": round(0.3 + 0.5 * draw(), 2)},
@@ -71,4 +69,4 @@ def _long_fault(plan: Plan, draw: Draw, kind: str, at_ns: int, length_ns: int) -
         "clock_jump": {"offset_ns": stepped(int(timeout * 3 * 30 ** draw()))},
     }
     name = "partition" if kind in ("holes", "one_way") else kind
-    return Fault(name, target, at_ns=at_ns, duration_ns=length_ns, params=params[kind])
+    return inject(name, target, at_ns, length_ns, **params[kind])

@@ -6,12 +6,12 @@ sender changes or crashes; and the node loses power just after installing its ne
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import Faults, Params, inject, with_faults
 from nemesis.draws import Draw, between, choice
-from nemesis.faults import Fault, Parameter
+from nemesis.faults import Fault
 from nemesis.plan import Plan, members
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
 from nemesis.strategies.moves import random_fault, timeouts
-from nemesis.strategies.permanent_faults import permanent_fault
 from nemesis.triggers import ordinal
 
 
@@ -31,39 +31,36 @@ def generate(seed: int, frame: Frame) -> Plan:
         faults += _faults_during_catch_up(plan, draw, victim, at_ns)
         at_ns += timeouts(plan, draw, 0.5, 3.0)
         victim = victim if same_victim else choice(draw, victims)
-    return replace(plan, faults=(*faults, *permanent_fault(plan, draw)))
+    return with_faults(plan, draw, faults)
 
 
 def _absence(plan: Plan, draw: Draw, victim: str, at_ns: int, away_ns: int) -> list[Fault]:
     """The node is down, or hears only some messages. If it was the leader, it is left with votes that no other node has."""
     kind = choice(draw, ("partition", "partition", "drop", "delay", "kill", "pause", "power"))
-    params: dict[str, dict[str, Parameter]] = {
+    params: dict[str, Params] = {
         "partition": {"shape": choice(draw, ("isolate", "one_way")), "direction": "deaf"},
         "drop": {"probability": round(0.4 + 0.6 * draw(), 2), "way": choice(draw, ("in", "both"))},
         "delay": {"delay_ns": timeouts(plan, draw, 0.3, 3.0), "jitter_ns": timeouts(plan, draw, 0.0, 2.0)},
     }
-    return [Fault(kind, victim, at_ns=at_ns, duration_ns=away_ns, params=params.get(kind, {}))]
+    return [inject(kind, victim, at_ns, away_ns, **params.get(kind, {}))]
 
 
-def _faults_during_catch_up(plan: Plan, draw: Draw, victim: str, at_ns: int) -> list[Fault]:
-    faults = []
+def _faults_during_catch_up(plan: Plan, draw: Draw, victim: str, at_ns: int) -> Faults:
     if at_ns < plan.duration_ns and draw() < 0.3:
         # Answers take longer than the victim's timeout, so it asks another peer, and both send their snapshots.
-        late: dict[str, Parameter] = {"delay_ns": spread(draw, plan.timing.retransmit_ns, 0.4, 1.5), "way": "in"}
-        faults.append(Fault("delay", victim, at_ns=at_ns, duration_ns=3 * plan.timing.retransmit_ns, params=late))
+        retransmit_ns = plan.timing.retransmit_ns
+        yield inject(
+            "delay", victim, at_ns, 3 * retransmit_ns, delay_ns=spread(draw, retransmit_ns, 0.4, 1.5), way="in"
+        )
     if at_ns < plan.duration_ns and draw() < 0.7:
         kind = choice(draw, ("drop", "duplicate", "reorder", "delay", "slow_sync"))
-        fault = random_fault(plan, draw, kind, at_ns)
-        faults.append(replace(fault, target="all" if victim == "leader" else victim))
+        yield replace(random_fault(plan, draw, kind, at_ns), target="all" if victim == "leader" else victim)
     if draw() < 0.6:
         who = "any" if victim == "leader" else f"agent {victim.removeprefix('agent:')}"
         moment = choice(draw, ("installed", "installed", "snapshot", "cut"))
         trigger = f"{ordinal(between(draw, 1, 4))} {who} {moment}"
         kind, after_ns = choice(draw, ("power", "power", "kill")), choice(draw, (0, timeouts(plan, draw, 0.0, 0.3)))
-        params: dict[str, Parameter] = {"unsynced": choice(draw, ("lost", "torn"))} if kind == "power" else {}
-        down_ns = timeouts(plan, draw, 0.1, 1.0)
-        faults.append(Fault(kind, "it", trigger=trigger, after_ns=after_ns, duration_ns=down_ns, params=params))
+        params = {"unsynced": choice(draw, ("lost", "torn"))} if kind == "power" else {}
+        yield inject(kind, "it", trigger, timeouts(plan, draw, 0.1, 1.0), after_ns=after_ns, **params)
     if at_ns < plan.duration_ns and draw() < 0.5:
-        kind = choice(draw, ("kill", "pause", "partition", "power", "clock_jump"))
-        faults.append(random_fault(plan, draw, kind, at_ns, 1.0))
-    return faults
+        yield random_fault(plan, draw, choice(draw, ("kill", "pause", "partition", "power", "clock_jump")), at_ns, 1.0)
