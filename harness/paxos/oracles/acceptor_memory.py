@@ -20,14 +20,19 @@ Sending before a sync is not checked here, only the loss that may follow from it
 from collections.abc import Mapping
 from typing import Any
 
-from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
+END = 1 << 62
+"""Higher than every slot."""
+NO_VOTES: tuple[Ballot, list[int]] = (NO_BALLOT, [])
+"""Never mutated, because every vote has a ballot."""
 
-class AcceptorMemory:
+
+class AcceptorMemory(BaseOracle):
     def __init__(self, sink: Sink, votes: Votes) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.floor = votes.floor
         self.latest = votes.latest
         self.pages: dict[int, tuple[Ballot, int, dict[int, Ballot | None]]] = {}
@@ -40,7 +45,6 @@ class AcceptorMemory:
         """Acceptor -> the entry of ``votes`` for its last vote. A cache: the next vote usually has the same ballot."""
         self.snapshots: dict[int, int] = {}
         """Agent -> the slot of the last durable snapshot that it reported."""
-        self.handlers = handlers_of(self)
 
     def on_told_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -86,8 +90,8 @@ class AcceptorMemory:
                 return
 
     def _report_incomplete(self, agent: int, time_ns: int, ballot: Ballot, slot: int, voted: Ballot, what: str) -> None:
-        sentence = f"{self.sink.name(agent)} promises {show(ballot)} and {what}"
-        self.sink.add("promise/incomplete", sentence, time_ns, (agent,), slot, ballot=ballot, voted=voted)
+        what = f"promises {show(ballot)} and {what}"
+        self.sink.blame("promise/incomplete", agent, what, time_ns, slot, ballot=ballot, voted=voted)
 
     def on_told_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -134,9 +138,8 @@ class AcceptorMemory:
         if forgotten:
             first = min(forgotten)[0]
             voted = max(voted for at, voted in forgotten if at == first)
-            what = (
-                f"restarts with {_vote_at(recovered.get(first))} in slot {first}, but had sent a vote at {show(voted)}"
-            )
+            held = f"a vote at {show(recovered[first])}" if first in recovered else "no vote"
+            what = f"restarts with {held} in slot {first}, but had sent a vote at {show(voted)}"
             self.sink.blame("vote/forgotten", agent, what, time_ns, first, ballot=voted, recovered=recovered.get(first))
 
     def is_missing(self, agent: int, promise: Ballot | None, floor: int, votes: Mapping[int, Ballot]) -> bool:
@@ -151,19 +154,6 @@ class AcceptorMemory:
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         sent = self.snapshots.get(agent, 0)
-        if isinstance(extra, dict) and int(extra.get("commit", sent)) < sent:
-            what = (
-                f"restarts from a snapshot of slot {extra['commit']}, but had reported that one of slot {sent} is "
-                "durable"
-            )
+        if isinstance(extra, dict) and (commit := int(extra.get("commit", sent))) < sent:
+            what = f"restarts from a snapshot of slot {commit}, but had reported that one of slot {sent} is durable"
             self.sink.blame("snapshot/forgotten", agent, what, time_ns, sent)
-
-
-END = 1 << 62
-"""Higher than every slot."""
-NO_VOTES: tuple[Ballot, list[int]] = (NO_BALLOT, [])
-"""Never mutated, because every vote has a ballot."""
-
-
-def _vote_at(ballot: Ballot | None) -> str:
-    return "no vote" if ballot is None else f"a vote at {show(ballot)}"

@@ -95,19 +95,24 @@ class OnlineOracles:
         if learners:
             elections = Elections(sink, self._votes.promises, election_timeout_ns, self._decisions, lag_slots)
             answers = Answers(sink, self._votes)
-            self._add_leader_oracles(learners, election_timeout_ns, elections, answers)
+            snapshots = Snapshots(learners, self._memory)
+            self._add_oracles(
+                Leaderships(sink, self._votes, self._decisions, snapshots),
+                Heartbeats(sink, self._votes, self._decisions, snapshots, election_timeout_ns, self.wanted),
+                elections,
+                answers,
+            )
             self._add_message_oracles(learners, election_timeout_ns, retransmit_ns, blocked_ns)
             if reads != "log":
                 self._add_oracles(Reads(sink, self._decisions, answers, self._members))
             if reads == "lease":
                 self._add_oracles(Leases(sink, self.electorate, lease_ns))
-        self._on_first_applied(self._members.on_first_applied)
         if changes_members:
-            self._add_member_change_oracles(elections, election_timeout_ns)
+            changes = MemberChanges(sink, self._votes, self._decisions, elections, election_timeout_ns)
+            self._members.decreed = changes.decreed
+            self._add_oracles(changes, OperatorAnswers(sink, self.electorate, changes.reached))
         if epochs:
-            epoch = Epochs(sink)
-            self._on_first_applied(epoch.on_first_applied)
-            self._add_oracles(epoch)
+            self._add_oracles(Epochs(sink))
         self._add_oracles(Checksums(sink, *checksums, election_timeout_ns))
         if checksums[0] and learners:
             self._add_oracles(
@@ -117,7 +122,10 @@ class OnlineOracles:
             self._add_oracles(Malformed(sink))
         if window:
             self._add_oracles(OpenSlots(sink, window, self._decisions))
-        self._decisions.first_applied = in_turn(self._first_applied)
+        # No node reports ``first_applied``: ``Decisions`` calls its handlers when a slot is first applied by any agent.
+        self._decisions.first_applied = in_turn(
+            [*reversed(self.handlers["first_applied"]), self._decisions.first_applied]
+        )
 
     def _add_core(self, quorum: int, first: Mapping[str, Handler]) -> None:
         """Ballots, promises, votes and decisions: checked on every backend, and used by the other checks."""
@@ -128,26 +136,12 @@ class OnlineOracles:
         durable = DurableVotes(sink, votes)
         self._decisions = decisions = Decisions(sink, votes, durable, first)
         self.situations = Situations(decisions, durable)
-        self._first_applied: list[Handler] = [self.situations.on_first_applied, decisions.first_applied]
         returned = ReturnedVotes(sink, promises, votes, durable)
         self._memory = memory = AcceptorMemory(sink, votes)
         self.recall = Recall(ballots, decisions, memory)
         self._members = members = Memberships(sink, lost_memory, ballots, votes, memory, decisions)
         self._add_oracles(
             self.situations, lost_memory, members, returned, ballots, promises, votes, memory, decisions, durable
-        )
-
-    def _add_leader_oracles(
-        self, learners: Sequence[int], timeout_ns: int, elections: Elections, answers: Answers
-    ) -> None:
-        """Elections, and what leaders send to agents and clients."""
-        snapshots = Snapshots(learners, self._memory)
-        self._on_first_applied(answers.on_first_applied)
-        self._add_oracles(
-            Leaderships(self._sink, self._votes, self._decisions, snapshots),
-            Heartbeats(self._sink, self._votes, self._decisions, snapshots, timeout_ns, self.wanted),
-            elections,
-            answers,
         )
 
     def _add_message_oracles(
@@ -169,20 +163,9 @@ class OnlineOracles:
         if self.voters.isdisjoint(learners) and timeout_ns:
             self._add_oracles(GoneLearners(sink, learners, timeout_ns))
 
-    def _add_member_change_oracles(self, elections: Elections | None, timeout_ns: int) -> None:
-        changes = MemberChanges(self._sink, self._votes, self._decisions, elections, timeout_ns)
-        operators = OperatorAnswers(self._sink, self.electorate, changes.reached)
-        self._members.decreed = changes.decreed
-        self._on_first_applied(changes.on_first_applied, operators.on_first_applied)
-        self._add_oracles(changes, operators)
-
     def _add_oracles(self, *oracles: Oracle) -> None:
         for oracle in oracles:
             self.add(oracle.handlers)
-
-    def _on_first_applied(self, *handlers: Handler) -> None:
-        """Call these when a slot is first applied by any agent, before the existing handlers."""
-        self._first_applied[:0] = handlers
 
     def add(self, handlers: Mapping[str, Handler]) -> None:
         """Add handlers, to be called after the existing ones."""

@@ -18,7 +18,9 @@ Assumptions about the events
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+import msgspec
+
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 from paxos_impl.decrees import MEMBER
@@ -27,32 +29,28 @@ Key = tuple[int, int]
 """(client, seq)"""
 
 
-class _Requests:
+class _Requests(msgspec.Struct):
     """The requests that one incarnation received, and their outcomes."""
 
-    __slots__ = ("first_new", "incarnation", "inherited", "latest", "proposed", "refused", "requests", "slot_of")
-
-    def __init__(self, incarnation: int) -> None:
-        self.incarnation = incarnation
-        self.first_new = 0
-        self.requests: dict[Key, int] = {}
-        self.proposed: dict[Key, int] = {}
-        self.refused: dict[Key, int] = {}
-        self.inherited: set[Key] = set()
-        """Commands that the current leadership inherited."""
-        self.slot_of: dict[Key, int] = {}
-        """The slot in which the current leadership last proposed each command."""
-        self.latest: dict[int, int] = {}
-        """Client -> the highest seq that the current leadership proposed."""
+    incarnation: int
+    first_new: int = 0
+    requests: dict[Key, int] = {}
+    proposed: dict[Key, int] = {}
+    refused: dict[Key, int] = {}
+    inherited: set[Key] = set()
+    """Commands that the current leadership inherited."""
+    slot_of: dict[Key, int] = {}
+    """The slot in which the current leadership last proposed each command."""
+    latest: dict[int, int] = {}
+    """Client -> the highest seq that the current leadership proposed."""
 
 
-class Answers:
+class Answers(BaseOracle):
     def __init__(self, sink: Sink, votes: Votes) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.votes = votes
         self.executed: set[Key] = set()
         self.by_agent: dict[int, _Requests] = {}
-        self.handlers = handlers_of(self)
 
     def _requests_of(self, agent: int, inc: int) -> _Requests:
         seen = self.by_agent.get(agent)

@@ -19,20 +19,19 @@ Whether phase 1 was finished correctly is checked by ``Promises``.
 from typing import Any
 
 from harness.checkers.case import brief
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 
-class Ballots:
+class Ballots(BaseOracle):
     def __init__(self, sink: Sink) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.seen_by_others: set[Ballot] = set()
         self.highest_seen: dict[int, int] = {}
         """For each node, the highest round among its ballots that other nodes have seen."""
         self.used_by: dict[Ballot, tuple[int, int]] = {}
         self.first_slot: dict[Ballot, int] = {}
         self.led: dict[Ballot, tuple[int, int]] = {}
-        self.handlers = handlers_of(self)
 
     def mark_seen(self, ballot: Ballot) -> None:
         """Record that another node has promised this ballot or voted in it."""

@@ -21,21 +21,23 @@ from collections.abc import Sequence
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import Sink, handlers_of
+from harness.paxos.oracles.oracle import BaseOracle, Sink
 
 Request = tuple[int, int]
 """(requester, first slot)"""
 
-MOST_IN_A_ROW = 6
+MAX_IN_A_ROW = 6
 """This many requests in a row to one peer for one slot are a violation. Fewer are allowed, as replies may be in flight."""
 
 
-class CatchUps:
+class CatchUps(BaseOracle):
     """``Decisions`` handles each event first."""
 
     def __init__(self, sink: Sink, decisions: Decisions, learners: Sequence[int], election_timeout_ns: int) -> None:
         """``election_timeout_ns``: an answer must be sent within half of this; 0: not checked."""
-        self.sink = sink
+        super().__init__(
+            sink, leader=self.on_new_role, step_down=self.on_new_role, installed=self.on_floor, cut=self.on_floor
+        )
         self.learners = learners
         self.decisions = decisions
         self.deadline_ns = election_timeout_ns // 2
@@ -46,9 +48,6 @@ class CatchUps:
         """Learner -> ((slot, peer, changes of commit source), number of consecutive such requests, time of the first one)."""
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
         """For each learner, request counts by (peer, page). They are reset when a page arrives or it asks for values."""
-        self.handlers = handlers_of(
-            self, leader=self.on_new_role, step_down=self.on_new_role, installed=self.on_floor, cut=self.on_floor
-        )
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.open.pop(agent, None)
@@ -64,17 +63,13 @@ class CatchUps:
         self.floor[agent] = max(slot, self.floor.get(agent, 0))
 
     def on_told_learn(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        waiting = self.open.get(agent)
-        if waiting:
-            for request in [one for one in waiting if one[1] == slot]:
-                del waiting[request]
+        if waiting := self.open.get(agent):
+            self.open[agent] = {request: at_ns for request, at_ns in waiting.items() if request[1] != slot}
 
     def on_told_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """``slot``: the snapshot's slot; ``extra``: the recipient."""
-        waiting = self.open.get(agent)
-        if waiting:
-            for request in [one for one in waiting if one[0] == extra and one[1] <= slot]:
-                del waiting[request]
+        if waiting := self.open.get(agent):
+            self.open[agent] = {one: at_ns for one, at_ns in waiting.items() if one[0] != extra or one[1] > slot}
 
     def on_told_catch_up(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -87,7 +82,7 @@ class CatchUps:
             times, since_ns = 0, time_ns
         self.in_a_row[agent] = (request, times + 1, since_ns)
         others = [one for one in self.learners if one not in (agent, peer)]
-        if times + 1 == MOST_IN_A_ROW and others:
+        if times + 1 == MAX_IN_A_ROW and others:
             what = (
                 f"has asked {self.sink.name(peer)} {times + 1} times for the values chosen from slot {slot} on, and no "
                 f"other peer for {(time_ns - since_ns) / 1e9:.3f} s"
@@ -101,8 +96,8 @@ class CatchUps:
         """``extra``: (peer, page), or None if the request may have waited for a sync while pages arrived."""
         asked = self.fetched.setdefault(agent, Counter())
         asked[extra] += 1
-        if extra is not None and asked[extra] == MOST_IN_A_ROW:
-            what = f"has asked {self.sink.name(extra[0])} {MOST_IN_A_ROW} times for page {extra[1]}, and no other peer"
+        if extra is not None and asked[extra] == MAX_IN_A_ROW:
+            what = f"has asked {self.sink.name(extra[0])} {MAX_IN_A_ROW} times for page {extra[1]}, and no other peer"
             self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=extra[0])
 
     def on_heard_catch_up(
@@ -123,7 +118,5 @@ class CatchUps:
             self.sink.blame("catch-up/unanswered", agent, what, time_ns, slot, other=requester)
 
     def _has_value(self, agent: int, inc: int, slot: int) -> bool:
-        progress = self.decisions.progress_of.get(agent)
-        if progress is None or progress.chosen_incarnation != inc or slot <= self.floor.get(agent, 0):
-            return False
-        return slot in progress.chosen or slot <= progress.covered
+        progress = self.decisions.progress(agent)
+        return progress.chosen_incarnation == inc and slot > self.floor.get(agent, 0) and progress.has(slot)

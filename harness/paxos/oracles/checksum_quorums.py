@@ -23,7 +23,7 @@ from typing import Any
 import msgspec
 
 from harness.paxos.oracles.electorate import Electorate, Term
-from harness.paxos.oracles.oracle import Sink, handlers_of
+from harness.paxos.oracles.oracle import BaseOracle, Sink
 
 
 class _LearnerView(msgspec.Struct):
@@ -41,17 +41,16 @@ class _LearnerView(msgspec.Struct):
     lost_memory: bool = False
 
 
-class Comparisons:
+class Comparisons(BaseOracle):
     def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
-        self.sink = sink
+        super().__init__(
+            sink, state_trusted=self.on_doubt_over, state_damaged=self.on_doubt_over, installed=self.on_doubt_over
+        )
         self.electorate = electorate
         self.learners = Term(0, sum(1 << one for one in learners), len(learners) // 2 + 1)
         self.views: defaultdict[tuple[int, int], _LearnerView] = defaultdict(_LearnerView)
         """What each learner knows, keyed by (agent, incarnation)."""
         self.sees_messages = False
-        self.handlers = handlers_of(
-            self, state_trusted=self.on_doubt_over, state_damaged=self.on_doubt_over, installed=self.on_doubt_over
-        )
 
     def _majorities(self, slot: int, agents: int) -> list[bool]:
         """For each membership that a learner at ``slot`` may be using: whether the bitmask ``agents`` is a majority of it."""
@@ -113,9 +112,9 @@ class Comparisons:
             self.sink.blame("checksum/not-heard", agent, what, time_ns, slot)
 
 
-class ConfirmedSnapshots:
+class ConfirmedSnapshots(BaseOracle):
     def __init__(self, sink: Sink, electorate: Electorate, learners: Sequence[int]) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.electorate = electorate
         self.learners = learners
         self.own: dict[tuple[int, int], int] = {}
@@ -124,7 +123,6 @@ class ConfirmedSnapshots:
         """(slot, checksum) -> the learners that computed it."""
         self.excused: set[tuple[int, int]] = set()
         """(agent, incarnation) of the learners that lost their disks."""
-        self.handlers = handlers_of(self)
 
     def on_memory_lost(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any

@@ -17,21 +17,28 @@ Assumptions about the events
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Sink, handlers_of
+from harness.paxos.oracles.oracle import BaseOracle, Sink
 
-PATIENCE_TIMEOUTS = 3
+EXCHANGE_TIMEOUTS = 3
 """Election timeouts within which the learners of a healed cluster have exchanged their checksums."""
-TIMES_LATE = 3
+OVERDUE_FACTOR = 3
 """Leader changes may stretch the interval between two checksum commands by up to this factor."""
 
 
-class Checksums:
+class Checksums(BaseOracle):
     def __init__(self, sink: Sink, every: int = 0, window: int = 0, election_timeout_ns: int = 0) -> None:
         """``every`` and ``window`` are the plan's limits; ``every`` is 0 without checksums."""
-        self.sink = sink
+        super().__init__(
+            sink,
+            started=self.on_new_state,
+            told_local_value=self.on_told_answer,
+            prepare=self.on_leading,
+            leader=self.on_leading,
+            propose=self.on_leading,
+        )
         self.every = every
-        self.overdue_slots = TIMES_LATE * (every + 2 * window)
-        self.deadline_ns = PATIENCE_TIMEOUTS * election_timeout_ns
+        self.overdue_slots = OVERDUE_FACTOR * (every + 2 * window)
+        self.deadline_ns = EXCHANGE_TIMEOUTS * election_timeout_ns
         self.damaged_after: dict[int, int] = {}
         """Agent -> the slot after which its state was damaged."""
         self.any_damaged = False
@@ -39,14 +46,6 @@ class Checksums:
         """For each agent that knows or suspects that its state is damaged, the time at which it found out."""
         self.computed: dict[int, tuple[int, int]] = {}
         """Agent -> (slot, time) of its last checksum."""
-        self.handlers = handlers_of(
-            self,
-            started=self.on_new_state,
-            told_local_value=self.on_told_answer,
-            prepare=self.on_leading,
-            leader=self.on_leading,
-            propose=self.on_leading,
-        )
 
     def on_new_state(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.suspects.pop(agent, None)
@@ -70,17 +69,16 @@ class Checksums:
     ) -> None:
         self.suspects[agent] = time_ns
         if self.damaged_after.pop(agent, None) is None:
-            self._false_alarm(agent, time_ns, slot, "its state is damaged, but no fault damaged it")
+            what = f"says that after slot {slot} its state is damaged, but no fault damaged it"
+            self.sink.blame("checksum/false-alarm", agent, what, time_ns, slot)
 
     def on_state_doubted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         self.suspects[agent] = time_ns
         if not self.any_damaged:
-            self._false_alarm(agent, time_ns, slot, "others have a different state, but no fault damaged any")
-
-    def _false_alarm(self, agent: int, time_ns: int, slot: int, what: str) -> None:
-        self.sink.blame("checksum/false-alarm", agent, f"says that after slot {slot} {what}", time_ns, slot)
+            what = f"says that after slot {slot} others have a different state, but no fault damaged any"
+            self.sink.blame("checksum/false-alarm", agent, what, time_ns, slot)
 
     def on_state_trusted(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -92,37 +90,32 @@ class Checksums:
     ) -> None:
         """``slot``: the agent's applied slot."""
         since = self.damaged_after.get(agent)
-        if since is None:
-            self._unnoticed(agent, time_ns, slot, "has fetched its state again, but the damaged entry is still there")
-            return
         computed, at_ns = self.computed.get(agent, (0, 0))
-        if not self.every:
-            self._unnoticed(agent, time_ns, since, "has a corrupted state, which goes undetected without checksums")
+        if since is None:
+            what = "has fetched its state again, but the damaged entry is still there"
+            self.sink.blame("checksum/unnoticed", agent, what, time_ns, slot)
+        elif not self.every:
+            what = "has a corrupted state, which goes undetected without checksums"
+            self.sink.blame("checksum/unnoticed", agent, what, time_ns, since)
         elif computed > since and time_ns - at_ns > self.deadline_ns:
             what = f"was damaged after slot {since}, has computed the checksum of slot {computed}, and is still damaged"
-            self._unnoticed(agent, time_ns, since, what)
+            self.sink.blame("checksum/unnoticed", agent, what, time_ns, since)
         elif computed <= since and slot - since > self.overdue_slots:
             what = f"has applied {slot - since} slots since its state was damaged, without any checksum"
             self.sink.blame("checksum/overdue", agent, what, time_ns, slot)
-
-    def _unnoticed(self, agent: int, time_ns: int, slot: int, what: str) -> None:
-        self.sink.blame("checksum/unnoticed", agent, what, time_ns, slot)
 
     def on_told_answer(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         """``value`` is the status of the reply."""
         if self.suspects and agent in self.suspects and value == "ok":
-            what = (
-                f"answers a client, though it has known for {(time_ns - self.suspects[agent]) / 1e9:.3f} s that its "
-                "state is damaged or in doubt"
-            )
-            self.sink.blame("checksum/serves", agent, what, time_ns)
+            self._report_suspect("checksum/serves", agent, "answers a client", time_ns, None)
 
     def on_leading(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if self.suspects and time_ns > self.suspects.get(agent, time_ns):
-            what = (
-                f"leads or tries to, though it has known for {(time_ns - self.suspects[agent]) / 1e9:.3f} s that its "
-                "state is damaged or in doubt"
-            )
-            self.sink.blame("checksum/leads", agent, what, time_ns, slot)
+            self._report_suspect("checksum/leads", agent, "leads or tries to", time_ns, slot)
+
+    def _report_suspect(self, rule: str, agent: int, action: str, time_ns: int, slot: int | None) -> None:
+        known_s = (time_ns - self.suspects[agent]) / 1e9
+        what = f"{action}, though it has known for {known_s:.3f} s that its state is damaged or in doubt"
+        self.sink.blame(rule, agent, what, time_ns, slot)

@@ -18,10 +18,10 @@ from typing import Any
 
 import msgspec
 
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
-GONE_TIMEOUTS = 10
+UNREACHABLE_TIMEOUTS = 10
 """A learner counts as unreachable once the leader has not listed it as heard from for this many election timeouts."""
 
 
@@ -37,13 +37,12 @@ class _LeaderView(msgspec.Struct):
     """(time, the slot that must be stable from then on)"""
 
 
-class GoneLearners:
+class GoneLearners(BaseOracle):
     def __init__(self, sink: Sink, learners: Sequence[int], election_timeout_ns: int) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.learners = learners
         self.timeout_ns = election_timeout_ns
         self.views: dict[int, _LeaderView] = {}
-        self.handlers = handlers_of(self)
 
     def on_heard_snapshot(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -62,26 +61,24 @@ class GoneLearners:
             if learner in heard:
                 view.heard_ns[learner] = time_ns
         if time_ns >= view.due[0]:
-            if stable < view.due[1]:
-                what = (
-                    f"reports slot {stable} as stable, but the reachable learners have snapshots of slot {view.due[1]}"
-                )
+            if stable < (due := view.due[1]):
+                what = f"reports slot {stable} as stable, but the reachable learners have snapshots of slot {due}"
                 self.sink.blame("stable/held-up", agent, what, time_ns, stable, ballot=ballot)
             view.due = time_ns + self.timeout_ns, self._covered_by_reachable(view, time_ns)
 
     def _covered_by_reachable(self, view: _LeaderView, time_ns: int) -> int:
         """The slot that all reachable learners have snapshotted; 0 if all are reachable, or this heartbeat lists none."""
-        reachable = [one for one, at_ns in view.heard_ns.items() if time_ns - at_ns <= GONE_TIMEOUTS * self.timeout_ns]
+        since_ns = time_ns - UNREACHABLE_TIMEOUTS * self.timeout_ns
+        reachable = [one for one, at_ns in view.heard_ns.items() if at_ns >= since_ns]
         if len(reachable) == len(self.learners) or time_ns not in view.heard_ns.values():
             return 0
         return min(view.durable.get(one, 0) for one in reachable)
 
 
-class Floors:
+class Floors(BaseOracle):
     def __init__(self, sink: Sink) -> None:
-        self.sink = sink
+        super().__init__(sink, cut=self.on_covered, snapshot=self.on_covered, installed=self.on_covered)
         self.covered: dict[int, int] = {}
-        self.handlers = handlers_of(self, cut=self.on_covered, snapshot=self.on_covered, installed=self.on_covered)
 
     def on_covered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.covered[agent] = max(slot, self.covered.get(agent, 0))

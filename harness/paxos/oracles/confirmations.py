@@ -16,19 +16,18 @@ Assumptions about the events
 from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import END, AcceptorMemory
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 
-class Confirmations:
+class Confirmations(BaseOracle):
     def __init__(self, sink: Sink, memory: AcceptorMemory) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.memory = memory
         self.commit: dict[tuple[Ballot, int], int] = {}
         """(ballot, heartbeat number) -> commit index."""
         self.votes_from: dict[int, int] = {}
         """For each readmitted node, the first slot in which it votes again."""
-        self.handlers = handlers_of(self)
 
     def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.votes_from[agent] = slot
@@ -49,5 +48,5 @@ class Confirmations:
             why = f"which has not reached its first slot as a member, {self.votes_from[agent]}"
         else:
             return
-        sentence = f"{self.sink.name(agent)} confirms the leader of {show(ballot)}, {why}"
-        self.sink.add(rule, sentence, time_ns, (agent, ballot[1]), ballot=ballot)
+        what = f"confirms the leader of {show(ballot)}, {why}"
+        self.sink.blame(rule, agent, what, time_ns, other=ballot[1], ballot=ballot)

@@ -16,20 +16,19 @@ Assumptions about the events
 from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import END
-from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 
-class CountedPromises:
+class CountedPromises(BaseOracle):
     def __init__(self, sink: Sink) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.first_slot: dict[int, int] = {}
         """Agent -> the first slot of its latest phase 1."""
         self.pages: dict[int, tuple[Ballot, dict[int, list[tuple[int, int]]]]] = {}
         """For each candidate: (its ballot, the half-open slot ranges of the pages received from each sender)."""
         self.earlier_pages: dict[tuple[int, int], dict[Ballot, list[tuple[int, int]]]] = {}
         """(agent, sender) -> the pages of earlier ballots."""
-        self.handlers = handlers_of(self)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.first_slot[agent] = slot
@@ -65,8 +64,8 @@ class CountedPromises:
                 if start <= covered:
                     covered = max(covered, after)
             if covered < END:
-                what = f"no page that covers slot {covered}" if sender in pages else "none"
-                sentence = (
-                    f"leads {show(ballot)} and counts the promise of {self.sink.name(sender)}, but has received {what}"
+                got = f"no page that covers slot {covered}" if sender in pages else "none"
+                what = (
+                    f"leads {show(ballot)} and counts the promise of {self.sink.name(sender)}, but has received {got}"
                 )
-                self.sink.blame("promise/not-heard", agent, sentence, time_ns, other=sender, ballot=ballot)
+                self.sink.blame("promise/not-heard", agent, what, time_ns, other=sender, ballot=ballot)

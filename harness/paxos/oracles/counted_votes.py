@@ -18,19 +18,19 @@ Assumptions about the events
 from typing import Any
 
 from harness.checkers.case import brief
-from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
+from reports.wording import count
 
 
-class CountedVotes:
+class CountedVotes(BaseOracle):
     def __init__(self, sink: Sink, votes: Votes) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.votes = votes
         self.sees_votes = False
         self.heard: dict[int, dict[tuple[Ballot, int], int]] = {}
         """For each agent and undecided (ballot, slot), a bitmask of the acceptors whose votes this incarnation received."""
-        self.handlers = handlers_of(self)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.heard[agent] = {}
@@ -52,20 +52,13 @@ class CountedVotes:
             received = self.heard[agent].pop((ballot, slot), 0)
             if tally is not None:
                 received |= tally.durable & 1 << agent
-            if not self.votes.electorate.is_quorum(slot, received):
-                self._report_missing_votes(agent, time_ns, ballot, slot, value, received.bit_count())
+            if self.votes.electorate.is_quorum(slot, received):
+                return
+            votes, quorum = count(received.bit_count(), "vote"), self.votes.electorate.at(slot).quorum
+            rule, why = "decision/not-heard", f"has received {votes} for it; a quorum is {quorum}"
         elif tally is None or not tally.ever >> agent & 1 or (tally.value is not value and tally.value != value):
-            what = (
-                f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but did not vote for it in that "
-                "ballot"
-            )
-            self.sink.blame("decision/not-voted", agent, what, time_ns, slot, (value,), ballot=ballot)
-
-    def _report_missing_votes(
-        self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any, received: int
-    ) -> None:
-        what = (
-            f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but has received {received} "
-            f"{'vote' if received == 1 else 'votes'} for it; a quorum is {self.votes.electorate.at(slot).quorum}"
-        )
-        self.sink.blame("decision/not-heard", agent, what, time_ns, slot, (value,), ballot=ballot)
+            rule, why = "decision/not-voted", "did not vote for it in that ballot"
+        else:
+            return
+        what = f"considers {brief(value)} chosen in slot {slot} at {show(ballot)}, but {why}"
+        self.sink.blame(rule, agent, what, time_ns, slot, (value,), ballot=ballot)

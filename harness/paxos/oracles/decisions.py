@@ -24,7 +24,7 @@ from typing import Any
 
 from harness.checkers.case import brief
 from harness.paxos.oracles.durable_votes import DurableVotes
-from harness.paxos.oracles.oracle import Handler, Sink, handlers_of, ignore
+from harness.paxos.oracles.oracle import BaseOracle, Handler, Sink, ignore
 from harness.paxos.oracles.votes import Votes
 
 DAMAGED = -1
@@ -50,6 +50,10 @@ class Progress:
         self.open: set[int] | None = None
         """If the agent is leader, the slots in which it has proposed but has not yet learned a chosen value."""
 
+    def has(self, slot: int) -> bool:
+        """Whether the learner knows that the slot is chosen."""
+        return slot <= self.covered or slot in self.chosen
+
     def cover(self, slot: int) -> None:
         self.covered = slot
         for slots in (self.chosen, self.open):
@@ -57,11 +61,11 @@ class Progress:
                 slots -= {one for one in slots if one <= slot}
 
 
-class Decisions:
+class Decisions(BaseOracle):
     """``first``: handlers by kind, called only for the first ``chosen`` and the first ``applied`` of each slot."""
 
     def __init__(self, sink: Sink, votes: Votes, durable: DurableVotes, first: Mapping[str, Handler]) -> None:
-        self.sink = sink
+        super().__init__(sink, restored=self.on_snapshot)
         self.durable = durable
         self.unchecked = durable.unchecked
         self.first_chosen: Handler = first.get("chosen", ignore)
@@ -74,13 +78,9 @@ class Decisions:
         self.progress_of: dict[int, Progress] = {}
         self.damaged: set[int] = set()
         """Agents whose state is damaged by a fault, and not compared until it is replaced."""
-        self.handlers = handlers_of(self, restored=self.on_snapshot)
 
     def progress(self, agent: int) -> Progress:
-        progress = self.progress_of.get(agent)
-        if progress is None:
-            progress = self.progress_of[agent] = Progress()
-        return progress
+        return self.progress_of.get(agent) or self.progress_of.setdefault(agent, Progress())
 
     def learned_by(self, agent: int, inc: int) -> int | None:
         """The slot up to which this learner knows everything as chosen; None if unknown."""
@@ -99,40 +99,32 @@ class Decisions:
             self.votes.learned(agent, time_ns, ballot, slot, value)
             self.first_chosen(agent, inc, time_ns, ballot, slot, value, extra)
             self.durable.learned(agent, time_ns, ballot, slot, value)
-        elif known[0] is not value or slot in self.unchecked:
-            self._chosen_again(agent, inc, time_ns, ballot, slot, value, known)
+        else:
+            if slot in self.unchecked:
+                self.durable.learned(agent, time_ns, ballot, slot, value)
+            if known[0] is not value and known[0] != value:
+                self.votes.learned(agent, time_ns, ballot, slot, value)
+                self._report_conflict("decision/two-values", "learns", agent, inc, time_ns, slot, value)
         progress = self.progress_of.get(agent) or self.progress(agent)
         if progress.chosen_incarnation != inc:
             progress.chosen_incarnation, progress.chosen, progress.covered = inc, set(), 0
         held = progress.chosen
         if slot <= progress.covered or slot in held:
-            self._report_forgotten(agent, time_ns, slot, value)
+            what = f"learns {brief(value)} in slot {slot} again without a restart: it had lost the chosen value"
+            self.sink.blame("decision/forgotten", agent, what, time_ns, slot, (value,))
         held.add(slot)
         if progress.open:
             progress.open.discard(slot)
-
-    def _report_forgotten(self, agent: int, time_ns: int, slot: int, value: Any) -> None:
-        what = f"learns {brief(value)} in slot {slot} again without a restart: it had lost the chosen value"
-        self.sink.blame("decision/forgotten", agent, what, time_ns, slot, (value,))
-
-    def _chosen_again(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, known: tuple[Any, int, int]
-    ) -> None:
-        if slot in self.unchecked:
-            self.durable.learned(agent, time_ns, ballot, slot, value)
-        if known[0] is not value and known[0] != value:
-            self.votes.learned(agent, time_ns, ballot, slot, value)
-            self._report_conflict("decision/two-values", "learns", agent, inc, time_ns, slot, value)
 
     def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         known = self.chosen.get(slot)
         if known is not None and known[0] is not value and value is not None and known[0] != value:
             self._report_conflict("decision/not-chosen", "applies", agent, inc, time_ns, slot, value)
         progress = self.progress_of.get(agent) or self.progress(agent)
-        if progress.slot + 1 == slot and progress.incarnation == inc:
-            progress.slot = slot
-        else:
-            self._applied_out_of_order(progress, agent, inc, time_ns, slot)
+        if progress.slot + 1 != slot and progress.incarnation == inc:
+            what = f"(incarnation {inc}) applies slot {slot}, but its state is at slot {progress.slot}"
+            self.sink.blame("decision/order", agent, what, time_ns, slot)
+        progress.incarnation, progress.slot = inc, slot
         if progress.covered + 1 == slot:  # a fast path for ``cover``
             progress.covered = slot
             progress.chosen.discard(slot)
@@ -146,17 +138,9 @@ class Decisions:
             elif first[0] != extra and first[1] == DAMAGED:
                 self.outcome[slot] = (extra, agent)
             elif first[0] != extra and agent not in self.damaged:
-                agents = f"{self.sink.name(agent)} and {self.sink.name(first[1])}"
-                sentence = f"{agents} apply slot {slot} with different outcomes"
-                self.sink.add(
-                    "decision/outcomes", sentence, time_ns, (first[1], agent), slot, outcomes=[first[0], extra]
-                )
-
-    def _applied_out_of_order(self, progress: Progress, agent: int, inc: int, time_ns: int, slot: int) -> None:
-        if progress.incarnation == inc:
-            what = f"(incarnation {inc}) applies slot {slot}, but its state is at slot {progress.slot}"
-            self.sink.blame("decision/order", agent, what, time_ns, slot)
-        progress.incarnation, progress.slot = inc, slot
+                outcome, other = first
+                what = f"{self.sink.name(agent)} and {self.sink.name(other)} apply slot {slot} with different outcomes"
+                self.sink.add("decision/outcomes", what, time_ns, (other, agent), slot, outcomes=[outcome, extra])
 
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         progress = self.progress(agent)

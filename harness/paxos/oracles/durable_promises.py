@@ -17,7 +17,7 @@ Assumptions about the events
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
@@ -25,9 +25,9 @@ ABOVE_ALL: Ballot = (1 << 62, 0)
 """Higher than every ballot that will be recovered."""
 
 
-class DurablePromises:
+class DurablePromises(BaseOracle):
     def __init__(self, sink: Sink, promises: Promises) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.promise = promises.promise
         self.syncing: dict[int, Ballot] = {}
         """Agent -> what it had promised when its last sync began."""
@@ -37,7 +37,6 @@ class DurablePromises:
         """Agent -> its last prepared ballot. It moves to ``syncing_tried`` and ``durable_tried`` with the next sync."""
         self.syncing_tried: dict[int, Ballot] = {}
         self.durable_tried: dict[int, Ballot] = {}
-        self.handlers = handlers_of(self)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.tried[agent] = ballot

@@ -20,16 +20,16 @@ Promises are checked by ``DurablePromises``, snapshots by ``AcceptorMemory``.
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Tally, Votes
 from harness.record.rows import Ballot
 
 
-class DurableVotes:
+class DurableVotes(BaseOracle):
     """Tracks each vote from ``Votes.written`` through a sync to ``Tally.durable``."""
 
     def __init__(self, sink: Sink, votes: Votes) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.votes = votes
         self.written = votes.written
         self.sees_syncs = False
@@ -38,18 +38,15 @@ class DurableVotes:
         """Agents that have not restarted since their power was cut."""
         self.unchecked: set[int] = set()
         """Slots that cannot be checked yet, because none of their ``chosen`` events has carried a ballot."""
-        self.handlers = handlers_of(self)
 
     def on_sync_begun(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.sees_syncs = True
-        written = self.written.get(agent)
-        if written:
+        if written := self.written.get(agent):
             self.syncing[agent] += written
             written.clear()
 
     def on_sync_ended(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        syncing = self.syncing.get(agent)
-        if syncing:
+        if syncing := self.syncing.get(agent):
             bit = 1 << agent
             for tally in syncing:
                 tally.durable |= bit
@@ -84,10 +81,8 @@ class DurableVotes:
         if (tally is not None and tally.durable >> agent & 1) or not self.sees_syncs:
             return
         was_cast = tally is not None and tally.ever >> agent & 1
-        what = (
-            f"sends a vote in slot {slot} at {show(ballot)} "
-            f"{'before a sync has covered it' if was_cast else 'that it has not cast'}"
-        )
+        why = "before a sync has covered it" if was_cast else "that it has not cast"
+        what = f"sends a vote in slot {slot} at {show(ballot)} {why}"
         self.sink.blame("vote/not-durable", agent, what, time_ns, slot, ballot=ballot)
 
     def learned(self, agent: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any) -> None:

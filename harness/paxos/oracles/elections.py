@@ -25,7 +25,7 @@ Assumptions about the events
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
@@ -33,19 +33,20 @@ IDLE_TIMEOUTS = 10
 """The most election timeouts that a node without a leader may wait before it campaigns. The largest backoff is below eight."""
 
 
-class Elections:
+class Elections(BaseOracle):
     """``Promises`` handles each event first."""
 
     def __init__(
         self, sink: Sink, promises: Promises, election_timeout_ns: int, decisions: Decisions, lag_slots: int = 0
     ) -> None:
         """``lag_slots``: how far a candidate may lag. A limit of 0 disables the rules that need it."""
+        super().__init__(sink, state_trusted=self.on_act, members=self.on_act)
         self.decisions = decisions
         self.lag_slots = lag_slots
         self.position: dict[Ballot, int] = {}
         """For each ballot, the last slot that its candidate had learned when it asked for pre-votes."""
-        self.sink = sink
         self.promises = promises
+        self.electorate = promises.electorate
         self.timeout_ns = election_timeout_ns
         self.last_asked: dict[int, Ballot] = {}
         """The ballot of each agent's latest pre-vote request."""
@@ -57,26 +58,25 @@ class Elections:
         """For each ballot, a bitmask of the voters that granted a pre-vote."""
         self.first_slot: dict[int, int] = {}
         """Agent -> the first slot of its latest phase 1."""
-        self.leads: set[int] = set()
+        self.leaders: set[int] = set()
         self.led_until_ns: dict[int, int] = {}
         """Agent -> when it last stepped down as leader."""
         self.acted_ns: dict[int, int] = {}
         """Agent -> when it last campaigned, led or stepped down."""
-        self.handlers = handlers_of(self, state_trusted=self.on_act, members=self.on_act)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
         self.asked_before_restart[agent] = set(self.asked.get(agent, ()))
-        self.leads.discard(agent)
+        self.leaders.discard(agent)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
-        self.leads.add(agent)
+        self.leaders.add(agent)
 
     def on_step_down(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
-        if agent in self.leads:
-            self.leads.remove(agent)
+        if agent in self.leaders:
+            self.leaders.remove(agent)
             self.led_until_ns[agent] = time_ns
 
     def on_act(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
@@ -121,7 +121,7 @@ class Elections:
             self.sink.blame("election/granted-too-soon", agent, what, time_ns, other=ballot[1], ballot=ballot, led=led)
 
     def _check_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
-        is_member = self.promises.electorate.latest.has(agent)  # a removed voter is no alternative as leader
+        is_member = self.electorate.latest.has(agent)  # a removed voter is no alternative as leader
         own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
         learned = self.position.get(ballot)
         if own is not None and learned is not None and own - learned > 2 * self.lag_slots:
@@ -134,12 +134,11 @@ class Elections:
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
         covers_earlier_slots, self.first_slot[agent] = slot < self.first_slot.get(agent, 0), slot
-        if (self.promises.electorate.last_change or covers_earlier_slots) and self.led_until_ns.get(agent) == time_ns:
+        if (self.electorate.last_change or covers_earlier_slots) and self.led_until_ns.get(agent) == time_ns:
             return
-        members = self.promises.electorate.at(slot)
-        quorum = members.quorum
+        members = self.electorate.at(slot)
         polls = {self.last_asked.get(agent, NO_BALLOT), *self.asked_before_restart.get(agent, ())}
-        most = max(((self.granted.get(poll, 0) | 1 << agent) & members.bits).bit_count() for poll in polls)
-        if quorum > 1 and most < quorum:
-            what = f"begins phase 1 of {show(ballot)} with {most} granted pre-votes; a quorum is {quorum}"
+        granted = max(((self.granted.get(poll, 0) | 1 << agent) & members.bits).bit_count() for poll in polls)
+        if members.quorum > 1 and granted < members.quorum:
+            what = f"begins phase 1 of {show(ballot)} with {granted} granted pre-votes; a quorum is {members.quorum}"
             self.sink.blame("election/no-pre-vote", agent, what, time_ns, ballot=ballot)

@@ -16,22 +16,21 @@ That a client reports an operation as failed only if it was not executed is chec
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 
-class Epochs:
+class Epochs(BaseOracle):
     """Derives the epoch from the chosen log, independently of the agents."""
 
     def __init__(self, sink: Sink) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.epoch = 0
         self.first_new: dict[int, int] = {}
         """Leader -> its first new slot, until it has proposed there."""
         self.executed: set[tuple[int, int]] = set()
         self.bound: dict[tuple[int, int], int] = {}
         """(client, seq) -> the epoch that its first attempt named."""
-        self.handlers = handlers_of(self)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.first_new[agent] = slot
@@ -42,12 +41,9 @@ class Epochs:
             if not any(command.f == "epoch" for command in value):
                 self.sink.blame("epoch/not-begun", agent, f"begins no epoch at {show(ballot)}", time_ns, slot)
         for command in value:
-            epoch = _epoch_of(command)
-            if epoch is not None and self.bound.setdefault((command.client, command.seq), epoch) != epoch:
-                first = self.bound[command.client, command.seq]
-                what = (
-                    f"command {command.seq} of client {command.client} was bound to epoch {first}, and now to {epoch}"
-                )
+            client, seq, epoch = command.client, command.seq, _epoch_of(command)
+            if epoch is not None and (first := self.bound.setdefault((client, seq), epoch)) != epoch:
+                what = f"command {seq} of client {client} was bound to epoch {first}, and now to {epoch}"
                 self.sink.add("epoch/bound-anew", what, time_ns, (agent,), slot)
 
     def on_first_applied(
@@ -59,9 +55,9 @@ class Epochs:
                 self.epoch = slot
                 continue
             epoch, why = _epoch_of(command), skipped.get(index)
-            what = f"in epoch {self.epoch}: command {command.seq} of client {command.client}, which is bound to {epoch}"
             if epoch is None:
                 continue
+            what = f"in epoch {self.epoch}: command {command.seq} of client {command.client}, which is bound to {epoch}"
             if why is None and epoch != self.epoch:
                 self.sink.blame("epoch/executed", agent, f"executes {what}", time_ns, slot)
             elif why is None:

@@ -25,7 +25,7 @@ from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.leaderships import Snapshots
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
@@ -33,12 +33,12 @@ DEAF_TIMEOUTS = 2
 """Election timeouts that a leader may go without a quorum: one, plus a margin for messages in flight."""
 
 
-GONE_TIMEOUTS = 6
+UNREACHABLE_TIMEOUTS = 6
 """The stable slot may ignore a learner that has been silent for this many election timeouts. The nodes wait for ten; the margin
 allows for heartbeat events that lack the list of agents heard from."""
 
 
-class Heartbeats:
+class Heartbeats(BaseOracle):
     """``Votes``, ``Decisions`` and ``AcceptorMemory`` handle each event first."""
 
     def __init__(
@@ -51,8 +51,8 @@ class Heartbeats:
         wanted: set[str],
     ) -> None:
         """``election_timeout_ns``: 0 disables leader/deaf. ``wanted``: the high-volume event kinds that checks need."""
+        super().__init__(sink)
         self.wanted = wanted
-        self.sink = sink
         self.votes = votes
         self.decisions = decisions
         self.snapshots = snapshots
@@ -61,14 +61,13 @@ class Heartbeats:
         """Every slot up to this is chosen."""
         self.overtaken: dict[int, tuple[Ballot, int, int]] = {}
         """For each leader that heard of a compaction above its commit index: (its ballot, the compacted slot, the time)."""
-        self.leads_since: dict[int, tuple[Ballot, int]] = {}
-        self.gone_ns = GONE_TIMEOUTS * election_timeout_ns
+        self.leader_since: dict[int, tuple[Ballot, int]] = {}
+        self.unreachable_ns = UNREACHABLE_TIMEOUTS * election_timeout_ns
         self.heard_ns: dict[tuple[int, int], int] = {}
         """(leader, learner) -> when the leader last listed that learner as heard."""
-        self.handlers = handlers_of(self)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self.leads_since[agent] = (ballot, time_ns)
+        self.leader_since[agent] = (ballot, time_ns)
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -88,12 +87,9 @@ class Heartbeats:
             self.heard_ns[agent, learner] = time_ns
         if stable <= snapshots.stable():
             return
-        _, since_ns = self.leads_since.get(agent, (ballot, time_ns))
-        reachable = [
-            one
-            for one in snapshots.learners
-            if time_ns - max(self.heard_ns.get((agent, one), since_ns), since_ns) < self.gone_ns
-        ]
+        _, since_ns = self.leader_since.get(agent, (ballot, time_ns))
+        heard_ns = {one: max(self.heard_ns.get((agent, one), since_ns), since_ns) for one in snapshots.learners}
+        reachable = [one for one, at_ns in heard_ns.items() if time_ns - at_ns < self.unreachable_ns]
         if reachable and stable <= snapshots.by_majority(reachable):
             snapshots.announced = stable
         else:
@@ -104,10 +100,9 @@ class Heartbeats:
             self.sink.blame("stable/not-durable", agent, what, time_ns, stable, ballot=ballot)
 
     def _check_commit(self, agent: int, time_ns: int, ballot: Ballot, commit: int) -> None:
-        chosen, votes = self.decisions.chosen, self.votes
         while self.prefix < commit:
             slot = self.prefix + 1
-            if slot not in chosen and not votes.has_quorum(slot):
+            if slot not in self.decisions.chosen and not self.votes.has_quorum(slot):
                 what = (
                     f"says at {show(ballot)} that all slots up to {commit} are chosen, but slot {slot} is not: no "
                     "quorum voted for one value in one ballot"
@@ -142,13 +137,13 @@ class Heartbeats:
             self.sink.blame("leader/overtaken", agent, what, time_ns, floor, ballot=ballot)
 
     def _check_quorum_contact(self, agent: int, time_ns: int, ballot: Ballot, open_slot: int, heard: list[int]) -> None:
-        led, since_ns = self.leads_since.get(agent, (ballot, time_ns))
+        led, since_ns = self.leader_since.get(agent, (ballot, time_ns))
         if led != ballot or time_ns - since_ns <= self.deaf_ns:
             return
         members = self.votes.electorate.at(open_slot)
         if members.first and not members.has(agent):
             return  # the leader was removed from the membership; the rule members/goes-on covers that case
-        reached = {one for one in (*heard, agent) if members.bits >> one & 1}
+        reached = {one for one in (*heard, agent) if members.has(one)}
         if len(reached) < members.quorum:
             what = (
                 f"still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only {len(reached)} of "

@@ -16,9 +16,11 @@ Assumptions about the events
 from collections.abc import Sequence
 from typing import Any
 
+import msgspec
+
 from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
@@ -47,29 +49,26 @@ class Snapshots:
         return max(self.announced, self.by_majority())
 
 
-class _Leadership:
-    __slots__ = ("ballot", "first_new", "inherited", "next_new")
-
-    def __init__(self, ballot: Ballot, first_new: int) -> None:
-        self.ballot = ballot
-        self.first_new = self.next_new = first_new
-        self.inherited: set[int] = set()
+class _Leadership(msgspec.Struct):
+    ballot: Ballot
+    first_new: int
+    next_new: int
+    inherited: set[int] = set()
 
 
-class Leaderships:
+class Leaderships(BaseOracle):
     """``Decisions`` and ``Votes`` handle each event first."""
 
     def __init__(self, sink: Sink, votes: Votes, decisions: Decisions, snapshots: Snapshots) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.votes = votes
         self.decisions = decisions
         self.snapshots = snapshots
         self.prepared: dict[int, int] = {}
         """Agent -> first slot of its latest phase 1."""
-        self.leads: dict[int, _Leadership] = {}
+        self.leaderships: dict[int, _Leadership] = {}
         self.applied: dict[int, int] = {}
         """Separate proposer -> the highest chosen slot that a learner has reported to it as applied."""
-        self.handlers = handlers_of(self)
 
     def on_heard_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -96,24 +95,24 @@ class Leaderships:
         return self.decisions.learned_by(agent, inc)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self.leads[agent] = _Leadership(ballot, slot)
+        self.leaderships[agent] = _Leadership(ballot, slot, slot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        leads = self.leads.get(agent)
-        if leads is None or leads.ballot != ballot:
+        term = self.leaderships.get(agent)
+        if term is None or term.ballot != ballot:
             return  # ballot/not-led reports that
-        if slot < leads.first_new:
-            leads.inherited.add(slot)
+        if slot < term.first_new:
+            term.inherited.add(slot)
             return
-        if slot == leads.next_new and slot != leads.first_new:
-            leads.next_new = slot + 1
+        if slot == term.next_new and slot != term.first_new:
+            term.next_new = slot + 1
             return
-        below = range(leads.next_new, slot)
-        if leads.next_new == leads.first_new:
-            below = range(self.prepared.get(agent, leads.first_new), slot)
-        leads.next_new = max(leads.next_new, slot + 1)
+        below = range(term.next_new, slot)
+        if term.next_new == term.first_new:
+            below = range(self.prepared.get(agent, term.first_new), slot)
+        term.next_new = max(term.next_new, slot + 1)
         for at in below:
-            if at not in leads.inherited and not self._is_chosen(at):
+            if at not in term.inherited and not self._is_chosen(at):
                 what = (
                     f"proposes in slot {slot} at {show(ballot)} before slot {at}, leaving a gap: that slot is neither "
                     "proposed by this leader nor known to be chosen"

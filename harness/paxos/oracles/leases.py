@@ -15,24 +15,23 @@ Assumptions about the events
 from typing import Any
 
 from harness.paxos.oracles.electorate import Electorate
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 ROUNDING_NS = 1000
 """Allows for the rounding of drifting clocks."""
 
 
-class Leases:
+class Leases(BaseOracle):
     def __init__(self, sink: Sink, electorate: Electorate, lease_ns: int) -> None:
         """``lease_ns``: the shortest time that a lease lasts, in the simulation's true time."""
-        self.sink = sink
+        super().__init__(sink)
         self.electorate = electorate
         self.lease_ns = lease_ns
         self.granted: dict[int, dict[int, tuple[Ballot, int]]] = {}
         """(ballot, time) of the latest lease granted, keyed by acceptor and then by lease holder."""
         self.restarted_ns: dict[int, int] = {}
         """Acceptor -> when it last restarted after having granted a lease."""
-        self.handlers = handlers_of(self)
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if agent in self.granted:

@@ -16,18 +16,17 @@ An agent that fails to *notice* the loss restarts without a promise or vote that
 
 from typing import Any
 
-from harness.paxos.oracles.oracle import Handler, Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Handler, Sink, show
 from harness.record.rows import Ballot
 
 
-class LostMemory:
+class LostMemory(BaseOracle):
     """Tracks the agents that must abstain. ``Promises`` reports their promises and votes."""
 
     def __init__(self, sink: Sink) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.lost: set[int] = set()
         self.damaged: set[int] = set()
-        self.handlers = handlers_of(self)
         self.disk_handlers: dict[str, Handler] = {
             "disk_damaged": self.on_disk_damaged,
             "memory_lost": self.must_be_damaged,

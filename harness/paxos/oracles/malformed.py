@@ -11,15 +11,11 @@ Assumptions about the events
 import reprlib
 from typing import Any
 
-from harness.paxos.oracles.oracle import Sink, handlers_of
+from harness.paxos.oracles.oracle import BaseOracle
 from harness.record.rows import MALFORMED_SERIAL
 
 
-class Malformed:
-    def __init__(self, sink: Sink) -> None:
-        self.sink = sink
-        self.handlers = handlers_of(self)
-
+class Malformed(BaseOracle):
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         for command in value or ():
             if command.client & MALFORMED_SERIAL == MALFORMED_SERIAL:

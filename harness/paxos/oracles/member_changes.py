@@ -26,7 +26,7 @@ from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.elections import Elections
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE
@@ -35,14 +35,14 @@ LAG_TIMEOUTS = 4
 """A new member must have applied what others had applied this many election timeouts ago. The nodes' own limit is one."""
 
 
-class MemberChanges:
+class MemberChanges(BaseOracle):
     """``Votes``, ``Decisions`` and ``Memberships`` handle each event first."""
 
     def __init__(
         self, sink: Sink, votes: Votes, decisions: Decisions, elections: Elections | None, election_timeout_ns: int
     ) -> None:
         """``elections`` is None if the backend does not report messages."""
-        self.sink = sink
+        super().__init__(sink, installed=self.on_applied)
         self.electorate = votes.electorate
         self.promises = votes.promises
         self.decisions = decisions
@@ -73,7 +73,6 @@ class MemberChanges:
         """Agent -> the highest slot that its state has ever covered."""
         self.before_restart: dict[int, tuple[int, int]] = {}
         """Agent -> (``reached``, time) at its last start."""
-        self.handlers = handlers_of(self, installed=self.on_applied)
 
     def decreed(self, agent: int, time_ns: int, slot: int, command: Any, carried_out: bool, rightly: bool) -> None:
         """Called when a decree is first applied. ``carried_out``: the agent executed it; ``rightly``: it should have."""
@@ -89,8 +88,7 @@ class MemberChanges:
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        while len(self.applied_ns) < slot:
-            self.applied_ns.append(time_ns)
+        self.applied_ns += [time_ns] * (slot - len(self.applied_ns))
 
     def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.reached[agent] = max(slot, self.reached.get(agent, 0))
@@ -123,10 +121,8 @@ class MemberChanges:
             self._report_non_member(agent, time_ns, ballot, slot, "votes")
 
     def _report_non_member(self, agent: int, time_ns: int, ballot: Ballot, slot: int, what: str) -> None:
-        sentence = (
-            f"{what} in slot {slot} at {show(ballot)}, where only {self._names(self.electorate.at(slot).agents)} are "
-            "members"
-        )
+        members = self._names(self.electorate.at(slot).agents)
+        sentence = f"{what} in slot {slot} at {show(ballot)}, where only {members} are members"
         self.sink.blame("members/no-member", agent, sentence, time_ns, slot, ballot=ballot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
@@ -137,9 +133,8 @@ class MemberChanges:
             self._check_members_known(agent, inc, time_ns, slot)
         overtaken = ballot < max(self.promises.led, default=ballot)
         for command in value or ():
-            known = (slot, command)
-            if command.f == CHANGE and known not in self.proposed:
-                self.proposed.add(known)
+            if command.f == CHANGE and (slot, command) not in self.proposed:
+                self.proposed.add((slot, command))
                 if not overtaken and int(command.expected) == self.electorate.last_change:
                     self._check_proposed_change(agent, time_ns, slot, command.key)
 
@@ -158,9 +153,8 @@ class MemberChanges:
             return
         idle_ns = time_ns - self.idle_since_ns.setdefault((ballot, commit), time_ns)
         if idle_ns > self.timeout_ns // 2:
-            what = (
-                f"has proposed nothing after slot {commit} for {idle_ns / 1e9:.3f} s; new members wait for slot {first}"
-            )
+            idle = f"has proposed nothing after slot {commit} for {idle_ns / 1e9:.3f} s"
+            what = f"{idle}; new members wait for slot {first}"
             self.sink.blame("members/not-filled", agent, what, time_ns, commit + 1)
 
     def _check_proposed_change(self, agent: int, time_ns: int, slot: int, change: str) -> None:
@@ -204,14 +198,15 @@ class MemberChanges:
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
-        self.fault_free[agent] = extra[1] is not None
-        if extra[1] is not None:
+        heard, caught_up = extra[1], (self.decisions.learned_by(agent, inc) or 0) >= slot
+        self.fault_free[agent] = heard is not None
+        if heard is not None:
             if agent in self.pending:
-                self._check_quorum_reachable(agent, time_ns, [*extra[1], *self.heard.get(agent, ())])
-            self.heard[agent] = extra[1]
-            if (self.decisions.learned_by(agent, inc) or 0) >= slot:
+                self._check_quorum_reachable(agent, time_ns, [*heard, *self.heard.get(agent, ())])
+            self.heard[agent] = heard
+            if caught_up:
                 self._check_filling(agent, time_ns, ballot, slot)
-        if self.electorate.at(slot + 1).has(agent) or (self.decisions.learned_by(agent, inc) or 0) < slot:
+        if self.electorate.at(slot + 1).has(agent) or not caught_up:
             return
         since_ns = self.removed_since_ns.setdefault((agent, ballot), time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
@@ -231,9 +226,8 @@ class MemberChanges:
             return
         since_ns = self.asked_ns.setdefault(agent, time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
-            self._report_disturbance(
-                agent, agent, time_ns, ballot, "asks for pre-votes, though it knows that it is not a member"
-            )
+            what = f"asks for pre-votes, though it knows that it is not a member ({show(ballot)})"
+            self.sink.blame("members/disturbs", agent, what, time_ns, ballot=ballot)
 
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -244,10 +238,7 @@ class MemberChanges:
         if self.elections.position.get(ballot, decree) < decree:
             what = (
                 f"grants a pre-vote to {self.sink.name(ballot[1])}, a node that was removed in slot {decree} and has "
-                "not learned of its removal"
+                f"not learned of its removal ({show(ballot)})"
             )
-            self._report_disturbance(agent, ballot[1], time_ns, ballot, what)
-
-    def _report_disturbance(self, agent: int, candidate: int, time_ns: int, ballot: Ballot, what: str) -> None:
-        sentence = f"{self.sink.name(agent)} {what} ({show(ballot)})"
-        self.sink.add("members/disturbs", sentence, time_ns, tuple({agent, candidate}), ballot=ballot)
+            sentence = f"{self.sink.name(agent)} {what}"
+            self.sink.add("members/disturbs", sentence, time_ns, tuple({agent, ballot[1]}), ballot=ballot)

@@ -25,7 +25,7 @@ from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.lost_memory import LostMemory
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE, MEMBER
@@ -34,19 +34,13 @@ Decreed = Callable[[int, int, int, Any, bool, bool], None]
 """(agent, time_ns, slot, decree, whether the agent applied it, whether it should have)"""
 
 
-class Memberships:
+class Memberships(BaseOracle):
     """``LostMemory`` handles each event first, and all other oracles later."""
 
     def __init__(
-        self,
-        sink: Sink,
-        lost: LostMemory,
-        ballots: Ballots,
-        votes: Votes,
-        memory: AcceptorMemory,
-        decisions: Decisions,
+        self, sink: Sink, lost: LostMemory, ballots: Ballots, votes: Votes, memory: AcceptorMemory, decisions: Decisions
     ) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.lost = lost
         self.ballots = ballots
         self.promises = votes.promises
@@ -64,7 +58,6 @@ class Memberships:
         """New member -> the first slot in which it votes."""
         self.rejoined_as: dict[int, int] = {}
         """New member -> the incarnation that its decree names."""
-        self.handlers = handlers_of(self)
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any

@@ -17,19 +17,18 @@ Slots taken over from earlier leaders are not checked, nor are proposers that ru
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import Sink, handlers_of
+from harness.paxos.oracles.oracle import BaseOracle, Sink
 from harness.record.rows import Ballot
 
 
-class OpenSlots:
+class OpenSlots(BaseOracle):
     """Checks proposal/window. ``Decisions`` must handle each event before this oracle does."""
 
     def __init__(self, sink: Sink, window: int, decisions: Decisions) -> None:
-        self.sink = sink
+        super().__init__(sink, step_down=self.on_end)
         self.window = window
         self.progress = decisions.progress
         self.first_new: dict[int, int] = {}
-        self.handlers = handlers_of(self, step_down=self.on_end)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.progress(agent).open = set()

@@ -16,19 +16,18 @@ from collections.abc import Mapping
 from typing import Any
 
 from harness.paxos.oracles.electorate import Electorate, Term
-from harness.paxos.oracles.oracle import Sink, handlers_of
+from harness.paxos.oracles.oracle import BaseOracle, Sink
 
 
-class OperatorAnswers:
+class OperatorAnswers(BaseOracle):
     def __init__(self, sink: Sink, electorate: Electorate, applied: Mapping[int, int]) -> None:
         """``applied``: agent -> the highest slot that its state has ever covered. Maintained by ``MemberChanges``."""
-        self.sink = sink
+        super().__init__(sink)
         self.electorate = electorate
         self.open_slot = 1
         self.requests: dict[tuple[int, int], tuple[int, int, int]] = {}
         """(client, seq) -> (node to add, node to remove, first open slot when the request first arrived)."""
         self.applied = applied
-        self.handlers = handlers_of(self)
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -52,19 +51,14 @@ class OperatorAnswers:
         if value != "ok" or extra not in self.requests:
             return
         add, remove, since = self.requests[extra]
-        terms = [
-            self.electorate.at(since),
-            *(one for one in self.electorate.terms if since < one.first <= self.open_slot),
-        ]
+        later = [one for one in self.electorate.terms if since < one.first <= self.open_slot]
+        terms = [self.electorate.at(since), *later]
         wanted = [term for term in terms if (add < 0 or add in term.agents) and remove not in term.agents]
-        if wanted:
-            if not any(map(self._is_caught_up, wanted)):
-                what = (
-                    f"tells an operator ok before a quorum of the new members has applied slot {wanted[-1].first - 1}"
-                )
-                self.sink.blame("members/answered-early", agent, what, time_ns, wanted[-1].first)
-            return
-        name, members = self.sink.name, terms[-1].agents
-        claim = f"{name(remove)} is not a member" if remove in members else f"{name(add)} is a member"
-        sentence = f"{name(agent)} tells an operator that {claim}, but the members in force are {', '.join(map(name, members))}"
-        self.sink.add("members/wrong-answer", sentence, time_ns, (agent,), self.open_slot)
+        if not wanted:
+            name, members = self.sink.name, terms[-1].agents
+            claim = f"{name(remove)} is not a member" if remove in members else f"{name(add)} is a member"
+            what = f"tells an operator that {claim}, but the members in force are {', '.join(map(name, members))}"
+            self.sink.blame("members/wrong-answer", agent, what, time_ns, self.open_slot)
+        elif not any(map(self._is_caught_up, wanted)):
+            what = f"tells an operator ok before a quorum of the new members has applied slot {wanted[-1].first - 1}"
+            self.sink.blame("members/answered-early", agent, what, time_ns, wanted[-1].first)

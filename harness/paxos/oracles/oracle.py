@@ -11,7 +11,7 @@ Handler = Callable[[int, int, int, Ballot, int, Any, Any], None]
 """(agent, incarnation, time_ns, ballot, slot, value, extra)"""
 
 NO_BALLOT: Ballot = (-1, -1)
-MOST_VIOLATIONS = 50
+MAX_VIOLATIONS = 50
 """Violations kept per run. Later ones are mostly consequences of the first."""
 
 
@@ -40,17 +40,10 @@ class Sink:
         values: tuple[Any, ...] = (),
         **details: Any,
     ) -> None:
-        if len(self.violations) < MOST_VIOLATIONS:
+        if len(self.violations) < MAX_VIOLATIONS:
+            names, shown = tuple(map(self.name, agents)), tuple(map(brief, values))
             self.violations.append(
-                Violation(
-                    rule,
-                    sentence,
-                    time_ns,
-                    slot,
-                    agents=tuple(self.name(agent) for agent in agents),
-                    values=tuple(brief(value) for value in values),
-                    details=details,
-                )
+                Violation(rule, sentence, time_ns, slot, agents=names, values=shown, details=details)
             )
 
     def blame(
@@ -66,6 +59,14 @@ class Sink:
         """Add a violation whose sentence is the agent's name followed by ``what``. ``other``: a second agent involved."""
         agents = (agent,) if other is None else (agent, other)
         self.add(rule, f"{self.name(agent)} {what}", time_ns, agents, *slot_and_values, **details)
+
+
+class BaseOracle:
+    """An oracle that reports its violations to ``sink``. For ``shared``, see ``handlers_of``."""
+
+    def __init__(self, sink: Sink, **shared: Handler) -> None:
+        self.sink = sink
+        self.handlers = handlers_of(self, **shared)
 
 
 def handlers_of(oracle: object, **shared: Handler) -> dict[str, Handler]:

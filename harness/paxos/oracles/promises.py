@@ -20,11 +20,11 @@ from typing import Any
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.lost_memory import LostMemory
-from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 
-class Promises:
+class Promises(BaseOracle):
     def __init__(
         self,
         sink: Sink,
@@ -35,7 +35,7 @@ class Promises:
         electorate: Electorate | None = None,
     ) -> None:
         """``voters``: all agents that may ever vote. ``memory`` checks promises and votes that precede recovery."""
-        self.sink = sink
+        super().__init__(sink)
         self.memory = memory or LostMemory(sink)
         self.voters = voters
         self.electorate = electorate or Electorate(voters, quorum)
@@ -48,7 +48,6 @@ class Promises:
         self.led: list[Ballot] = []
         self.counted: dict[Ballot, int] = {}
         """Ballot -> bit mask of the acceptors whose promises its leader says it counted."""
-        self.handlers = handlers_of(self)
 
     def on_promised(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -68,13 +67,11 @@ class Promises:
             self._restarted(agent, inc)
             self.memory.took_part(agent, time_ns, ballot, "votes at")
         held = self.promise.get(agent, NO_BALLOT)
-        if ballot == held:
-            return
         if ballot < held:
             what = f"votes at {show(ballot)} in slot {slot} though it has promised {show(held)}"
             self.sink.blame("promise/broken", agent, what, time_ns, slot, (value,), ballot=ballot, promised=held)
-            return
-        self._record(agent, ballot)
+        elif ballot > held:
+            self._record(agent, ballot)
 
     def on_recovered(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
@@ -98,7 +95,6 @@ class Promises:
         for promised, mask in self.promised_by.items():
             if promised > held and mask & bit:
                 self.promised_by[promised] = mask & ~bit
-        self.promise[agent] = NO_BALLOT
         self._record(agent, held)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:

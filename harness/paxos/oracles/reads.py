@@ -19,16 +19,16 @@ from typing import Any
 from harness.paxos.oracles.answers import Answers, Key
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.memberships import Memberships
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 
-class Reads:
+class Reads(BaseOracle):
     """Checks the read/* rules. ``Decisions`` must handle each event before this oracle does."""
 
     def __init__(self, sink: Sink, decisions: Decisions, answers: Answers, members: Memberships) -> None:
+        super().__init__(sink, told_snapshot=self.on_followed, told_vote=self.on_followed)
         self.members = members
-        self.sink = sink
         self.decisions = decisions
         self.answers = answers
         self.applied = 0
@@ -40,7 +40,6 @@ class Reads:
         self.first_new: dict[int, int] = {}
         self.confirmed: dict[Ballot, dict[tuple[int, int], int]] = {}
         """Ballot -> (acceptor, the first slot in which it may vote) -> when it last confirmed the ballot."""
-        self.handlers = handlers_of(self, told_snapshot=self.on_followed, told_vote=self.on_followed)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.arrived[agent] = {}
@@ -75,9 +74,8 @@ class Reads:
             rule, why = "read/not-confirmed", "no quorum has confirmed that ballot since the read arrived"
         else:
             return
-        what = f"answers read {seq} of client {client} at {show(ballot)} from its state after slot {slot}"
-        sentence = f"{what}; {why}"
-        self.sink.blame(rule, agent, sentence, time_ns, max(applied, last_open), ballot=ballot)
+        what = f"answers read {seq} of client {client} at {show(ballot)} from its state after slot {slot}; {why}"
+        self.sink.blame(rule, agent, what, time_ns, max(applied, last_open), ballot=ballot)
 
     def _is_confirmed(self, leader: int, ballot: Ballot, slot: int, since_ns: int) -> bool:
         followers = 1 << leader

@@ -17,28 +17,27 @@ Assumptions about the events
 
 from typing import Any
 
+import msgspec
+
 from harness.paxos.oracles.counted_votes import CountedVotes
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
-PATIENCE_INTERVALS = 3
+RESEND_INTERVALS = 3
 """An Accept is repeated within this many intervals: two, plus one for messages in flight. A leader that resends to one acceptor
 at a time may take one more interval per acceptor."""
 
 
-class _OpenSlot:
-    __slots__ = ("asked", "sent_ns", "since_ns", "slot")
-
-    def __init__(self, slot: int, time_ns: int) -> None:
-        self.slot = slot
-        self.since_ns = self.sent_ns = time_ns
-        """When this slot became the lowest open one, and when its Accept was last sent."""
-        self.asked: dict[int, int] = {}
-        """Acceptor -> when the Accept was last sent to it."""
+class _OpenSlot(msgspec.Struct):
+    slot: int
+    since_ns: int
+    """When this slot became the lowest open one."""
+    sent_ns: dict[int, int] = {}
+    """Acceptor -> when the Accept was last sent to it."""
 
 
-class Retransmissions:
+class Retransmissions(BaseOracle):
     def __init__(
         self,
         sink: Sink,
@@ -50,26 +49,24 @@ class Retransmissions:
     ) -> None:
         """``retransmit_ns``: 0 disables the check. ``blocked_ns``: the longest wait for an ordinary sync; 0 if syncs do not
         block. ``wanted``: the kinds of event to report."""
-        self.sink = sink
+        super().__init__(sink, step_down=self.on_end, started=self.on_end)
         self.counted = counted
         self.votes = counted.votes
         self.decisions = decisions
-        self.deadline_ns = PATIENCE_INTERVALS * retransmit_ns + blocked_ns if retransmit_ns else 0
+        self.deadline_ns = RESEND_INTERVALS * retransmit_ns + blocked_ns if retransmit_ns else 0
         self.turns_ns = len(self.votes.voters) * retransmit_ns
         self.wanted = wanted
         self.open: dict[int, dict[int, int]] = {}
         """Leader -> slot -> when it was proposed. Chosen slots are removed lazily."""
         self.watched: dict[int, _OpenSlot] = {}
-        self.handlers = handlers_of(self, step_down=self.on_end, started=self.on_end)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.open[agent] = {}
         self.watched.pop(agent, None)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        open_slots = self.open.get(agent)
-        if open_slots is not None:
-            open_slots[slot] = time_ns
+        if agent in self.open:
+            self.open[agent][slot] = time_ns
 
     def on_end(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.open.pop(agent, None)
@@ -81,7 +78,7 @@ class Retransmissions:
         """``extra``: (recipient, commit index)."""
         watched = self.watched.get(agent)
         if watched is not None and watched.slot == slot:
-            watched.sent_ns = watched.asked[extra[0]] = time_ns
+            watched.sent_ns[extra[0]] = time_ns
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -98,20 +95,15 @@ class Retransmissions:
         elif watched is None or watched.slot != oldest:
             self.watched[agent] = _OpenSlot(oldest, time_ns)
             self.wanted.add("told_accept")
-        elif time_ns - watched.sent_ns > self.deadline_ns:
-            self._not_repeated(
-                agent, time_ns, ballot, oldest, watched.sent_ns, "an acceptor", "acceptors have not answered"
-            )
+        elif time_ns - (last_ns := max(watched.sent_ns.values(), default=watched.since_ns)) > self.deadline_ns:
+            self._not_repeated(agent, time_ns, ballot, oldest, last_ns, "an acceptor", "acceptors have not answered")
         else:
-            self._check_all_asked(agent, time_ns, ballot, watched)
-
-    def _check_all_asked(self, agent: int, time_ns: int, ballot: Ballot, watched: _OpenSlot) -> None:
-        for acceptor in self._silent(agent, ballot, watched.slot):
-            asked_ns = watched.asked.get(acceptor, watched.since_ns)
-            if time_ns - asked_ns > self.deadline_ns + self.turns_ns:
-                who = self.sink.name(acceptor)
-                self._not_repeated(agent, time_ns, ballot, watched.slot, asked_ns, who, f"{who} has not answered")
-                return
+            for acceptor in self._silent(agent, ballot, oldest):
+                sent_ns = watched.sent_ns.get(acceptor, watched.since_ns)
+                if time_ns - sent_ns > self.deadline_ns + self.turns_ns:
+                    who = self.sink.name(acceptor)
+                    self._not_repeated(agent, time_ns, ballot, oldest, sent_ns, who, f"{who} has not answered")
+                    return
 
     def _oldest(self, agent: int, ballot: Ballot, commit: int, open_slots: dict[int, int]) -> int | None:
         """The lowest slot that waits for another acceptor's vote. Removes the chosen slots before it."""
@@ -123,10 +115,8 @@ class Retransmissions:
 
     def _is_chosen(self, agent: int, ballot: Ballot, slot: int) -> bool:
         """Whether the leader can know that the slot is chosen."""
-        progress = self.decisions.progress_of.get(agent)
-        if progress is not None and (slot in progress.chosen or slot <= progress.covered):
-            return True
-        return self.votes.electorate.is_quorum(slot, self._heard(agent, ballot, slot))
+        heard = self._heard(agent, ballot, slot)
+        return self.decisions.progress(agent).has(slot) or self.votes.electorate.is_quorum(slot, heard)
 
     def _silent(self, agent: int, ballot: Ballot, slot: int) -> list[int]:
         """The other acceptors whose vote the leader has not received."""

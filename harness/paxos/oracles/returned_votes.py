@@ -19,21 +19,20 @@ Assumptions about the events
 from typing import Any
 
 from harness.paxos.oracles.durable_votes import DurableVotes
-from harness.paxos.oracles.oracle import Sink, handlers_of, show
+from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
 
 
-class ReturnedVotes:
+class ReturnedVotes(BaseOracle):
     def __init__(self, sink: Sink, promises: Promises, votes: Votes, durable: DurableVotes) -> None:
-        self.sink = sink
+        super().__init__(sink)
         self.promises = promises
         self.votes = votes
         self.durable = durable
         self.recovered: set[int] = set()
         """Acceptors that have restarted at least once."""
-        self.handlers = handlers_of(self)
 
     def on_recovered(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
@@ -54,7 +53,5 @@ class ReturnedVotes:
                 return
 
     def _returned(self, agent: int, time_ns: int, ballot: Ballot, slot: int | None, what: str) -> None:
-        sentence = (
-            f"restarts with {what}, but it did not have that after its previous restart and has not made it since"
-        )
-        self.sink.blame("vote/returned", agent, sentence, time_ns, slot, ballot=ballot)
+        what = f"restarts with {what}, but it did not have that after its previous restart and has not made it since"
+        self.sink.blame("vote/returned", agent, what, time_ns, slot, ballot=ballot)

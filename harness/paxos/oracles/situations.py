@@ -51,7 +51,7 @@ class Situations:
         """Agents whose last phase 1 did not make them leader."""
         self._first_to_use_round: dict[int, int] = {}
         """Round -> the node that first ran phase 1 with it."""
-        self._leads: dict[int, tuple[Ballot, int]] = {}
+        self._leaders: dict[int, tuple[Ballot, int]] = {}
         """Agent -> the ballot in which it leads, and its first new slot."""
         self._separate_proposers: set[int] = set()
         """Proposers that run as separate processes, which apply nothing."""
@@ -73,14 +73,14 @@ class Situations:
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self._candidates.pop(agent, None)
         self._gave_up.discard(agent)
-        self._leads[agent] = ballot, slot
+        self._leaders[agent] = ballot, slot
         self._highest_led = max(ballot, self._highest_led)
         if agent == self._led_last:
             self.reached.add("leader follows itself")
         self._led_last = agent
 
     def on_step_down(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        self._leads.pop(agent, None)
+        self._leaders.pop(agent, None)
         if self._candidates.pop(agent, None) is not None:
             self._gave_up.add(agent)
 
@@ -90,7 +90,7 @@ class Situations:
             self._separate_proposers.add(agent)
         if self._candidates.pop(agent, None) is not None:
             self.reached.add("candidate restarts")
-        if self._leads.pop(agent, None) is not None:
+        if self._leaders.pop(agent, None) is not None:
             self.reached.add("leader restarts")
 
     # -- what is proposed -----------------------------------------------------------------------------------------------
@@ -107,18 +107,15 @@ class Situations:
             voted = (round_, node)
             # A repeated Prepare is also answered with votes of its own ballot.
             if not chosen and voted < ballot and reported.setdefault(at, voted) != voted:
-                self._two_ballots_reported(at, reported[at], voted)
-
-    def _two_ballots_reported(self, slot: int, one: Ballot, other: Ballot) -> None:
-        self.reached.add("two ballots told")
-        tallies = self.votes.slots.get(slot, {})
-        if one in tallies and other in tallies and tallies[one].value != tallies[other].value:
-            self.reached.add("two values told")
+                self.reached.add("two ballots told")
+                one, other = map(self.votes.slots.get(at, {}).get, (reported[at], voted))
+                if one and other and one.value != other.value:
+                    self.reached.add("two values told")
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if ballot is not self._highest_led and ballot < self._highest_led:
             self.reached.add("late leader")
-        if agent in self._leads and slot < self._leads[agent][1]:
+        if agent in self._leaders and slot < self._leaders[agent][1]:
             self.reached.add("value inherited" if value else "gap filled")
 
     # -- what is lost and what is left ------------------------------------------------------------------------------------
@@ -142,18 +139,15 @@ class Situations:
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.reached.add("snapshot installed")
         progress = self._decisions.progress_of.get(agent)
-        for at in self.votes.latest.get(agent, ()):
-            if at <= slot and progress is not None and at > progress.covered and at not in progress.chosen:
-                self.reached.add("installed over a vote")
+        if progress and any(at <= slot and not progress.has(at) for at in self.votes.latest.get(agent, ())):
+            self.reached.add("installed over a vote")
 
     def on_heard_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        led, first_new = self._leads.get(agent, (NO_BALLOT, 0))
+        led, first_new = self._leaders.get(agent, (NO_BALLOT, 0))
         progress = self._decisions.progress_of.get(agent)
-        known = (
-            first_new - 1
-            if agent in self._separate_proposers or progress is None
-            else max(progress.covered, progress.slot)
-        )
+        known = first_new - 1
+        if progress is not None and agent not in self._separate_proposers:
+            known = max(progress.covered, progress.slot)
         if led == ballot and slot > known:
             self.reached.add("leader behind a cut")
 

@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.checkers.case import brief
-from harness.paxos.oracles.oracle import NO_BALLOT, Sink, handlers_of, show
+from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
@@ -40,12 +40,15 @@ class Tally:
     durable: int = 0
     """The acceptors that have synced it. Maintained by ``DurableVotes``."""
 
+    def is_for(self, value: Any) -> bool:
+        return bool(self.value is value or self.value == value)
 
-class Votes:
+
+class Votes(BaseOracle):
     """What acceptors voted for, and what leaders may therefore propose."""
 
     def __init__(self, sink: Sink, voters: frozenset[int], quorum: int, promises: Promises) -> None:
-        self.sink = sink
+        super().__init__(sink, cut=self.on_floor, installed=self.on_floor)
         self.voters = voters
         self.quorum = quorum
         """The initial quorum size. ``electorate`` has the quorum size for each slot."""
@@ -60,7 +63,6 @@ class Votes:
         """Acceptor -> the slot up to which it knows everything as chosen."""
         self.chosen: dict[int, Any] = {}
         """Slot -> the value that was learned first."""
-        self.handlers = handlers_of(self, cut=self.on_floor, installed=self.on_floor)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         tallies = self.slots.get(slot)
@@ -72,8 +74,8 @@ class Votes:
                 self._report_two_values(agent, time_ns, ballot, slot, tally.value, value)
             return
         if tallies:
-            self._check_against_quorums(tallies, agent, time_ns, ballot, slot, value, "proposes")
-            self._check_value_is_safe(tallies, agent, time_ns, ballot, slot, value)
+            self._check_against_quorums(agent, time_ns, ballot, slot, value, "proposes")
+            self._check_value_is_safe(agent, time_ns, ballot, slot, value)
         tallies[ballot] = Tally(value)
 
     def on_accepted(
@@ -87,7 +89,7 @@ class Votes:
             tallies = self.slots[slot] = {}
         tally = tallies.get(ballot)
         if tally is None:
-            self._check_against_quorums(tallies, agent, time_ns, ballot, slot, value, "votes for")
+            self._check_against_quorums(agent, time_ns, ballot, slot, value, "votes for")
             tally = tallies[ballot] = Tally(value)
         elif tally.value is not value and tally.value != value:
             self._report_two_values(agent, time_ns, ballot, slot, tally.value, value)
@@ -101,7 +103,7 @@ class Votes:
         latest[slot] = ballot
         self.written[agent].append(tally)
         if len(tallies) > 1 and self._completes_quorum(slot, tally.held, bit):
-            self._check_new_quorum(tallies, agent, time_ns, ballot, slot, value)
+            self._check_new_quorum(agent, time_ns, ballot, slot, value)
 
     def _completes_quorum(self, slot: int, held: int, bit: int) -> bool:
         is_quorum = self.electorate.is_quorum
@@ -154,11 +156,9 @@ class Votes:
         for at in sorted([at for at, held in before.items() if recovered.get(at, NO_BALLOT) < held]):
             self._check_lost_vote(agent, bit, at, recovered.get(at, NO_BALLOT), time_ns)
         for at, now in recovered.items():
-            if before.get(at) != now:
-                tally = self.slots.get(at, {}).get(now)
-                if tally is not None:
-                    tally.ever |= bit
-                    tally.held |= bit
+            if before.get(at) != now and (tally := self.slots.get(at, {}).get(now)):
+                tally.ever |= bit
+                tally.held |= bit
         self.latest[agent] = {at: now for at, now in recovered.items() if at > self.floor[agent]}
 
     def _check_lost_vote(self, agent: int, bit: int, slot: int, now: Ballot, time_ns: int) -> None:
@@ -170,11 +170,7 @@ class Votes:
         if slot not in self.chosen:
             return
         value = self.chosen[slot]
-        choosing = [
-            ballot
-            for ballot, tally in tallies.items()
-            if self.electorate.is_quorum(slot, tally.ever) and (tally.value is value or tally.value == value)
-        ]
+        choosing = [b for b, t in tallies.items() if self.electorate.is_quorum(slot, t.ever) and t.is_for(value)]
         if not choosing or now >= min(choosing):
             return
         holders = 0
@@ -199,50 +195,30 @@ class Votes:
         self.sink.add("vote/two-values", sentence, time_ns, (agent,), slot, (known, value), ballot=ballot)
 
     def _check_against_quorums(
-        self,
-        tallies: dict[Ballot, Tally],
-        agent: int,
-        time_ns: int,
-        ballot: Ballot,
-        slot: int,
-        value: Any,
-        what: str,
+        self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any, verb: str
     ) -> None:
-        for lower, tally in tallies.items():
-            if (
-                lower < ballot
-                and self.electorate.is_quorum(slot, tally.held)
-                and tally.value is not value
-                and tally.value != value
-            ):
-                sentence = (
-                    f"{what} {brief(value)} in slot {slot} at {show(ballot)}, though a quorum voted for "
+        for lower, tally in self.slots[slot].items():
+            if lower < ballot and self.electorate.is_quorum(slot, tally.held) and not tally.is_for(value):
+                what = (
+                    f"{verb} {brief(value)} in slot {slot} at {show(ballot)}, though a quorum voted for "
                     f"{brief(tally.value)} at {show(lower)}"
                 )
-                self._report_contradiction(agent, sentence, time_ns, slot, (tally.value, value), ballot, lower)
+                rule, values = "vote/contradicts-quorum", (tally.value, value)
+                self.sink.blame(rule, agent, what, time_ns, slot, values, ballot=ballot, chosen_at=lower)
                 return
 
-    def _report_contradiction(
-        self, agent: int, what: str, time_ns: int, slot: int, values: tuple[Any, Any], ballot: Ballot, chosen_at: Ballot
-    ) -> None:
-        rule = "vote/contradicts-quorum"
-        self.sink.blame(rule, agent, what, time_ns, slot, values, ballot=ballot, chosen_at=chosen_at)
-
-    def _check_new_quorum(
-        self, tallies: dict[Ballot, Tally], agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any
-    ) -> None:
-        for higher, tally in tallies.items():
-            if higher > ballot and tally.value is not value and tally.value != value:
+    def _check_new_quorum(self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
+        for higher, tally in self.slots[slot].items():
+            if higher > ballot and not tally.is_for(value):
                 what = (
                     f"completes a quorum for {brief(value)} in slot {slot} at {show(ballot)}, though "
                     f"{brief(tally.value)} was already proposed at {show(higher)}"
                 )
-                self._report_contradiction(agent, what, time_ns, slot, (value, tally.value), higher, ballot)
+                rule, values = "vote/contradicts-quorum", (value, tally.value)
+                self.sink.blame(rule, agent, what, time_ns, slot, values, ballot=higher, chosen_at=ballot)
                 return
 
-    def _check_value_is_safe(
-        self, tallies: dict[Ballot, Tally], agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any
-    ) -> None:
+    def _check_value_is_safe(self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
         """Report a violation unless some quorum of promises allows this value in phase 1 of this ballot.
 
         Acceptors that promised the ballot no longer vote below it, so their highest lower votes are fixed. With quorum size q,
@@ -251,7 +227,7 @@ class Votes:
         """
         if slot in self.chosen and (self.chosen[slot] is value or self.chosen[slot] == value):
             return
-        promised = self.promises.promised_by.get(ballot, 0)
+        tallies, promised = self.slots[slot], self.promises.promised_by.get(ballot, 0)
         counted, members = self.promises.counted.get(ballot), self.electorate.at(slot)
         highest: list[tuple[Ballot, Any]] = []
         others: list[tuple[Ballot, Any]] = []
