@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from harness.errors import HarnessFault
+from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.runners import digest_entries, first_difference, lockstep, must_be_deterministic, simulated
 from harness.search.tasks import Task
 
@@ -27,19 +28,12 @@ def confirm_in_lockstep(
         if in_simulator != in_lockstep:
             if simulated(plan) != in_simulator:
                 must_be_deterministic(plan)
+            difference = first_difference(digest_entries(plan), run_in_lockstep(plan, keep_notes=True).notes or [])
             raise HarnessFault(
                 f"strategy {task.strategy} seed {task.seed}: digest {in_simulator.digest} in the simulator, "
-                f"{in_lockstep.digest} in lockstep; {first_difference(digest_entries(plan), _lockstep_notes(task))}"
+                f"{in_lockstep.digest} in lockstep; {difference}"
             )
         confirmed.append(Confirmation(plan.strategy, task.seed, in_simulator.rule, in_simulator.digest))
         if progress is not None:
             progress(confirmed[-1])
     return confirmed
-
-
-def _lockstep_notes(task: Task) -> list[object]:
-    from harness.paxos.backends.lockstep.simulation import run_in_lockstep
-
-    run = run_in_lockstep(task.make_plan(), keep_notes=True)
-    assert run.notes is not None
-    return run.notes

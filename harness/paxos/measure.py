@@ -18,7 +18,13 @@ from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 
 def measure_simulated(plan: Plan) -> Measured:
     simulation = Simulation(plan)
-    messages = _count_messages(simulation)
+    messages = 0
+
+    def count(source: int, target: int, message: Any, arrivals: Any) -> None:
+        nonlocal messages
+        messages += max(source, target) < FIRST_CLIENT_ADDRESS and simulation.loop.now_ns <= plan.duration_ns
+
+    simulation.cluster.network.on_message = count
     try:
         with time_limit(HANG_S):
             run = simulation.run()
@@ -27,22 +33,9 @@ def measure_simulated(plan: Plan) -> Measured:
     figures = figures_of(plan, simulation.observer.history, run.faults, run.healed_ns)
     figures = replace(
         figures,
-        messages=messages[0],
+        messages=messages,
         decisions=sum(chosen.time_ns <= run.healed_ns for chosen in simulation.observer.ledger.log.values()),
         wanted=figures.wanted + simulation.clients.shed,
     )
     first = run.violations[0] if run.violations else None
     return Measured(figures, first.rule if first else "", first.sentence if first else "")
-
-
-def _count_messages(simulation: Simulation) -> list[int]:
-    """Return a one-element list that counts the messages during the simulation."""
-    counted = [0]
-    until_ns = simulation.plan.duration_ns
-
-    def count(source: int, target: int, message: Any, arrivals: Any) -> None:
-        if source < FIRST_CLIENT_ADDRESS and target < FIRST_CLIENT_ADDRESS and simulation.loop.now_ns <= until_ns:
-            counted[0] += 1
-
-    simulation.cluster.network.on_message = count
-    return counted

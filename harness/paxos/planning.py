@@ -84,9 +84,8 @@ def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[
         if plan.faults or not kinds:
             validate(plan)
             return plan
-    named, other = (
-        ("", "another --strategy, such as fast_uniform,") if seed is None else (f" with seed {seed}", "another seed")
-    )
+    named = "" if seed is None else f" with seed {seed}"
+    other = "another --strategy, such as fast_uniform," if seed is None else "another seed"
     raise UserError(
         f"strategy {strategy}{named} generates no {' or '.join(sorted(kinds or ()))} in this run; choose {other} or a longer "
         "--duration"
@@ -169,11 +168,10 @@ def with_options(plan: Plan, given: Given, note: Callable[[str], None]) -> Plan:
     refuse(given, [name for name in given if name not in allowed], SET_BY_PLAN)
     if given.get("mutant") is not None:
         return replace(plan, mutant=plant_of(given["mutant"]))
-    for path, text in () if plan.mutant is None else plan.mutant.texts.items():
-        with contextlib.suppress(OSError, UnicodeDecodeError):
-            if plan.mutant is not None and Path(path).read_text() != text:
-                note(
-                    f"{path} has changed, but this run uses the copy stored in the plan; to use the current file, add "
-                    f"--mutant {plan.mutant.id}"
-                )
+    if plan.mutant is not None:
+        for path, text in plan.mutant.texts.items():
+            with contextlib.suppress(OSError, UnicodeDecodeError):
+                if Path(path).read_text() != text:
+                    advice = f"to use the current file, add --mutant {plan.mutant.id}"
+                    note(f"{path} has changed, but this run uses the copy stored in the plan; {advice}")
     return plan

@@ -112,9 +112,9 @@ class PaxosPlugin(Plugin):
         return counts(case)
 
     def excused_calls(self, case: Case) -> frozenset[int]:
-        from harness.paxos.checkers.memory_damage import misled
+        from harness.paxos.checkers.memory_damage import excused_calls
 
-        return misled(case)
+        return excused_calls(case)
 
     def coverage_points(self) -> dict[str, str]:
         from harness.paxos.oracles.situations import SITUATIONS

@@ -152,10 +152,7 @@ def digest_entries(plan: Plan) -> list[Any]:
     """Return everything that goes into a run's digest, in order."""
     from harness.paxos.backends.simulated.simulation import Simulation
 
-    simulation = Simulation(plan, keep_notes=True)
-    simulation.run()
-    assert simulation.observer.notes is not None
-    return simulation.observer.notes
+    return Simulation(plan, keep_notes=True).run().notes or []
 
 
 def must_be_deterministic(plan: Plan) -> None:

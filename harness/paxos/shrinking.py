@@ -30,12 +30,12 @@ TRIGGER_KINDS = ("leader", "prepare", "promised", "propose", "accepted", "chosen
 TRIGGER_COUNT_MAX = 20
 """A trigger such as "84th applied" explains no more than a timestamp does, so higher counts are not used."""
 MANY_FAULTS = 5
-SEEDS = 3
-"""Seeds tried per candidate, for bugs that depend on timing."""
 LEAVE_OUT_REPLAYS = 30
 SEARCH_REPLAYS = 20
 PATIENT_REPLAYS = 150
 """The replay budget of the random search for rare bugs, where leaving out faults did not help."""
+SEEDS = 3
+"""Seeds tried per candidate, for bugs that depend on timing."""
 SEARCHED_FAULTS = 8
 """The random search picks from this many of the latest faults."""
 CANDIDATE_S = 5.0
@@ -90,9 +90,8 @@ class SimulatorTactics:
             for row in run.faults
             if row.edge == "begin" and row.fault >= 0
         }
-        return Attempt(
-            first.rule, first.sentence, first.time_ns, run.healed_ns, invoked, begun, first_of_each_rule([first])
-        )
+        violations = first_of_each_rule([first])
+        return Attempt(first.rule, first.sentence, first.time_ns, run.healed_ns, invoked, begun, violations)
 
     def cut(self, best: Best) -> Iterator[Move]:
         return _cut_after_violation(best)
@@ -153,16 +152,14 @@ def _cut_after_violation(best: Best) -> Iterator[Move]:
     """Yield plans that end at the violation, since what comes later cannot have caused it."""
     plan, last = best.plan, best.last
     if best.last.rule.startswith("liveness/"):
-        quiet_ns = _faults_end_ns(best) + plan.timing.election_timeout_ns
+        ends_ns = [begun.time_ns + max(plan.faults[index].duration_ns, 0) for index, begun in last.begun.items()]
+        quiet_ns = max(ends_ns, default=0) + plan.timing.election_timeout_ns
         if quiet_ns < plan.duration_ns:
             yield "short", replace(plan, duration_ns=quiet_ns)
     elif last.time_ns:
         end_ns = min((last.time_ns // MILLISECOND + 1) * MILLISECOND, plan.duration_ns)
-        kept = tuple(
-            fault
-            for index, fault in enumerate(plan.faults)
-            if index in last.begun and last.begun[index].time_ns <= last.time_ns
-        )
+        begun_before = sorted(index for index, begun in last.begun.items() if begun.time_ns <= last.time_ns)
+        kept = tuple(plan.faults[index] for index in begun_before)
         ended = replace(plan, duration_ns=end_ns, final_power_cut=False)
         if not last.healed_ns:
             yield "all", replace(ended, faults=kept, settle_ns=0)
@@ -174,19 +171,6 @@ def _cut_after_violation(best: Best) -> Iterator[Move]:
             yield "end", replace(plan, duration_ns=end_ns, settle_ns=settle_ns)
     if plan.final_power_cut:
         yield "power", replace(plan, final_power_cut=False)
-
-
-def _faults_end_ns(best: Best) -> int:
-    """Return when the last fault ends by itself."""
-    begun = best.last.begun
-    return max(
-        (
-            begun[index].time_ns + max(fault.duration_ns, 0)
-            for index, fault in enumerate(best.plan.faults)
-            if index in begun
-        ),
-        default=0,
-    )
 
 
 def _without_some_faults(best: Best, draw: Draw) -> Plan:
@@ -265,11 +249,8 @@ def _earlier(best: Best) -> Iterator[Move]:
         shift_ns = min(times) - timeouts * plan.timing.election_timeout_ns
         if shift_ns > 0:
             moved = tuple(replace(fault, at_ns=(fault.at_ns or 0) - shift_ns) for fault in plan.faults)
-            for step in (0, 1):
-                yield (
-                    f"earlier {timeouts}/{step}",
-                    replace(plan, faults=moved, duration_ns=plan.duration_ns - shift_ns, seed=plan.seed + step),
-                )
+            shorter = replace(plan, faults=moved, duration_ns=plan.duration_ns - shift_ns)
+            yield from ((f"earlier {timeouts}/{step}", replace(shorter, seed=plan.seed + step)) for step in (0, 1))
 
 
 def _triggers_to_times(best: Best) -> Iterator[Move]:

@@ -6,7 +6,7 @@ import msgspec
 
 from harness.checkers.case import SEEN
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
-from harness.record.results import Results, Violation
+from harness.record.results import Results
 from harness.record.rows import FaultEvent
 from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
 from harness.runs.checking import check_run
@@ -16,42 +16,30 @@ from nemesis.plan import Plan
 def write_simulated_run(plan: Plan, directory: Path) -> Results:
     """Run ``plan``, record it in the existing ``directory``, and check it. The simulator's ``rule`` and ``digest`` go into
     env.json for replays, and violations that the checkers cannot find in the recorded rows are added as notes."""
-    return _write(plan, simulate(plan, record=True), directory, {"world": "simulated", "backend": "simulator"})
+    return _write(plan, simulate(plan, record=True), directory, world="simulated", backend="simulator")
 
 
 def write_lockstep_run(plan: Plan, directory: Path) -> Results:
     """Like ``write_simulated_run``, but on real processes under the simulator's control."""
     from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
-    return _write(plan, run_in_lockstep(plan, record=True), directory, {"world": "lockstep", "backend": "lockstep"})
+    return _write(plan, run_in_lockstep(plan, record=True), directory, world="lockstep", backend="lockstep")
 
 
-def _write(plan: Plan, run: SimulatedRun, directory: Path, backend: dict[str, str]) -> Results:
+def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Results:
     assert run.recording is not None
     first = run.violations[0] if run.violations else None
+    facts |= {"digest": run.digest, "rule": first.rule if first else "", "sentence": first.sentence if first else ""}
     write_plan(directory, plan)
-    write_environment(
-        directory,
-        environment()
-        | backend
-        | {
-            "digest": run.digest,
-            "rule": first.rule if first else "",
-            "sentence": first.sentence if first else "",
-        },
-    )
-    summary = FaultEvent(
-        run.duration_ns, "note", -1, "simulated", (), {"clients": sorted(run.recording.clients.items())}
-    )
+    write_environment(directory, environment() | facts)
+    clients = sorted(run.recording.clients.items())
+    summary = FaultEvent(run.duration_ns, "note", -1, "simulated", (), {"clients": clients})
     write_rows(directory, run.recording.history, [*run.recording.faults, summary], run.recording.events)
     results = check_run(directory)
     shown = {violation.rule for check in results.checks for violation in check.violations}
     hidden = [violation for violation in run.violations if violation.rule not in shown]
     if not hidden:
         return results
-    add_faults(directory, [_note(violation) for violation in hidden])
+    notes = [FaultEvent(one.time_ns, "note", -1, SEEN, one.agents, msgspec.to_builtins(one)) for one in hidden]
+    add_faults(directory, notes)
     return check_run(directory)
-
-
-def _note(violation: Violation) -> FaultEvent:
-    return FaultEvent(violation.time_ns, "note", -1, SEEN, violation.agents, msgspec.to_builtins(violation))

@@ -83,27 +83,21 @@ def make_parts(plan: Plan) -> Parts:
     MutantError."""
     if plan.mutant is None:
         return CORRECT
-    from paxos_impl.mutants.registry import MutantError, find, plant
+    from paxos_impl.mutants.registry import MutantError, carry, find, plant
 
-    shown, name = {}, []
+    shown, ids = {}, []
     for one in plan.mutant.id.split("+"):
         path, _, bug = one.rpartition(":")
-        text = plan.mutant.texts.get(path)
-        name.append(one if text is None else f"{_registered(path, text)}:{bug}")
-        shown[name[-1]] = one
+        if (source := plan.mutant.texts.get(path)) is not None:
+            # The registered name depends on the text, so that runs with different versions do not mix.
+            path = str(Path(f"{path}@{sha256(source.encode()).hexdigest()[:8]}"))
+            carry(path, source)
+        ids.append(one if source is None else f"{path}:{bug}")
+        shown[ids[-1]] = one
     try:
-        return plant(find("+".join(name), plan.mutant.source_hash))
+        return plant(find("+".join(ids), plan.mutant.source_hash))
     except MutantError as error:
         text = str(error)
         for registered, one in shown.items():
             text = text.replace(registered, one)
         raise MutantError(text) from error
-
-
-def _registered(path: str, text: str) -> str:
-    """Register the text under a name that depends on it, so that runs with different versions do not mix."""
-    from paxos_impl.mutants.registry import carry
-
-    name = str(Path(f"{path}@{sha256(text.encode()).hexdigest()[:8]}"))
-    carry(name, text)
-    return name

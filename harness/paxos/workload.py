@@ -28,9 +28,9 @@ from paxos_impl.epochs import IN_EPOCH
 READS = ("read", "local-read")
 EXPECTS_NONE_SHARE = 0.1
 """The share of compare-and-sets that expect a never-written key, which a deleted key must not match."""
-LONGEST_LIST = 256
+MAX_LIST_LENGTH = 256
 """The number of values that one generator appends to a list."""
-MOST_READ_BACK = 100_000
+MAX_READ_BACK = 100_000
 """The most keys to read back, since more would not fit into the end of a run. Every write is still checked against the log."""
 
 MIXES: dict[str, dict[str, float]] = {
@@ -101,7 +101,7 @@ class MixedWorkload:
             return self._maybe_bind_to_epoch(Intent("multi", "", lists, guard))
         number = int(self._draw() * self._keys)
         if (f == "append" and self._appends) or (f in READS and self._reads_a_list()):
-            key = _list_key(number, self._appended[number] // LONGEST_LIST)
+            key = _list_key(number, self._appended[number] // MAX_LIST_LENGTH)
             if f in READS:
                 return Intent(f, key)
             self._appended[number] += 1
@@ -124,18 +124,16 @@ class MixedWorkload:
         return (self._draw() < 0.2 and self._appends) or self._only_lists
 
     def reads(self) -> list[Intent]:
-        """Return one read of every key, up to ``MOST_READ_BACK`` of each kind."""
-        numbers = range(min(self._keys, MOST_READ_BACK))
+        """Return one read of every key, up to ``MAX_READ_BACK`` of each kind."""
+        numbers = range(min(self._keys, MAX_READ_BACK))
         lists = [
             _list_key(number, generation)
             for number in numbers
-            for generation in range(self._appended[number] // LONGEST_LIST + 1)
+            for generation in range(self._appended[number] // MAX_LIST_LENGTH + 1)
         ]
         keys = (*(f"key{number}" for number in numbers), *lists)
-        multi_key_reads = [
-            _multi_key_intent(request) for workload in self._multi_key.values() for request in workload.last(0)
-        ]
-        return [*(Intent("read", key) for key in keys), *multi_key_reads]
+        requests = [request for workload in self._multi_key.values() for request in workload.last(0)]
+        return [*(Intent("read", key) for key in keys), *map(_multi_key_intent, requests)]
 
     def saw(self, key: str, value: Any) -> None:
         """Remember the key's value, for the next compare-and-set to expect."""

@@ -9,11 +9,11 @@ Rules
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import msgspec
 
-from harness.checkers.case import Case, Learner, brief, conclude
+from harness.checkers.case import Case, Chosen, Learner, brief, conclude
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import AgentEvent
 
@@ -65,22 +65,17 @@ def columns(case: Case) -> tuple[Ints, Ints, list[tuple[Learner, AgentEvent]]]:
 
 def check(case: Case) -> CheckResult:
     slot, value, rows = columns(case)
-    violations: list[Violation] = []
-    reported: set[int] = set()
+    first_wrong: dict[int, int] = {}
     for position in disagreements(slot, value).tolist():
-        at = int(slot[position])
-        if at in reported:
-            continue
-        reported.add(at)
-        learner, row = rows[position]
-        chosen = case.log[at]
-        violations.append(_two_values(at, chosen.learner, chosen.value, chosen.time_ns, learner, row))
-    stats: dict[str, Any] = {"rows": len(rows), "slots": len(case.log)}
+        first_wrong.setdefault(int(slot[position]), position)
+    violations = [_two_values(at, case.log[at], *rows[position]) for at, position in first_wrong.items()]
+    stats = {"rows": len(rows), "slots": len(case.log)}
     summary = f"{len(case.log)} slots, {len(rows)} learned or applied values, one value per slot"
     return conclude(NAME, ABOUT, case, (), violations, summary, stats)
 
 
-def _two_values(slot: int, first: Learner, known: Any, time_ns: int, second: Learner, row: AgentEvent) -> Violation:
+def _two_values(slot: int, chosen: Chosen, second: Learner, row: AgentEvent) -> Violation:
+    first, known = chosen.learner, chosen.value
     who = "the same learner after a restart" if first[0] == second[0] and first != second else second[0]
     event = {"time_ns": row.time_ns, "ballot": row.ballot, "kind": row.kind}
     return Violation(
@@ -94,7 +89,7 @@ def _two_values(slot: int, first: Learner, known: Any, time_ns: int, second: Lea
         agents=(first[0], second[0]),
         values=(brief(known), brief(row.value)),
         details={
-            "first": {"agent": first[0], "incarnation": first[1], "time_ns": time_ns},
+            "first": {"agent": first[0], "incarnation": first[1], "time_ns": chosen.time_ns},
             "second": {"agent": second[0], "incarnation": second[1], **event},
         },
     )

@@ -95,28 +95,24 @@ def _compare_states(case: Case, damaged: DamagePeriods) -> tuple[int, list[Viola
     states: dict[int, tuple[Learner, Any]] = {}
     found: list[Violation] = []
     compared = 0
-    for source in (case.decided, case.trace):
-        for learner, rows in source.items():
-            for row in rows:
-                if row.kind in ("snapshot", "installed", "restored"):
-                    slot, digest = row.slot, row.extra
-                elif row.kind == "stopped" and isinstance(row.extra, dict):
-                    slot, digest = int(row.extra.get("commit", 0)), row.extra.get("state_digest")
-                else:
-                    continue
-                if digest is None or damaged.has(learner, row.time_ns):
-                    continue
-                first, known = states.setdefault(slot, (learner, digest))
-                compared += 1
-                if known != digest:
-                    sentence = f"after slot {slot} the state of {_who(learner)} differs from that of {_who(first)} "
-                    sentence += f"(reported when it {_HOW[row.kind]})"
-                    rule, agents, values = (
-                        "applied-order/states-differ",
-                        (first[0], learner[0]),
-                        (repr(known), repr(digest)),
-                    )
-                    found.append(Violation(rule, sentence, row.time_ns, slot, agents=agents, values=values))
+    for learner, rows in (*case.decided.items(), *case.trace.items()):
+        for row in rows:
+            if row.kind in ("snapshot", "installed", "restored"):
+                slot, digest = row.slot, row.extra
+            elif row.kind == "stopped" and isinstance(row.extra, dict):
+                slot, digest = int(row.extra.get("commit", 0)), row.extra.get("state_digest")
+            else:
+                continue
+            if digest is None or damaged.has(learner, row.time_ns):
+                continue
+            first, known = states.setdefault(slot, (learner, digest))
+            compared += 1
+            if known != digest:
+                sentence = f"after slot {slot} the state of {_who(learner)} differs from that of {_who(first)} "
+                sentence += f"(reported when it {_HOW[row.kind]})"
+                agents, values = (first[0], learner[0]), (repr(known), repr(digest))
+                rule = "applied-order/states-differ"
+                found.append(Violation(rule, sentence, row.time_ns, slot, agents=agents, values=values))
     return compared, found
 
 

@@ -16,8 +16,9 @@ Rules
 
 from collections.abc import Iterator
 
-from harness.checkers.case import MAX_VIOLATIONS, Case, rule_of_problem
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.checkers.case import MAX_VIOLATIONS, Case
+from harness.paxos.checkers.violations import problems_as_violations
+from harness.record.results import CheckResult, Verdict
 from harness.record.rows import Ballot
 
 NAME = "record"
@@ -41,17 +42,12 @@ def check(case: Case) -> CheckResult:
         counts["effects_before_causes"] = len(backwards)
     problems = [problem for part in case.problems.values() for problem in part]
     if problems and case.deterministic:
-        violations = tuple(
-            Violation(rule_of_problem(part, problem), problem)
-            for part, found in case.problems.items()
-            for problem in found
-        )
+        violations = tuple(problems_as_violations(case))
         return CheckResult(NAME, Verdict.FAIL, problems[0], violations[:MAX_VIOLATIONS], counts, ABOUT)
     if problems:
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
-        return CheckResult(
-            NAME, Verdict.INCONCLUSIVE, f"{problems[0]}{more}", (), counts | {"problems": problems[:20]}, ABOUT
-        )
+        stats = counts | {"problems": problems[:20]}
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, f"{problems[0]}{more}", (), stats, ABOUT)
     if not case.calls:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the history holds no operation", (), counts, ABOUT)
     summary = f"{counts['operations']} operations, {counts['slots']} slots, {counts['incarnations']} incarnations"

@@ -24,13 +24,14 @@ from harness.checkers.case import Case, conclude
 from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
 from harness.record.results import CheckResult, Verdict, Violation
-from harness.record.rows import AgentEvent
 
 NAME = "crashes"
 ABOUT = "No node exits on its own, unless a planned fault broke its disk."
 NOT_SIMULATED = "the simulator reports a crash when it happens"
 
-_DISK_FAULTS = frozenset({"disk_full", "sync_error", "corrupt"})
+_CAUSES = {"LogCorrupted": ("corrupt",), "StorageFault": ("disk_full", "sync_error", "corrupt")}
+"""Exception -> the kinds of fault that excuse it."""
+_RULES = {"LogCorrupted": "log-corrupted", "StorageFault": "storage", "ProtocolViolation": "protocol-violation"}
 
 
 def check(case: Case) -> CheckResult:
@@ -38,16 +39,11 @@ def check(case: Case) -> CheckResult:
     planned = 0
     for name, incarnation, row in _error_exits(case):
         kind = row.extra["type"]
-        if kind == "LogCorrupted" and not _broken_by_plan(case, name, row.time_ns, frozenset({"corrupt"})):
-            violations.append(_violation(name, incarnation, row, "crash/log-corrupted"))
-        elif kind == "ProtocolViolation":
-            violations.append(_violation(name, incarnation, row, "crash/protocol-violation"))
-        elif kind not in ("LogCorrupted", "StorageFault"):
-            violations.append(_violation(name, incarnation, row, f"crash/{kind}"))
-        elif _broken_by_plan(case, name, row.time_ns, _DISK_FAULTS):
+        if kind in _CAUSES and _broken_by_plan(case, name, row.time_ns, kind):
             planned += 1
-        elif case.deterministic:
-            violations.append(_violation(name, incarnation, row, "crash/storage"))
+        elif kind != "StorageFault" or case.deterministic:
+            sentence = f"{name} (incarnation {incarnation}) crashed: {kind}: {row.extra['error']}"
+            violations.append(Violation(f"crash/{_RULES.get(kind, kind)}", sentence, row.time_ns, agents=(name,)))
     outside = failed_disks(case) + killed_by_others(case)
     stats: dict[str, Any] = {"by_planned_disk_faults": planned}
     if outside and not violations:
@@ -65,7 +61,7 @@ def failed_disks(case: Case) -> list[str]:
         f"the disk of {name}{where if case.plan.disk.kind == 'memory' else ''} failed though no fault was planned: "
         f"{row.extra['error']}"
         for name, _, row in _error_exits(case)
-        if row.extra["type"] == "StorageFault" and not _broken_by_plan(case, name, row.time_ns, _DISK_FAULTS)
+        if row.extra["type"] == "StorageFault" and not _broken_by_plan(case, name, row.time_ns, "StorageFault")
     ]
 
 
@@ -76,8 +72,12 @@ def without_memory(case: Case) -> set[str]:
         if incarnation > last.get(name, (-1, False))[0]:
             events = [row.kind for row in rows if row.kind in ("memory_lost", "rejoined")]
             last[name] = (incarnation, events[-1:] == ["memory_lost"])
-    hit = {name for event in case.faults if event.kind in ("wipe", "corrupt") for name in event.targets}
-    return {name for name, (_, lost) in last.items() if lost and name in hit}
+    return {name for name, (_, lost) in last.items() if lost} & hit_by(case, "wipe", "corrupt")
+
+
+def hit_by(case: Case, *kinds: str) -> set[str]:
+    """The agents that a fault of these kinds targeted."""
+    return {name for event in case.faults if event.kind in kinds for name in event.targets}
 
 
 def lost_majority(case: Case) -> list[str]:
@@ -85,11 +85,8 @@ def lost_majority(case: Case) -> list[str]:
     names, abstaining = case.roster.names, without_memory(case)
     known = max((slot for name, slot in final_positions(case).items() if name not in abstaining), default=0)
     lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, abstaining)])]
-    if not lost:
-        return []
-    return [
-        f"{' and '.join(lost)} lost their disks, and the other voters are fewer than a quorum: nothing can be chosen"
-    ]
+    why = "lost their disks, and the other voters are fewer than a quorum: nothing can be chosen"
+    return [f"{' and '.join(lost)} {why}"] if lost else []
 
 
 def killed_by_others(case: Case, since_ns: int = 0) -> list[str]:
@@ -122,14 +119,9 @@ def _error_exits(case: Case) -> Iterator[tuple[str, int, Any]]:
                 yield name, incarnation, row
 
 
-def _broken_by_plan(case: Case, name: str, time_ns: int, kinds: frozenset[str]) -> bool:
-    """Whether one of these faults had begun on that agent by then."""
+def _broken_by_plan(case: Case, name: str, time_ns: int, error: str) -> bool:
+    """Whether a fault that excuses this exception had begun on that agent by then."""
     return any(
-        event.edge == "begin" and event.kind in kinds and name in event.targets and event.time_ns <= time_ns
+        event.edge == "begin" and event.kind in _CAUSES[error] and name in event.targets and event.time_ns <= time_ns
         for event in case.faults
     )
-
-
-def _violation(name: str, incarnation: int, row: AgentEvent, rule: str) -> Violation:
-    sentence = f"{name} (incarnation {incarnation}) crashed: {row.extra['type']}: {row.extra['error']}"
-    return Violation(rule, sentence, row.time_ns, agents=(name,))

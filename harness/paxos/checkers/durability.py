@@ -43,7 +43,13 @@ def check(case: Case) -> CheckResult:
         elif execution.slot > safe_slot:
             lost.append((call, execution.slot))
     case.look_for_holes()
-    violations.extend(_lost_write(call, slot, positions, needed) for call, slot in lost)
+    states = ", ".join(f"{name} up to slot {position}" for name, position in sorted(positions.items()))
+    for call, slot in lost:
+        sentence = f"{call.name} was acknowledged (slot {slot}), but at the end fewer than {needed} learners hold it"
+        behind = tuple(sorted(name for name, position in positions.items() if position < slot))
+        violations.append(
+            about_call("durability/acknowledged-lost", f"{sentence}: {states}", call, slot, agents=behind)
+        )
     stats: dict[str, Any] = {
         "acknowledged_writes": len(acknowledged),
         "final_positions": positions,
@@ -53,12 +59,3 @@ def check(case: Case) -> CheckResult:
     summary = f"{len(acknowledged)} acknowledged writes are all present {how}"
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats)
     return result if len(lost) < len(violations) else excused(result, lost_majority(case) + failed_disks(case))
-
-
-def _lost_write(call: Call, slot: int, positions: dict[str, int], needed: int) -> Violation:
-    states = ", ".join(f"{name} up to slot {position}" for name, position in sorted(positions.items()))
-    sentence = (
-        f"{call.name} was acknowledged (slot {slot}), but at the end fewer than {needed} learners hold it: {states}"
-    )
-    behind = tuple(sorted(name for name, position in positions.items() if position < slot))
-    return about_call("durability/acknowledged-lost", sentence, call, slot, agents=behind)

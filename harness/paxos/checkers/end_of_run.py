@@ -12,9 +12,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from harness.checkers.case import Case, Chosen, Learner, rule_of_problem
+from harness.checkers.case import Case, Chosen, Learner
 from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.registry import SIMULATED
+from harness.paxos.checkers.violations import problems_as_violations
 from harness.paxos.oracles.oracle import handlers_of
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
@@ -143,11 +144,5 @@ def case_of(
 
 def check_end_of_run(case: Case) -> list[Violation]:
     """Run the final checks. Nothing is lost in memory, so a missing row is a violation."""
-    found: list[Violation] = []
-    for check in CHECKS:
-        found.extend(check(case).violations)
-    if case.plan.cluster.reads != "log":
-        found.extend(linearizable.check(case).violations)
-    for part, problems in case.problems.items():
-        found.extend(Violation(rule_of_problem(part, problem), problem) for problem in problems)
-    return found
+    checks = CHECKS if case.plan.cluster.reads == "log" else (*CHECKS, linearizable.check)
+    return [violation for check in checks for violation in check(case).violations] + problems_as_violations(case)

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 
 from harness.checkers.case import NOT_APPLIED, Case, Entry, OperationName, brief, conclude, skipped
 from harness.checkers.model import KNOWN
+from harness.paxos.checkers.violations import about_entry
 from harness.record.results import CheckResult, Violation
 
 NAME = "exactly-once"
@@ -32,8 +33,7 @@ def check(case: Case) -> CheckResult:
                 again.setdefault(entry.operation, [(before.slot, before.place)]).append((entry.slot, entry.place))
     violations = list(_wrongly_skipped(case))
     for operation, where in sorted(again.items(), key=lambda one: one[1]):
-        violation = _executed_twice(case, operation, where)
-        if violation is not None:
+        if violation := _executed_twice(case, operation, where):
             violations.append(violation)
     violations.sort(key=lambda violation: violation.time_ns)
     repeated = sum(len(where) - 1 for where in again.values())
@@ -44,30 +44,25 @@ def check(case: Case) -> CheckResult:
 
 def _executed_twice(case: Case, operation: OperationName, where: list[Place]) -> Violation | None:
     """Return a violation that names the first learner to execute the command a second time, or None."""
-    executed_before: Place | None = None
+    executions = []
     for slot, index in where:
-        executions = [(learner, row) for learner, row in case.applied_rows.get(slot, ()) if index not in skipped(row)]
-        if not executions:
-            continue
-        learner, row = executions[0]
-        if executed_before is None:
-            executed_before = (slot, index)
-            continue
-        command = case.log[slot].value[index]
-        return Violation(
-            rule="exactly-once/executed-twice",
-            sentence=(
-                f"{brief((command,))} was executed twice: in slot {executed_before[0]}, and by {learner[0]} "
-                f"(incarnation {learner[1]}) again in slot {slot}"
-            ),
-            time_ns=row.time_ns,
-            slot=slot,
-            key=command.key,
-            agents=(learner[0],),
-            values=(brief((command,)),),
-            details={"places": where, "operation": operation},
-        )
-    return None
+        rows = [(learner, row) for learner, row in case.applied_rows.get(slot, ()) if index not in skipped(row)]
+        executions += [(slot, index, *first) for first in rows[:1]]
+    if len(executions) < 2:
+        return None
+    first_slot, (slot, index, (agent, incarnation), row) = executions[0][0], executions[1]
+    command = case.log[slot].value[index]
+    text, again = brief((command,)), f"by {agent} (incarnation {incarnation}) again in slot {slot}"
+    return Violation(
+        rule="exactly-once/executed-twice",
+        sentence=f"{text} was executed twice: in slot {first_slot}, and {again}",
+        time_ns=row.time_ns,
+        slot=slot,
+        key=command.key,
+        agents=(agent,),
+        values=(text,),
+        details={"places": where, "operation": operation},
+    )
 
 
 def _wrongly_skipped(case: Case) -> Iterable[Violation]:
@@ -83,17 +78,6 @@ def _wrongly_skipped(case: Case) -> Iterable[Violation]:
         if entry.skip is None or entry.skip == NOT_APPLIED:
             last_executed[client] = max(seq, last_executed[client])
         elif entry.skip == "duplicate" and entry.applied is not None and last_executed[client] < seq:
-            (agent, _), row = entry.applied
             text = brief((command,))
-            yield Violation(
-                rule="exactly-once/swallowed",
-                sentence=(
-                    f"slot {entry.slot}: {agent} skipped {text} as a duplicate, "
-                    f"but neither it nor a later one of that client was executed before"
-                ),
-                time_ns=row.time_ns,
-                slot=entry.slot,
-                key=command.key,
-                agents=(agent,),
-                values=(text,),
-            )
+            what = f"skipped {text} as a duplicate, but neither it nor a later one of that client was executed before"
+            yield about_entry("exactly-once/swallowed", entry, what, key=command.key, values=(text,))

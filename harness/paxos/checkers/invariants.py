@@ -6,8 +6,6 @@ its size limit, the events before that point are checked. Finding no violation i
 Some rules can be checked only during a simulation. The simulator writes their violations to the record, and they are read here.
 """
 
-from collections.abc import Iterator
-
 import msgspec
 
 from harness.checkers.case import MAX_VIOLATIONS, SEEN, Case
@@ -30,7 +28,8 @@ def check(case: Case) -> CheckResult:
         decree_slots=case.plan.limits.window if colocated else 0,
         changes_members=changes_members(case.plan),
     )
-    until = _checked_until(case)
+    # Once a trace has reached its size limit, steps may be missing.
+    until = min((rows[-1].time_ns for rows in case.trace.values() if rows and rows[-1].kind == "bounded"), default=None)
     ids = {name: agent for agent, name in enumerate(case.roster.names)}
     rows = [
         (row.time_ns, rank, ids[name], incarnation, row)
@@ -49,32 +48,16 @@ def check(case: Case) -> CheckResult:
     if situations is None:
         situations = list(oracles.situations.all_reached())
     stats = {"events": len(rows), "judged_until_ns": until, "situations": situations}
-    found, seen = tuple(oracles.violations[:MAX_VIOLATIONS]), tuple(_noted_by_simulator(case))
-    if seen or (found and not _trace_has_gaps(case)):
-        found = tuple(sorted(found + seen, key=lambda one: one.time_ns))
+    found, problems = tuple(oracles.violations[:MAX_VIOLATIONS]), case.problems["trace"]
+    notes = [row.evidence for row in case.faults if (row.fault, row.kind) == (-1, SEEN)]
+    by_simulator = msgspec.convert(notes, list[Violation])
+    # If a trace is missing or damaged (not just at its size limit), promises and votes seem to disappear.
+    has_gaps = any("truncated at its size limit" not in problem for problem in problems)
+    if by_simulator or (found and not has_gaps):
+        found = tuple(sorted((*found, *by_simulator), key=lambda one: one.time_ns))
         return CheckResult(NAME, Verdict.FAIL, found[0].sentence, found, stats, ABOUT)
-    problems = case.problems["trace"]
     if problems:
         text = f"the trace is incomplete ({problems[0]})"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats | {"suspicions": [v.rule for v in found]}, ABOUT)
-    return CheckResult(
-        NAME, Verdict.PASS, f"{len(rows)} events obey every rule that can be checked in a record", (), stats, ABOUT
-    )
-
-
-def _noted_by_simulator(case: Case) -> Iterator[Violation]:
-    """Violations that the simulator found during the run, and that cannot be derived from the trace."""
-    for row in case.faults:
-        if (row.fault, row.kind) == (-1, SEEN):
-            yield msgspec.convert(row.evidence, Violation)
-
-
-def _checked_until(case: Case) -> int | None:
-    """The earliest time at which a trace reached its size limit. After that, steps may be missing."""
-    cuts = [rows[-1].time_ns for rows in case.trace.values() if rows and rows[-1].kind == "bounded"]
-    return min(cuts, default=None)
-
-
-def _trace_has_gaps(case: Case) -> bool:
-    """Whether a trace is missing or damaged (not just at its size limit), so that promises and votes seem to disappear."""
-    return any("truncated at its size limit" not in problem for problem in case.problems["trace"])
+    summary = f"{len(rows)} events obey every rule that can be checked in a record"
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)

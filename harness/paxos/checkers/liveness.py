@@ -31,28 +31,37 @@ from collections.abc import Iterable
 from harness.checkers.case import Call, Case, conclude
 from harness.checkers.model import KNOWN
 from harness.checkers.roster import client_of
-from harness.paxos.checkers.crashes import excused, failed_disks, killed_by_others, lost_majority, without_memory
+from harness.paxos.checkers.crashes import (
+    excused,
+    failed_disks,
+    hit_by,
+    killed_by_others,
+    lost_majority,
+    without_memory,
+)
 from harness.paxos.checkers.positions import final_positions
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import TIMED_OUT, Operation, client_name
 from paxos_impl.client import OUTDATED
 
+CallId = tuple[int, int]
+"""(process, seq)"""
+CallsByClient = dict[int, list[Call]]
+
 NAME = "liveness"
 SETTLED_TIMEOUTS = 10
 """Election timeouts after the heal within which the leadership must have settled."""
-NOT_TAKEN = "no leader took it"
+ALL_REFUSED = "no leader took it"
 """The error of an operation whose every attempt was refused."""
 EXPIRED = "session expired"
 """The error of an operation whose session the cluster no longer knew."""
 STUCK_WRITES = 3
 """The fewest failed writes that count as stuck. Fewer may have unrelated causes."""
-SLOTS_ON_THE_WAY = 100
+SLOTS_IN_FLIGHT = 100
 """Slots that may be applied while a snapshot is written to disk."""
 LARGE_STATE_BYTES = 1 << 18
 """A node whose state is larger than this postpones its next snapshot until its log is larger than the state."""
-_DELAYS_COMPACTION = frozenset({"corrupt", "disk_full", "sync_error"})
-"""Faults after which compaction may be delayed until the next snapshot."""
 ABOUT = (
     "Within the plan's settle time after the faults are healed, every client makes progress and all learners converge."
 )
@@ -61,16 +70,16 @@ ABOUT = (
 def check(case: Case) -> CheckResult:
     healed = case.healed_ns
     if healed is None:
-        return CheckResult(
-            NAME, Verdict.INCONCLUSIVE, "the record does not say when the faults were healed", about=ABOUT
-        )
+        summary = "the record does not say when the faults were healed"
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, summary, about=ABOUT)
     bound = case.plan.settle_ns
-    asked = _asked_after(case, healed)
+    asked = _calls_after(case, healed)
     timeouts = [row for row in case.operations if row.type == "info" and row.error == TIMED_OUT]
+    excusable = _excusable(case, timeouts, healed)
     violations = [
-        *_no_progress(case, asked, timeouts, healed, bound),
+        *_no_progress(case, asked, excusable, healed),
         *_reported_no_progress(case, healed, bound),
-        *_writes_stuck(case, asked, timeouts, healed, bound),
+        *_writes_stuck(case, asked, excusable, healed),
         *_not_converged(case, healed),
         *(_lagging_learners(case, healed) if case.deterministic or _noted(case, "not_converged") else ()),
     ]
@@ -135,8 +144,8 @@ def _late_timeouts(case: Case, timeouts: list[Operation], healed: int) -> Iterab
             yield Violation("liveness/given-up", sentence, ended_ns, key=call.key, operations=(call.as_dict(),))
 
 
-def _asked_after(case: Case, healed: int) -> dict[int, list[Call]]:
-    asked: dict[int, list[Call]] = {}
+def _calls_after(case: Case, healed: int) -> CallsByClient:
+    asked: CallsByClient = {}
     asked_by: dict[int, list[Call]] = {}  # the same lists, by process
     for call in case.calls:
         if call.call_ns >= healed and call.f in KNOWN:
@@ -147,7 +156,7 @@ def _asked_after(case: Case, healed: int) -> dict[int, list[Call]]:
     return asked
 
 
-def _first_answers(asked: dict[int, list[Call]], healed: int) -> dict[str, int | None]:
+def _first_answers(asked: CallsByClient, healed: int) -> dict[str, int | None]:
     """Client -> time from the heal to its first answer; None if there was none."""
     return {
         str(client): min((c.ret_ns - healed for c in calls if _is_answered(c) and c.ret_ns is not None), default=None)
@@ -160,40 +169,28 @@ def _is_answered(call: Call) -> bool:
     return call.type == "ok" or call.error == OUTDATED
 
 
-def _no_progress(
-    case: Case, asked: dict[int, list[Call]], timeouts: list[Operation], healed: int, bound: int
-) -> Iterable[Violation]:
-    excusable = _abandoned_early(case, timeouts, healed, bound) | _expired(case)
+def _no_progress(case: Case, asked: CallsByClient, excusable: set[CallId], healed: int) -> Iterable[Violation]:
+    bound = case.plan.settle_ns
+    deadline = healed + bound
     for _, calls in sorted(asked.items()):
-        if any(_is_answered(call) and call.ret_ns is not None and call.ret_ns <= healed + bound for call in calls):
+        if any(_is_answered(call) and call.ret_ns is not None and call.ret_ns <= deadline for call in calls):
             continue
-        if case.ended_ns < healed + bound and any(call.type == "info" and call.ret_ns is None for call in calls[-1:]):
+        if case.ended_ns < deadline and calls[-1].type == "info" and calls[-1].ret_ns is None:
             continue  # the run ended before this client's deadline
-        if all(_too_late(case, call, healed + bound) or (call.process, call.seq) in excusable for call in calls):
-            continue
-        yield Violation(
-            rule="liveness/no-progress",
-            sentence=(
-                f"{_who(calls, bool(case.clients))} sent {len(calls)} requests after the faults were healed and got no "
-                f"answer within {bound / 1e9:g} s"
-            ),
-            time_ns=healed + bound,
-            operations=tuple(call.as_dict() for call in calls[:3]),
-        )
+        if _unexcused(case, calls, excusable, deadline):
+            sent = f"{_who(calls, bool(case.clients))} sent {len(calls)} requests after the faults were healed"
+            sentence = f"{sent} and got no answer within {bound / 1e9:g} s"
+            yield Violation("liveness/no-progress", sentence, deadline, operations=tuple(map(Call.as_dict, calls[:3])))
 
 
-def _writes_stuck(
-    case: Case, asked: dict[int, list[Call]], timeouts: list[Operation], healed: int, bound: int
-) -> Iterable[Violation]:
+def _writes_stuck(case: Case, asked: CallsByClient, excusable: set[CallId], healed: int) -> Iterable[Violation]:
     """Clients whose reads are answered count as making progress, so writes are checked on their own."""
     calls = [call for own in asked.values() for call in own]
     writes = [call for call in calls if call.f not in READS]
     if any(map(_is_answered, writes)) or not any(map(_is_answered, calls)):
         return
-    excusable = _abandoned_early(case, timeouts, healed, bound) | _expired(case)
-    failed = [
-        one for one in writes if not _too_late(case, one, healed + bound) and (one.process, one.seq) not in excusable
-    ]
+    bound = case.plan.settle_ns
+    failed = _unexcused(case, writes, excusable, healed + bound)
     if len(failed) >= STUCK_WRITES and (case.deterministic or _noted(case, "nothing_decided")):
         yield Violation(
             "liveness/writes-stuck",
@@ -208,23 +205,21 @@ def _noted(case: Case, kind: str) -> bool:
     return any(event.fault == -1 and event.kind == kind for event in case.faults)
 
 
-def _too_late(case: Case, call: Call, deadline: int) -> bool:
-    """Whether the call was invoked so late that its client would still be waiting at the deadline."""
-    return call.call_ns > deadline - min(case.plan.timing.operation_timeout_ns, 2 * case.plan.settle_ns // 5)
+def _unexcused(case: Case, calls: list[Call], excusable: set[CallId], deadline: int) -> list[Call]:
+    """Leave out the excusable calls, and those invoked so late that their client would still wait at the deadline."""
+    latest_ns = deadline - min(case.plan.timing.operation_timeout_ns, 2 * case.plan.settle_ns // 5)
+    return [call for call in calls if call.call_ns <= latest_ns and (call.process, call.seq) not in excusable]
 
 
-def _abandoned_early(case: Case, timeouts: list[Operation], healed: int, bound: int) -> set[tuple[int, int]]:
-    """(process, seq) of operations abandoned while the leadership was settling. Their client may send no further request."""
-    settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, bound // 2)
-    if not case.deterministic:
-        return set()
-    refused = [row for row in case.operations if row.type == "fail" and row.error == NOT_TAKEN]
-    return {(row.process, row.seq) for row in (*timeouts, *refused) if row.time_ns < settled}
-
-
-def _expired(case: Case) -> set[tuple[int, int]]:
-    """(process, seq) of operations whose session had expired. Sessions that other clients abandoned may have displaced it."""
-    return {(row.process, row.seq) for row in case.operations if row.type == "info" and row.error == EXPIRED}
+def _excusable(case: Case, timeouts: list[Operation], healed: int) -> set[CallId]:
+    """Operations whose session had expired, perhaps displaced by sessions that other clients abandoned. In the simulator,
+    also those abandoned while the leadership was settling, since their client may send no further request."""
+    rows = [row for row in case.operations if row.type == "info" and row.error == EXPIRED]
+    if case.deterministic:
+        settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, case.plan.settle_ns // 2)
+        refused = [row for row in case.operations if row.type == "fail" and row.error == ALL_REFUSED]
+        rows += [row for row in (*timeouts, *refused) if row.time_ns < settled]
+    return {(row.process, row.seq) for row in rows}
 
 
 def _who(calls: list[Call], is_one_client: bool) -> str:
@@ -260,8 +255,7 @@ def _left_broken(case: Case, healed: int) -> set[str]:
 
 def _lagging_learners(case: Case, healed: int) -> Iterable[Violation]:
     """Learners that were behind when the load had ended, before the final power cut restarted them."""
-    corrupted = {name for row in case.faults if row.kind == "corrupt" for name in row.targets}
-    excused = corrupted | _left_broken(case, healed)
+    excused = hit_by(case, "corrupt") | _left_broken(case, healed)
     positions = {name: slot for name, slot in case.positions_before_cut.items() if name not in excused}
     furthest = max(positions.values(), default=0)
     for name, slot in positions.items():
@@ -271,9 +265,8 @@ def _lagging_learners(case: Case, healed: int) -> Iterable[Violation]:
 
 
 def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[str, int]) -> Violation:
-    return Violation(
-        "liveness/not-converged", sentence, time_ns, slot, agents=(name,), details={"positions": positions}
-    )
+    details = {"positions": positions}
+    return Violation("liveness/not-converged", sentence, time_ns, slot, agents=(name,), details=details)
 
 
 def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
@@ -282,24 +275,21 @@ def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     limits, roster = case.plan.limits, case.roster
     if not limits.snapshot_every or not case.positions_before_cut:
         return
-    excused = {name for row in case.faults if row.kind in _DELAYS_COMPACTION for name in row.targets}
+    excused = hit_by(case, "corrupt", "disk_full", "sync_error")  # these delay compaction until the next snapshot
     excused |= _left_broken(case, healed) | without_memory(case)
-    slack = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_ON_THE_WAY
+    slack = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_IN_FLIGHT
     floors = case.compacted_before_cut
-    for name, slot in case.positions_before_cut.items():
+    held = sorted((0 if name in excused else floors.get(name, 0) for name in roster.learner_names), reverse=True)
+    acceptors = [roster.names[one] for one in sorted(roster.voters) if roster.names[one] not in roster.learner_names]
+    # A learner may compact what it has applied, and a separate acceptor what a majority of the learners has compacted.
+    for name, slot in (*case.positions_before_cut.items(), *((name, held[len(held) // 2]) for name in acceptors)):
         floor = floors.get(name, 0)
         if name not in excused and slot - floor > slack and slot - _next_snapshot(case, floor) > slack:
-            yield _not_compacted(case, name, floor, slot)
-    floor_of = {name: 0 if name in excused else floors.get(name, 0) for name in roster.learner_names}
-    held = sorted(floor_of.values(), reverse=True)
-    stable = held[len(held) // 2]
-    for agent in sorted(roster.voters):
-        name = roster.names[agent]
-        floor = floors.get(name, 0)
-        if name in roster.learner_names or name in excused or stable - floor <= slack:
-            continue
-        if stable - _next_snapshot(case, floor) > slack:
-            yield _not_compacted(case, name, floor, stable)
+            sentence = (
+                f"{name} still keeps all values above slot {floor}, though a snapshot every {limits.snapshot_every} "
+                f"slots should have let it compact its log almost to slot {slot}"
+            )
+            yield Violation("liveness/log-not-cut", sentence, case.ended_ns, floor, agents=(name,))
 
 
 def _next_snapshot(case: Case, floor: int) -> int:
@@ -310,9 +300,7 @@ def _next_snapshot(case: Case, floor: int) -> int:
     covered = grown = 0
     covered_slot = floor + case.plan.limits.keep_slots
     for slot, chosen in case.log.items():
-        size = sum(
-            len(str(text)) for command in chosen.value for text in (command.key, command.value, command.expected)
-        )
+        size = sum(len(str(text)) for one in chosen.value for text in (one.key, one.value, one.expected))
         if slot <= covered_slot:
             covered += size
             continue
@@ -320,17 +308,6 @@ def _next_snapshot(case: Case, floor: int) -> int:
         if covered + grown > LARGE_STATE_BYTES and grown >= 2 * covered:
             return slot + len(case.roster.learner_names) * case.plan.limits.snapshot_every
     return floor if covered + grown <= LARGE_STATE_BYTES else max(case.log)
-
-
-def _not_compacted(case: Case, name: str, floor: int, slot: int) -> Violation:
-    return Violation(
-        rule="liveness/log-not-cut",
-        sentence=f"{name} still keeps all values above slot {floor}, though a snapshot every {case.plan.limits.snapshot_every} "
-        f"slots should have let it compact its log almost to slot {slot}",
-        time_ns=case.ended_ns,
-        slot=floor,
-        agents=(name,),
-    )
 
 
 def _highest_acknowledged(case: Case) -> int:
@@ -345,7 +322,7 @@ def _highest_acknowledged(case: Case) -> int:
 def _not_converged(case: Case, healed: int) -> Iterable[Violation]:
     chosen_before = next((slot for slot in reversed(case.log) if case.log[slot].time_ns <= healed), 0)
     target = max(chosen_before, _highest_acknowledged(case))
-    excused = {name for event in case.faults if event.kind == "corrupt" for name in event.targets}
+    excused = hit_by(case, "corrupt")
     positions = final_positions(case)
     for name in case.roster.learner_names:
         position = positions.get(name, 0)

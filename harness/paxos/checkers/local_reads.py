@@ -27,9 +27,8 @@ ABOUT = (
 def check(case: Case) -> CheckResult:
     case.look_for_holes()
     reads = case.local_reads
-    violations = sorted(
-        [*_version_regressions(reads), *_differing(case, reads)], key=lambda violation: violation.time_ns
-    )
+    violations = [*_version_regressions(reads), *_differing(case, reads)]
+    violations.sort(key=lambda violation: violation.time_ns)
     summary = f"{len(reads)} local reads return states of the agreed log, none older than an earlier read"
     return conclude(NAME, ABOUT, case, ("decided", "history"), violations, summary, {"reads": len(reads)})
 

@@ -20,7 +20,7 @@ REPAIRS = frozenset({"state_damaged", "installed"})
 """The events that replace a damaged state."""
 
 
-def misled(case: Case) -> frozenset[int]:
+def excused_calls(case: Case) -> frozenset[int]:
     """Indexes of the calls whose answers only the damage explains."""
     found: set[int] = set()
     for event in case.faults:
@@ -70,21 +70,19 @@ def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any
             damaged_values.setdefault(key, []).append(wrong.state.get(key))
         if one.call is not None and one.call.index in calls:
             for outcome, which in zip(outcomes, (sound, explained), strict=True):
-                if _fits(one.call, outcome):
+                if explains(outcome, one.call):
                     which.add(one.call.index)
     if not damaged:
         wrong.state[entry["key"]] = entry["value"]
     read_up_to(1 << 62)
     yield from explained - sound
     if case.plan.cluster.reads != "log":  # the log does not show which state answered a read
-        yield from (
-            call.index
-            for call in calls.values()
-            if call.f == "read" and call.result in damaged_values.get(call.key, ())
-        )
+        answered = [call for call in calls.values() if call.f == "read"]
+        yield from (call.index for call in answered if call.result in damaged_values.get(call.key, ()))
 
 
-def _fits(call: Call, outcome: Outcome) -> bool:
+def explains(outcome: Outcome, call: Call) -> bool:
+    """Whether the model's outcome is the answer that the client got."""
     return difference(call.f, call.result, call.applied, call.seen, outcome) is None
 
 

@@ -13,9 +13,8 @@ Rules
 Source: Ongaro's thesis, section 6.3.
 """
 
-from typing import Any
-
-from harness.checkers.case import Case, Entry, conclude
+from harness.checkers.case import Case, conclude
+from harness.paxos.checkers.violations import about_entry
 from harness.record.results import CheckResult, Violation
 from paxos_impl.decrees import DECREES
 
@@ -26,26 +25,26 @@ ABOUT = "A session is opened once, and expires only when it is the least recentl
 class _Uses:
     """When each client's session was last used, as a position in the log."""
 
-    def __init__(self, most: int) -> None:
-        self.most = most
+    def __init__(self, capacity: int) -> None:
+        self.capacity = capacity
         self.used: dict[int, int] = {}
         """Client -> position of its last command, executed or not."""
         self.executed: dict[int, int] = {}
         """Client -> position of its last command that was executed."""
 
     def must_exist(self, client: int) -> bool:
-        """Whether the client's session must exist: fewer than ``most`` others were used since its last executed command."""
+        """Whether the session must exist: fewer than ``capacity`` others were used since its last executed command."""
         since = self.executed.get(client)
         if since is None:
             return False
-        return sum(number > since for other, number in self.used.items() if other != client) < self.most
+        return sum(number > since for other, number in self.used.items() if other != client) < self.capacity
 
     def is_gone(self, client: int) -> bool:
-        """Whether the client's session must have been evicted: at least ``most`` others were used since its last command."""
+        """Whether the session must have been evicted: at least ``capacity`` others were used since its last command."""
         since = self.used.get(client)
-        if since is None or len(self.executed) <= self.most:
+        if since is None or len(self.executed) <= self.capacity:
             return False
-        return sum(number > since for other, number in self.executed.items() if other != client) >= self.most
+        return sum(number > since for other, number in self.executed.items() if other != client) >= self.capacity
 
 
 def check(case: Case) -> CheckResult:
@@ -64,34 +63,27 @@ def check(case: Case) -> CheckResult:
                 if uses.must_exist(client):
                     before = opened.get(client, [entry.slot])[-1]
                     what = f"opened another session for client {client}, whose session of slot {before} must still be there"
-                    violations.append(_violation("opened-twice", entry, what))
+                    violations.append(about_entry("sessions/opened-twice", entry, what))
                 opened.setdefault(client, []).append(entry.slot)
                 session_of.pop(client, None)
         elif why is None:
-            if len(executed) > uses.most and uses.is_gone(client):
+            if len(executed) > uses.capacity and uses.is_gone(client):
                 what = (
-                    f"executed operation {command.seq} of client {client}, although {uses.most} other sessions were "
+                    f"executed operation {command.seq} of client {client}, although {uses.capacity} other sessions were "
                     "used since its last one, so its session should have expired"
                 )
-                violations.append(_violation("outlived", entry, what, key=command.key))
+                violations.append(about_entry("sessions/outlived", entry, what, key=command.key))
             session_of[client] = command.session
         elif why == "expired" and uses.must_exist(client):
             only = client not in session_of and len(opened.get(client, ())) == 1
             if only or session_of.get(client) == command.session:
                 what = (
-                    f"rejected operation {command.seq} of client {client} as expired, although fewer than {uses.most} "
+                    f"rejected operation {command.seq} of client {client} as expired, although fewer than {uses.capacity} "
                     "other sessions were used since its last one"
                 )
-                violations.append(_violation("expired-early", entry, what))
+                violations.append(about_entry("sessions/expired-early", entry, what))
         used[client] = now
         if why is None:
             executed[client] = now
     summary = f"{len(opened)} sessions, none expired early or late"
     return conclude(NAME, ABOUT, case, ("decided",), violations, summary, {"sessions": len(opened)})
-
-
-def _violation(rule: str, entry: Entry, what: str, **more: Any) -> Violation:
-    assert entry.applied is not None
-    (agent, _), row = entry.applied
-    sentence = f"slot {entry.slot}: {agent} {what}"
-    return Violation(f"sessions/{rule}", sentence, row.time_ns, entry.slot, agents=(agent,), **more)

@@ -9,8 +9,6 @@ Rules
 * validity/batch-too-long: a slot holds at most ``limits.batch_commands`` commands.
 """
 
-from typing import Any
-
 from harness.checkers.case import Call, Case, Chosen, Entry, brief, conclude
 from harness.checkers.model import KNOWN, shown
 from harness.record.results import CheckResult, Violation
@@ -21,31 +19,22 @@ ABOUT = "Only commands that a client requested are chosen, unaltered, and not be
 
 
 def check(case: Case) -> CheckResult:
-    commands = 0
-    most = case.plan.limits.batch_commands
-    # (slot, index in the slot, violation)
-    broken: list[tuple[int, int, Violation]] = []
-    for slot, chosen in case.log.items():
-        if len(chosen.value) > most:
-            broken.append((slot, -1, _too_long(slot, chosen, most)))
-    for entry in case.entries:
-        command, call = entry.command, entry.call
-        if command.f not in KNOWN:
-            continue
-        commands += 1
-        if call is None or not asks_for(call, command) or entry.chosen.time_ns < call.call_ns:
-            broken.append((entry.slot, entry.place, _violation(entry, *_why(call, command, entry.chosen.time_ns))))
-    violations = [violation for _, _, violation in sorted(broken, key=lambda one: one[:2])]
-    summary = f"{commands} chosen commands were all requested earlier and unaltered"
-    return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"commands": commands})
-
-
-def _why(call: Call | None, command: Command, chosen_ns: int) -> tuple[str, str]:
-    if call is None:
-        return "not-requested", "no client asked for it"
-    if not asks_for(call, command):
-        return "altered", f"the client asked for {call.f} {call.key} {shown(call.value)}"
-    return "too-early", f"it was requested only {(call.call_ns - chosen_ns) / 1e6:.3f} ms later"
+    limit = case.plan.limits.batch_commands
+    violations = [_too_long(slot, chosen, limit) for slot, chosen in case.log.items() if len(chosen.value) > limit]
+    entries = [entry for entry in case.entries if entry.command.f in KNOWN]
+    for entry in entries:
+        call = entry.call
+        if call is None:
+            violations.append(_violation(entry, "not-requested", "no client asked for it"))
+        elif not asks_for(call, entry.command):
+            asked = f"{call.f} {call.key} {shown(call.value)}"
+            violations.append(_violation(entry, "altered", f"the client asked for {asked}"))
+        elif entry.chosen.time_ns < call.call_ns:
+            early_ms = (call.call_ns - entry.chosen.time_ns) / 1e6
+            violations.append(_violation(entry, "too-early", f"it was requested only {early_ms:.3f} ms later"))
+    violations.sort(key=lambda violation: violation.slot or 0)
+    summary = f"{len(entries)} chosen commands were all requested earlier and unaltered"
+    return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"commands": len(entries)})
 
 
 def asks_for(call: Call, command: Command) -> bool:
@@ -53,15 +42,12 @@ def asks_for(call: Call, command: Command) -> bool:
     if call.f != command.f or call.key != command.key:
         return False
     if call.f == "multi":
-        return list(call.value) == [_as_asked(command.expected), command.value]
+        # In the history an epoch test has no operand, because the client fills in the epoch later.
+        guard = [[test, key, None if test == "epoch" else operand] for test, key, operand in command.expected]
+        return list(call.value) == [guard, command.value]
     if call.f == "cas":
         return list(call.value) == [command.expected, command.value]
     return bool(call.value == command.value)
-
-
-def _as_asked(guard: Any) -> Any:
-    """Return the guard as the history has it: epoch tests have no operand, because the client fills in the epoch later."""
-    return [[test, key, None if test == "epoch" else operand] for test, key, operand in guard]
 
 
 def _violation(entry: Entry, rule: str, why: str) -> Violation:
@@ -77,10 +63,10 @@ def _violation(entry: Entry, rule: str, why: str) -> Violation:
     )
 
 
-def _too_long(slot: int, chosen: Chosen, most: int) -> Violation:
+def _too_long(slot: int, chosen: Chosen, limit: int) -> Violation:
     return Violation(
         rule="validity/batch-too-long",
-        sentence=f"slot {slot}: {len(chosen.value)} commands were chosen at once; a batch holds at most {most}",
+        sentence=f"slot {slot}: {len(chosen.value)} commands were chosen at once; a batch holds at most {limit}",
         time_ns=chosen.time_ns,
         slot=slot,
         agents=(chosen.learner[0],),

@@ -16,7 +16,8 @@ Rules
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, Entry, conclude
-from harness.checkers.model import KNOWN, Outcome, difference
+from harness.checkers.model import KNOWN, difference
+from harness.paxos.checkers.memory_damage import explains
 from harness.paxos.checkers.violations import about_call
 from harness.record.results import CheckResult, Violation
 
@@ -34,9 +35,8 @@ def check(case: Case) -> CheckResult:
     return conclude(NAME, ABOUT, case, ("decided", "history"), violations, summary, stats)
 
 
-def _missing(case: Case) -> list[Violation]:
+def _missing(case: Case) -> Iterable[Violation]:
     """Find ``ok`` operations that no slot executed (except writes: see ``durability``), and failed ones that were executed."""
-    found: list[Violation] = []
     execution_of = case.execution_of
     for call in case.calls:
         if call.f not in KNOWN or _needs_no_slot(case, call):
@@ -44,15 +44,13 @@ def _missing(case: Case) -> list[Violation]:
         execution = execution_of.get(call.index)
         if call.type == "ok" and execution is None and call.index not in case.acknowledged:
             sentence = f"{call.name} was answered, but no slot executed it"
-            found.append(about_call("witness/answer-without-slot", sentence, call))
+            yield about_call("witness/answer-without-slot", sentence, call)
         elif call.type == "fail" and execution is not None:
             sentence = f"{call.name} was reported as failed, but slot {execution.slot} executed it"
-            found.append(about_call("witness/failed-but-executed", sentence, call, execution.slot))
-    return found
+            yield about_call("witness/failed-but-executed", sentence, call, execution.slot)
 
 
-def _replay(case: Case) -> list[Violation]:
-    found: list[Violation] = []
+def _replay(case: Case) -> Iterable[Violation]:
     latest: Call | None = None
     latest_slot = 0
     for execution, outcome in zip(case.executions, case.replay.outcomes, strict=True):
@@ -61,28 +59,19 @@ def _replay(case: Case) -> list[Violation]:
             continue
         if call.type == "ok":
             differs = difference(call.f, call.result, call.applied, call.seen, outcome)
-            if (
-                differs is not None
-                and call.index not in case.excused
-                and not _is_explained(call, case.replay.again.get(call.index, ()))
-            ):
+            retries = case.replay.again.get(call.index, ())
+            if differs and call.index not in case.excused and not any(explains(one, call) for one in retries):
                 sentence = f"{call.name}, slot {execution.slot}: {differs}"
-                found.append(about_call("witness/answer-differs", sentence, call, execution.slot))
-        if latest is not None and call.ret_ns is not None and call.type == "ok" and call.ret_ns < latest.call_ns:
-            found.append(_order(call, execution, latest, latest_slot))
+                yield about_call("witness/answer-differs", sentence, call, execution.slot)
+            if latest is not None and call.ret_ns is not None and call.ret_ns < latest.call_ns:
+                yield _order(call, execution, latest, latest_slot)
         if latest is None or call.call_ns > latest.call_ns:
             latest, latest_slot = call, execution.slot
-    return found
 
 
 def _needs_no_slot(case: Case, call: Call) -> bool:
     """Whether the call is a read that the leader may have answered from its state, even if a retry of it is in the log."""
     return call.f == "read" and case.plan.cluster.reads != "log"
-
-
-def _is_explained(call: Call, again: Iterable[Outcome]) -> bool:
-    """Whether a read's answer matches another slot in which a retry of it was chosen."""
-    return any(difference(call.f, call.result, call.applied, call.seen, outcome) is None for outcome in again)
 
 
 def _order(early: Call, execution: Entry, late: Call, late_slot: int) -> Violation:

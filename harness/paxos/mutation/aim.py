@@ -12,7 +12,7 @@ from paxos_impl.mutants.registry import Mutant
 from paxos_impl.parts import CORRECT
 
 PORTFOLIO = "portfolio"
-TURN = 4
+PORTFOLIO_EVERY = 4
 """One plan in this many still comes from the portfolio, because the method may matter elsewhere too."""
 
 MODULES = {
@@ -51,7 +51,7 @@ METHODS = {
     PORTFOLIO: ("has_promises", "is_quorum", "is_chosen"),
 }  # fmt: skip
 """For each strategy, the methods (in any module) whose bugs need that strategy."""
-USED = {
+IDENTIFIERS = {
     "heavy": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
     "second_try": ("voted", "earlier_pages", "told_before"),
     "long_promise": ("floors",),
@@ -72,10 +72,10 @@ FAMILIES = {
 
 def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str:
     """The strategy that generates this seed's plan in a trial of ``strategy``."""
-    if strategy != PORTFOLIO or seed % TURN == TURN - 1:
+    if strategy != PORTFOLIO or seed % PORTFOLIO_EVERY == PORTFOLIO_EVERY - 1:
         return strategy
     needed = next((some for mutant in mutants for some in _needs(mutant) if some), [strategy])
-    return needed[seed // TURN % len(needed)]
+    return needed[seed // PORTFOLIO_EVERY % len(needed)]
 
 
 def _needs(mutant: Mutant) -> Iterator[list[str]]:
@@ -91,4 +91,4 @@ def _needs(mutant: Mutant) -> Iterator[list[str]]:
         yield [FAMILIES[mutant.family]]
     functions = [unwrap(one) for _, class_ in mutant.classes for one in vars(class_).values() if isfunction(one)]
     names = {name for function in functions for name in function.__code__.co_names}
-    yield [strategy for strategy, used in USED.items() if names.intersection(used)]
+    yield [strategy for strategy, used in IDENTIFIERS.items() if names.intersection(used)]

@@ -46,24 +46,19 @@ class CallCounter:
     def wrap(self, method: str, function: Callable[..., Any]) -> Callable[..., Any]:
         calls, otherwise, aside = self._calls, self._differences, self._ignoring
 
+        rule = self._rules.get(method)
+
         @functools.wraps(function)
         def counted(*args: Any, **options: Any) -> Any:
-            if not aside():
-                calls[method] += 1
-            return function(*args, **options)
-
-        rule = self._rules.get(method)
-        if rule is None:
-            return counted
-
-        @functools.wraps(function)
-        def compared(*args: Any, **options: Any) -> Any:
-            answer = counted(*args, **options)
-            if not aside():
+            if aside():
+                return function(*args, **options)
+            calls[method] += 1
+            answer = function(*args, **options)
+            if rule is not None:
                 otherwise[method] += _differs(answer, rule, args, options)
             return answer
 
-        return compared
+        return counted
 
     def end_schedule(self) -> None:
         self._runs += 1
@@ -94,11 +89,12 @@ def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
     counter = CallCounter(methods, _rules(mutants), lambda: TrialRestarts.under_way)
     try:
         for method, (class_, name, found) in methods.items():
-            _set_attribute(class_, name, _counted(found, functools.partial(counter.wrap, method)))
+            # Unlike ``setattr``, this bypasses any metaclass.
+            type.__setattr__(class_, name, _counted(found, functools.partial(counter.wrap, method)))
         yield counter
     finally:
         for class_, name, found in methods.values():
-            _set_attribute(class_, name, found)
+            type.__setattr__(class_, name, found)
 
 
 def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
@@ -106,11 +102,6 @@ def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
     classes = [each for one in mutants for each in one.classes]
     found = [pure_rule(class_, getattr(CORRECT, place)) for place, class_ in classes] if len(classes) == 1 else []
     return dict(one for one in found if one is not None)
-
-
-def _set_attribute(class_: type, name: str, value: Any) -> None:
-    """Like ``setattr``, but bypasses any metaclass."""
-    type.__setattr__(class_, name, value)
 
 
 def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
@@ -133,9 +124,8 @@ def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
 
 
 def _can_count(found: Any) -> bool:
-    return type(found) in (FunctionType, staticmethod, classmethod) or (
-        type(found) is property and found.fget is not None
-    )
+    kind = type(found)
+    return kind in (FunctionType, staticmethod, classmethod) or (kind is property and found.fget is not None)
 
 
 def _counted(found: Any, wrap: Callable[[Any], Any]) -> Any:
@@ -168,7 +158,12 @@ def sentence(calls: Sequence[MethodCalls]) -> str:
     """Describe how often the methods of an undetected bug were called; empty if nothing was counted."""
     if not calls:
         return ""
-    parts = [f"{one.method} was called in {one.schedules} of them ({_times(one)})" for one in calls if one.calls]
+    parts = []
+    for one in (one for one in calls if one.calls):
+        times = "once" if one.calls == 1 else f"{one.calls} times"
+        if one.otherwise is not None:
+            times += f", {one.otherwise or 'never'} with a different result than the correct code"
+        parts.append(f"{one.method} was called in {one.schedules} of them ({times})")
     never = [one.method for one in calls if not one.calls]
     if never:
         verb = "was" if len(never) == 1 else "were"
@@ -177,12 +172,3 @@ def sentence(calls: Sequence[MethodCalls]) -> str:
             "this bug needs"
         )
     return f"{calls[0].of} schedules; {', '.join(parts)}"
-
-
-def _times(one: MethodCalls) -> str:
-    times = "once" if one.calls == 1 else f"{one.calls} times"
-    return (
-        times
-        if one.otherwise is None
-        else f"{times}, {one.otherwise or 'never'} with a different result than the correct code"
-    )

@@ -14,16 +14,16 @@ from typing import Any
 
 from paxos_impl.parts import CORRECT
 
-HARMLESS = (
+PURE_NODES = (
     ast.Return, ast.If, ast.Pass, ast.For, ast.Continue, ast.Break, ast.Assign, ast.AnnAssign, ast.BoolOp, ast.BinOp,
     ast.UnaryOp, ast.Compare, ast.IfExp, ast.NamedExpr, ast.Constant, ast.Name, ast.Attribute, ast.Subscript, ast.Slice,
     ast.Tuple, ast.List, ast.Set, ast.Dict, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp, ast.comprehension,
     ast.Call, ast.keyword, ast.boolop, ast.operator, ast.unaryop, ast.cmpop, ast.expr_context,
 )  # fmt: skip
 BUILTINS = set("len max min sum any all sorted reversed abs range isinstance bool int set tuple".split())  # noqa: SIM905
-OF_MAPPINGS = {"get", "items", "keys", "values"}
+MAPPING_READERS = {"get", "items", "keys", "values"}
 """Read-only methods of mappings. A test checks that no protocol class has a method with one of these names."""
-ANSWERS = {"bool", "int", "int | None"}
+COMPARABLE_RETURN_TYPES = {"bool", "int", "int | None"}
 _CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
 
 
@@ -37,22 +37,22 @@ def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None
     rule: Any = inspect.getattr_static(base, name, None)
     if not _is_pure(override, class_, base) or not _is_pure(rule, base, base):
         return None
-    return (name, rule) if rule.__annotations__.get("return") in ANSWERS else None
+    return (name, rule) if rule.__annotations__.get("return") in COMPARABLE_RETURN_TYPES else None
 
 
-def _is_pure(found: Any, class_: type, base: type, above: tuple[Any, ...] = ()) -> bool:
+def _is_pure(found: Any, class_: type, base: type, callers: tuple[Any, ...] = ()) -> bool:
     """Whether the method ``found`` is pure. Calls on ``self`` are looked up in ``class_``, calls on ``super()`` in ``base``."""
-    if found in above:
+    if found in callers:
         return True
     body = _body_of(found)
     if not body:
         return False
     for part in (part for statement in body for part in ast.walk(statement)):
-        if not isinstance(part, HARMLESS):
+        if not isinstance(part, PURE_NODES):
             return False
         if isinstance(part, ast.Attribute | ast.Subscript) and not isinstance(part.ctx, ast.Load):
             return False
-        if isinstance(part, ast.Call) and not _is_harmless_call(part.func, found, class_, base, above):
+        if isinstance(part, ast.Call) and not _is_pure_call(part.func, found, class_, base, callers):
             return False
     return True
 
@@ -70,18 +70,18 @@ def _body_of(found: Any) -> list[ast.stmt]:
     return method.body[1:] if ast.get_docstring(method) is not None else method.body
 
 
-def _is_harmless_call(called: ast.expr, found: FunctionType, class_: type, base: type, above: tuple[Any, ...]) -> bool:
+def _is_pure_call(called: ast.expr, found: FunctionType, class_: type, base: type, callers: tuple[Any, ...]) -> bool:
     if isinstance(called, ast.Name):
         return called.id == "super" or (called.id in BUILTINS and called.id not in found.__globals__)
     if not isinstance(called, ast.Attribute):
         return False
-    if called.attr in OF_MAPPINGS:
+    if called.attr in MAPPING_READERS:
         return True
     of_super = isinstance(called.value, ast.Call) and ast.unparse(called.value) == "super()"
     if of_super or ast.unparse(called.value) == "self":
         method = inspect.getattr_static(base if of_super else class_, called.attr, None)
-        return _is_pure(method, class_, base, (*above, found))
+        return _is_pure(method, class_, base, (*callers, found))
     # A call into another component of the node, such as `self.quorums.voters()` or `self.local.members().at(slot)`.
     root, *path = ast.unparse(called.value).removesuffix("()").split(".")
     part = _CLASS_OF_FIELD.get(path[-1]) if root == "self" else None
-    return part is not None and _is_pure(inspect.getattr_static(part, called.attr, None), part, part, (*above, found))
+    return part is not None and _is_pure(inspect.getattr_static(part, called.attr, None), part, part, (*callers, found))

@@ -30,12 +30,12 @@ from paxos_impl.mutants.registry import DEPLOYMENTS, Mutant, MutantError, find, 
 from paxos_impl.parts import CORRECT, Parts
 
 HANG_S = 60.0
-SEEDS_APART = 1_000_000
+SEEDS_PER_TRIAL = 1_000_000
 """The distance between the first seeds of two trials."""
 
 
 class Trial(msgspec.Struct, frozen=True):
-    """The result of one trial. ``base`` numbers the trial, and its seeds start at ``base * SEEDS_APART``."""
+    """The result of one trial. ``base`` numbers the trial, and its seeds start at ``base * SEEDS_PER_TRIAL``."""
 
     mutant: str
     source_hash: str
@@ -100,7 +100,7 @@ def run_trial(task: Task) -> Trial:
     parts = plant(mutants)
     source_hash = hash_of(mutants) if mutants else ""
     trial = Trial(task.mutant, source_hash, task.strategy, task.base, task.budget, False, 0, 0, code=short_code())
-    first = task.base * SEEDS_APART + task.skip
+    first = task.base * SEEDS_PER_TRIAL + task.skip
     with counting(mutants) as counter:
         for seed in range(first, first + task.budget):
             plan = plan_for(task.strategy, seed, mutants)
@@ -151,11 +151,11 @@ def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> t
     """The plan's first violation, and the events until then. ``as_recorded`` omits the simulator-only checks."""
     from harness.paxos.backends.simulated.simulation import Simulation
 
-    world = None
+    simulation = None
     try:
         with time_limit(HANG_S):
-            world = Simulation(plan, parts=parts, stop_at_first=True, as_recorded=as_recorded)
-            run = world.run()
+            simulation = Simulation(plan, parts=parts, stop_at_first=True, as_recorded=as_recorded)
+            run = simulation.run()
     except Hang:
         found = Violation("harness/hang", f"the schedule did not end within {HANG_S:g} s of real time")
     except (Exception, SystemExit) as error:
@@ -164,7 +164,7 @@ def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> t
         found = Violation("harness/raised", f"the schedule cannot be run: {type(error).__name__}: {error}")
     else:
         return (run.violations[0] if run.violations else None), run.steps
-    return found, 0 if world is None else world.steps
+    return found, 0 if simulation is None else simulation.steps
 
 
 def client_view(plan: Plan, parts: Parts) -> str:
@@ -176,9 +176,9 @@ def client_view(plan: Plan, parts: Parts) -> str:
 
     try:
         with time_limit(HANG_S):
-            world = Simulation(plan, parts=parts)
-            run = world.run()
-            calls, _ = pair(world.observer.history)
+            simulation = Simulation(plan, parts=parts)
+            run = simulation.run()
+            calls, _ = pair(simulation.observer.history)
             outcomes = [check(history, model, steps=200_000) for history, model in histories_of(calls.values())]
     except HarnessFault:
         raise
@@ -200,7 +200,7 @@ def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
     dies on the unmodified code, which raises HarnessFault."""
     parts: list[Trial] = []
     for skip in range(task.skip, task.skip + task.budget):
-        seed = task.base * SEEDS_APART + skip
+        seed = task.base * SEEDS_PER_TRIAL + skip
         try:
             trial: Trial = call_in_new_worker(partial(make, 1), run_trial, replace(task, skip=skip, budget=1))
         except WorkerDied as error:

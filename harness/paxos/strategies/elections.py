@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from harness.paxos.strategies.script import Faults, Params, inject
+from harness.paxos.strategies.script import Params, inject
 from nemesis.draws import Draw, choice, sample
 from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
@@ -47,12 +47,12 @@ def campaign_first(plan: Plan, name: str) -> Fault:
     return inject("clock_jump", f"agent:{name}", 0, timeout_ns(plan), offset_ns=2 * timeout_ns(plan))
 
 
-def jump_past_timeout(plan: Plan, draw: Draw) -> int:
-    """The offset of a clock jump that makes the leader seem silent for more than an election timeout."""
-    return timeouts(plan, draw, 1.0, 2.5)
+def jump_past_timeout(plan: Plan, draw: Draw) -> Params:
+    """The parameters of a clock jump that makes the leader seem silent for more than an election timeout."""
+    return {"offset_ns": timeouts(plan, draw, 1.0, 2.5)}
 
 
-def reelect_leader(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None = None) -> Faults:
+def reelect_leader(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None = None) -> list[Fault]:
     """Make the leader step down and win the next election, so that replies to its old ballot arrive during its new one.
     One clock jump makes it step down, and a second ends its backoff. Starts at ``at_ns``, or at the trigger."""
     steps_down_ns, again_ns = hops(plan, draw, 0.0, 3.0), hops(plan, draw, 4.0, 7.0)
@@ -64,8 +64,10 @@ def reelect_leader(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None =
         ("clock_jump", leader, again_ns, short_ns, {"offset_ns": 5 * timeout_ns(plan)}),
         ("clock_jump", "others", again_ns, short_ns, {"offset_ns": timeout_ns(plan)}),
     ]
-    for kind, target, after_ns, length_ns, params in steps:
-        if trigger is not None:
-            yield inject(kind, target, trigger, length_ns, after_ns=after_ns, **params)
-        elif at_ns + after_ns < plan.duration_ns:
-            yield inject(kind, target, at_ns + after_ns, length_ns, **params)
+    return [
+        inject(kind, target, at_ns + after_ns, length_ns, **params)
+        if trigger is None
+        else inject(kind, target, trigger, length_ns, after_ns=after_ns, **params)
+        for kind, target, after_ns, length_ns, params in steps
+        if trigger is not None or at_ns + after_ns < plan.duration_ns
+    ]

@@ -92,5 +92,5 @@ def _leader_change(plan: Plan, draw: Draw, at_ns: int) -> Fault:
     begin_ns = before_end(plan, at_ns + timeouts(plan, draw, 0.0, 0.5))
     length_ns = timeouts(plan, draw, 0.3, 2.0)
     if kind == "clock_jump":
-        return inject(kind, "others", begin_ns, length_ns, offset_ns=jump_past_timeout(plan, draw))
+        return inject(kind, "others", begin_ns, length_ns, **jump_past_timeout(plan, draw))
     return inject(kind, "leader", begin_ns, length_ns)

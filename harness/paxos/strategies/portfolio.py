@@ -91,10 +91,10 @@ def opening(plan: Plan, draw: Draw) -> list[Fault]:
     kind = choice(draw, _KINDS)
     trigger = f"{nth(draw, 4, 12, 40)} {choice(draw, ('sent_accept', 'propose'))}"
     if kind == "reelection":
-        return list(reelect_leader(plan, draw, trigger=trigger))
+        return reelect_leader(plan, draw, trigger=trigger)
     if kind == "conflict":
         return scenario(plan, draw)
     if kind == "clock_jump":
-        offset_ns = jump_past_timeout(plan, draw)
-        return [inject(kind, "others", trigger, timeouts(plan, draw, 0.05, 0.6), offset_ns=offset_ns)]
+        jump = jump_past_timeout(plan, draw)
+        return [inject(kind, "others", trigger, timeouts(plan, draw, 0.05, 0.6), **jump)]
     return [inject(kind, "it", trigger, timeouts(plan, draw, 0.5, 3.0))]

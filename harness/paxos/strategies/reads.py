@@ -90,7 +90,7 @@ def _replaced_leader(plan: Plan, draw: Draw, at_ns: int) -> Faults:
     late: Params = {"delay_ns": timeouts(plan, draw, 0.5, 0.95), "way": "in"}
     yield inject(kind, "leader", at_ns, timeouts(plan, draw, 1.0, 2.0), **(late if kind == "delay" else {}))
     soon_ns = before_end(plan, at_ns + hops(plan, draw, 0.0, 6.0))
-    yield inject("clock_jump", "others", soon_ns, timeout_ns(plan) // 2, offset_ns=jump_past_timeout(plan, draw))
+    yield inject("clock_jump", "others", soon_ns, timeout_ns(plan) // 2, **jump_past_timeout(plan, draw))
 
 
 def _isolated_with_leases(plan: Plan, draw: Draw, at_ns: int) -> Faults:

@@ -47,10 +47,10 @@ def _losses(draw: Draw) -> list[Fault]:
 def _clock_jump(plan: Plan, draw: Draw, at_ns: int) -> Fault:
     """Advance clocks briefly by more than an election timeout, at a fixed time or just after a protocol step."""
     target = choice(draw, ("others", "others", "others", "majority", "one", "all"))
-    offset_ns, length_ns = jump_past_timeout(plan, draw), timeouts(plan, draw, 0.05, 0.6)
+    jump, length_ns = jump_past_timeout(plan, draw), timeouts(plan, draw, 0.05, 0.6)
     if draw() < 0.5:
-        return inject("clock_jump", target, at_ns, length_ns, offset_ns=offset_ns)
+        return inject("clock_jump", target, at_ns, length_ns, **jump)
     trigger = f"{nth(draw, 10, 100, 300)} {choice(draw, _MOMENTS)}"
     after_ns = choice(draw, (0, timeouts(plan, draw, 0.0, 0.1)))
     triggered_target = "leader" if target == "all" else target
-    return inject("clock_jump", triggered_target, trigger, length_ns, after_ns=after_ns, offset_ns=offset_ns)
+    return inject("clock_jump", triggered_target, trigger, length_ns, after_ns=after_ns, **jump)

@@ -35,8 +35,8 @@ def _takeover(plan: Plan, draw: Draw, number: int) -> Faults:
             yield inject(kind, "it", trigger, random_length(plan, draw, kind))
     if draw() < 0.5:  # the others elect a new leader while the first Accepts of this one are on their way
         after_ns, length_ns = timeouts(plan, draw, 0.02, 0.5), timeouts(plan, draw, 0.05, 0.3)
-        trigger, offset_ns = f"{ordinal(number)} leader", jump_past_timeout(plan, draw)
-        yield inject("clock_jump", "others", trigger, length_ns, after_ns=after_ns, offset_ns=offset_ns)
+        trigger, jump = f"{ordinal(number)} leader", jump_past_timeout(plan, draw)
+        yield inject("clock_jump", "others", trigger, length_ns, after_ns=after_ns, **jump)
 
 
 def _link_fault(plan: Plan, draw: Draw, trigger: str, peer: str) -> Fault:

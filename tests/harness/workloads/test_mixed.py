@@ -11,7 +11,7 @@ from harness.checkers.case import pair
 from harness.checkers.linearizability.check import check
 from harness.checkers.recorded.linearizable import histories_of
 from harness.paxos.backends.simulated.simulation import Simulation
-from harness.paxos.workload import LONGEST_LIST, MIXES, Intent, MixedWorkload
+from harness.paxos.workload import MAX_LIST_LENGTH, MIXES, Intent, MixedWorkload
 from nemesis.plan import DEFAULT_MIX, Plan, Workload
 from paxos_impl.mutants.registry import find, plant
 from paxos_impl.parts import CORRECT
@@ -78,7 +78,7 @@ def test_lists_stay_short_and_all_are_read_at_the_end() -> None:
     mixed = MixedWorkload(Workload(keys=2, mix={"append": 0.5, "read": 0.5}), Random(1).random, "w")
     found = [mixed.next() for _ in range(DRAWS)]
     lengths = Counter(intent.key for intent in found if intent.f == "append")
-    assert max(lengths.values()) == LONGEST_LIST
+    assert max(lengths.values()) == MAX_LIST_LENGTH
     assert sum(lengths.values()) > DRAWS / 3
     assert {intent.key for intent in mixed.reads()} == {*lengths, "key0", "key1"}
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.paxos.mutation.aim import FAMILIES, METHODS, MODULES, USED, strategy_for
+from harness.paxos.mutation.aim import FAMILIES, IDENTIFIERS, METHODS, MODULES, strategy_for
 from harness.paxos.mutation.override_calls import counting
 from nemesis.strategies import STRATEGIES
 from paxos_impl.mutants.registry import find
@@ -26,7 +26,7 @@ def test_strategy_is_selected_by_the_method_that_the_planted_bug_overrides(bug: 
 
 
 def test_strategy_selection_tables_name_only_existing_strategies_and_methods() -> None:
-    assert {*METHODS, *MODULES, *USED, *FAMILIES.values()} <= STRATEGIES.keys()
+    assert {*METHODS, *MODULES, *IDENTIFIERS, *FAMILIES.values()} <= STRATEGIES.keys()
     known = {name for class_ in vars(CORRECT).values() for name in dir(class_)}
     assert {name for names in METHODS.values() for name in names} <= known
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.override_calls import counting
-from harness.paxos.mutation.pure_rules import OF_MAPPINGS, pure_rule
+from harness.paxos.mutation.pure_rules import MAPPING_READERS, pure_rule
 from harness.paxos.mutation.trial import common_deployments, plan_of
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.mutants.registry import all_mutants, find, plant
@@ -89,7 +89,7 @@ def test_shadowed_builtin_is_not_pure(tmp_path: Path) -> None:
 
 def test_no_protocol_method_shares_a_name_with_a_mapping_method() -> None:
     for field in dataclasses.fields(CORRECT):
-        assert not OF_MAPPINGS & set(dir(getattr(CORRECT, field.name)))
+        assert not MAPPING_READERS & set(dir(getattr(CORRECT, field.name)))
 
 
 def test_many_planted_bugs_have_their_results_compared_with_the_original_method() -> None:
