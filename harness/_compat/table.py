@@ -283,25 +283,35 @@ harness.paxos.backends.simulated.trial_restarts: Rehearsals=TrialRestarts BEHIND
     ALL_UP_TO=ALWAYS_TRIED_SYNCS
 harness.paxos.checkers.durability from harness.paxos.checkers.positions: position_after
 harness.paxos.checkers.end_of_run: judge=check_end_of_run
-harness.paxos.checkers.memory_damage: CURED=REPAIRS RottenTimes=DamagePeriods
+harness.paxos.checkers.liveness: NOT_TAKEN=ALL_REFUSED SLOTS_ON_THE_WAY=SLOTS_IN_FLIGHT
+harness.paxos.checkers.memory_damage: CURED=REPAIRS RottenTimes=DamagePeriods misled=excused_calls
 harness.paxos.hypothesis_machine: SteppedWorld=SteppedSimulation
+harness.paxos.mutation.aim: TURN=PORTFOLIO_EVERY USED=IDENTIFIERS
 harness.paxos.mutation.matrix: DEEPER=ROUND_FACTOR PORTFOLIO_BASES=PORTFOLIO_TRIALS SINGLE_BASES=OTHER_TRIALS
     from harness.paxos.mutation.state: bare read_trials
     from harness.paxos.mutation.summary: MatrixRow versions
     from harness.paxos.mutation.trial: HANG_S SEEDS_APART client_view common_deployments first_violation joined plan_of
         short_code
+harness.paxos.mutation.pure_rules: ANSWERS=COMPARABLE_RETURN_TYPES HARMLESS=PURE_NODES OF_MAPPINGS=MAPPING_READERS
+harness.paxos.mutation.trial: SEEDS_APART=SEEDS_PER_TRIAL
 harness.paxos.oracles.acceptor_memory: NOTHING_TOLD=NO_VOTES Told=AcceptorMemory
-harness.paxos.oracles.catch_ups: Question=Request
+harness.paxos.oracles.catch_ups: Question=Request MOST_IN_A_ROW=MAX_IN_A_ROW
+harness.paxos.oracles.checksums: PATIENCE_TIMEOUTS=EXCHANGE_TIMEOUTS TIMES_LATE=OVERDUE_FACTOR
+harness.paxos.oracles.compaction: GONE_TIMEOUTS=UNREACHABLE_TIMEOUTS
 harness.paxos.oracles.counted_promises: BEHIND_ALL=END Heard=CountedPromises
 harness.paxos.oracles.counted_votes: Counted=CountedVotes
 harness.paxos.oracles.decisions: ROTTEN=DAMAGED Standing=Progress
+harness.paxos.oracles.heartbeats: GONE_TIMEOUTS=UNREACHABLE_TIMEOUTS
+harness.paxos.oracles.oracle: MOST_VIOLATIONS=MAX_VIOLATIONS
 harness.paxos.oracles.recall: HEARD=RECOVERY_KINDS
+harness.paxos.oracles.retransmissions: PATIENCE_INTERVALS=RESEND_INTERVALS
 harness.paxos.strategies.conflicting_values: story=scenario
 harness.paxos.strategies.critical_steps: rotten_disk=corrupt_log
 harness.paxos.strategies.damaged_disk: EXPOSED=WOULD_FORGET
 harness.paxos.strategies.portfolio: exposure=cut_if_unsynced
 harness.paxos.strategies.reads: way_drawn=read_mode_of
-harness.paxos.workload: AT_ONCE=MULTI_KEY HOPES_FOR_NONE=EXPECTS_NONE_SHARE
+harness.paxos.workload: AT_ONCE=MULTI_KEY HOPES_FOR_NONE=EXPECTS_NONE_SHARE LONGEST_LIST=MAX_LIST_LENGTH
+    MOST_READ_BACK=MAX_READ_BACK
 harness.record.availability: WINDOWS_AT_MOST=MAX_WINDOWS
 harness.record.merged: Say=Formatter
 harness.record.own_commit: ANSWER_S=GIT_TIMEOUT_S outside_hooks=git_environment
