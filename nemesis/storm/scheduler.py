@@ -297,13 +297,9 @@ class StormScheduler(LivePlan):
         yield lambda: self._wake_at(open_ns - 1)
         self._survey.begin(episode.context, lines=episode.context == episode.stimulus)
         yield lambda: running.struck is not None or self._settled(running)
-        names, first = self.names_at(running.from_ns), running.indexes[:1]
-        replaced = episode.context in (ELECTION, CHURN) and first[0] in self.waited_ns
-        if replaced and self.plan.faults[first[0]].until == SERVED:  # the target may not have been the leader
-            replaced = self.waited_ns[first[0]] > OUTAGE_NS
-        plain = replaced and episode.label == ELECTION
-        self._survey.end(self._roles(names, episode.subject), election=plain)
-        self._knowledge.add(Memory(failovers_ns=[self.waited_ns[first[0]]] if replaced else []))
+        names, failover_ns = self.names_at(running.from_ns), self._failover_ns(running)
+        self._survey.end(self._roles(names, episode.subject), election=bool(failover_ns) and episode.label == ELECTION)
+        self._knowledge.add(Memory(failovers_ns=[failover_ns] if failover_ns else []))
         episode.part = FOLLOW_UP
         if running.struck is not None:
             node = _alias(names, self._names[running.struck])
@@ -323,6 +319,16 @@ class StormScheduler(LivePlan):
         cost = self._client_totals().get("invoke", invoked) - invoked
         cost += (self._now_ns - running.from_ns) // IDLE_NS + running.restarts * RESTART_COST
         self._knowledge.add(Memory(episodes=1, tried={f"cost: {episode.stimulus}": cost, PLAYED + episode.stimulus: 1}))
+
+    def _failover_ns(self, running: _Running) -> int:
+        """How long the episode's first leader took to be replaced; 0 if it was not, or if other faults may have interfered."""
+        faults = {index: self.plan.faults[index] for index in running.indexes}
+        if running.episode.context not in (ELECTION, CHURN) or any(one.kind == ACTION for one in faults.values()):
+            return 0
+        first = next((index for index, fault in faults.items() if fault.kind in OUTAGES), -1)
+        waited_ns = self.waited_ns.get(first, 0)
+        # If service merely resumed at once, the target may not have been the leader.
+        return 0 if not waited_ns or (faults[first].until == SERVED and waited_ns <= OUTAGE_NS) else waited_ns
 
     def _wake_at(self, time_ns: int) -> bool:
         self._tick_ns = min(self._tick_ns, time_ns) if self._now_ns < time_ns else self._tick_ns
