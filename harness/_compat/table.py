@@ -148,29 +148,38 @@ harness.backends.real_time: ProcessWorld=RealTimeBackend
 harness.backends.startup: LISTENS=TCP_LISTEN NOT_THERE=NOT_FOUND
 harness.checkers.blackbox.consistency from harness._compat.retired: LATE_COUNTER
 harness.checkers.blackbox.facts: LAST_BLOWS=FINAL_FAULTS last_blow=final_fault
+harness.checkers.blackbox.lost_writes: SHOWN=MAX_VALUES_SHOWN FROM_THE_BEGINNING=FIRST_OFFSET changed_to=written_value
+    missing=missing_writes GROWS=APPENDING_FUNCTIONS
 harness.checkers.blackbox.protocol: COMPLAINS=ERROR_LINE LOOKED_AT=LOG_LINES_SEARCHED TRIES=MIN_ATTEMPTS
     WRONG=BAD_ANSWER
 harness.checkers.blackbox.recovery: LOSES_ITS_DISK=LOSES_DATA
 harness.checkers.blackbox.set_up: REACH_DISKS=DISK_FAULTS SURELY=MIN_FAILURES
 harness.checkers.case: MOST_VIOLATIONS=MAX_VIOLATIONS
 harness.checkers.linearizability.backtracking: Waiting=Postponed
+harness.checkers.linearizability.check: relaxed=failures_as_pending
 harness.checkers.linearizability.choice: COUNTS=COUNTER_FUNCTIONS OTHER_STEPS=OTHER_MODEL_STEPS
     settle=compare_other_models strange_transaction=malformed_transaction
 harness.checkers.linearizability.configurations: Extras=Debts owed=debt_count
 harness.checkers.linearizability.encode: Direct=EncodingViolation follow=split_text
 harness.checkers.linearizability.explain: DATES=DATES_FROM_NS MOST_OPERATIONS=MAX_OPERATIONS at=format_time
-    of_direct=encoding_violation of_finding=zones_violation of_search=search_violation
+    of_direct=encoding_violation of_finding=zones_violation of_search=search_violation edge=describe_edge
+    assumed=describe_assumptions
 harness.checkers.linearizability.frontier: Structure=Snapshot
 harness.checkers.linearizability.history: MOST_SHOWN=MAX_CHARACTERS_SHOWN
+harness.checkers.linearizability.models.fields: plain=without_colon
 harness.checkers.linearizability.models.invariant: Broken=RuleViolation OwnCheck=InvariantModel
+harness.checkers.linearizability.models.leader: named=term_and_leader
 harness.checkers.linearizability.models.semaphore: fewest=fewest_permits stuck_at=first_impossible
-harness.checkers.linearizability.models.stale_counter: MOST_SUMS=MAX_SUMS
+harness.checkers.linearizability.models.stale_counter: MOST_SUMS=MAX_SUMS sums=possible_sums
+harness.checkers.linearizability.outcome: plain=to_json_value
 harness.checkers.linearizability.queues: guess_taken=guess_dequeued
 harness.checkers.linearizability.recorded: ANSWERS_NOTHING=WITHOUT_RESULT
 harness.checkers.linearizability.search: FORGET_STATES=MAX_CACHED_STATES
     from harness.checkers.linearizability.configurations: Extras=Debts Path
 harness.checkers.linearizability.shrink: Judge=IsIllegal MOST_LISTED=MAX_LISTED condensed=shrink_result
+harness.checkers.linearizability.windows: pending=as_pending
 harness.checkers.linearizability.zones: RULE_ONE_IN=LINKS_PER_RULER
+harness.checkers.model: LONGEST_TEXT=MAX_TEXT_SHOWN LONGEST_LIST=MAX_ITEMS_SHOWN
 harness.checkers.recorded.evidence: KEEPS_AWAY=DISABLING_KINDS LEAST_WINDOW_NS=MIN_WINDOW_NS
 harness.checkers.recorded.linearizable: around=context_of judge_history=check_history
 harness.checkers.registry: OF_MAELSTROM=MAELSTROM_CHECK OUTSIDE=BLACK_BOX_CHECKS judge_case=check_case
@@ -227,11 +236,12 @@ harness.devtools.known_bugs.matrix: told=describe
     from harness.devtools.known_bugs.trial: GATE_TRIES=REAL_TIME_RUNS
 harness.devtools.revisions: ANSWER_S=PROBE_TIMEOUT_S
 harness.histories.answers: loose=nil_reads_as_unknown other_steps=step_mismatch take_answer=apply_completion
-harness.histories.edn:
+    ECHOES=ECHOING_FUNCTIONS
+harness.histories.edn: PIECE=CHUNK_BYTES
     from harness.histories.jepsen_edn: events=client_events
     from harness._compat.retired: MOST_SHAPES
 harness.histories.etcd_report: tells=matches
-harness.histories.events: MOST_NOTES=MAX_NOTES NO_CLIENTS=NEMESIS_NAMES
+harness.histories.events: MOST_NOTES=MAX_NOTES NO_CLIENTS=NEMESIS_NAMES tidy=strip_invisible
     from harness.histories.pairing: of_one_client=assign_processes collect
     from harness.checkers.linearizability.registers: READS STEPS is_transaction
     from harness._compat.retired: checked_type
@@ -239,27 +249,30 @@ harness.histories.faults: told=summarize
 harness.histories.fields: SPELLED=ROLE_BY_NAME plain=normalize_name told_fields=infer_fields
 harness.histories.files:
     from harness.histories.keys: LOOK_AT=SAMPLE_EVENTS begin=first_events values_bear_keys=values_have_keys
-    from harness.histories.source: LOOK_INTO=HEAD GZIP
+    from harness.histories.source: LOOK_INTO=HEAD_BYTES GZIP
     from harness.histories.reader: FORMATS read_history sniff
 harness.histories.flatten: unfolded=flatten_records
 harness.histories.interpretation: loose_read=nil_read_as_unknown numbers_as_texts=unify_numbers_and_strings
     other_readings=legal_interpretations
     from harness.checkers.linearizability.choice: COUNTS=COUNTER_FUNCTIONS strange_transaction=malformed_transaction ANY
         guess_model init_of make_model
-harness.histories.jepsen_edn: event_of=to_event of_file=read_blocks quick_vector=parse_vector
+harness.histories.jepsen_edn: event_of=to_event of_file=read_blocks quick_vector=parse_vector PIECE=CHUNK_BYTES
 harness.histories.jepsen_log: tells=matches
 harness.histories.keys: LOOK_AT=SAMPLE_EVENTS begin=first_events values_bear_keys=values_have_keys
 harness.histories.long_registers: Broken=IllegalKey judge_registers=check_registers
-harness.histories.native: LOOK_AT=SAMPLE_LINES
+harness.histories.native: LOOK_AT=SAMPLE_LINES PIECE=CHUNK_BYTES PYTHON=PYTHON_LITERAL rows_of_text=parse_records
 harness.histories.order: Tally=OrderTracker settled=choose_order
 harness.histories.pairing: of_one_client=assign_processes
 harness.histories.prefixed: tells=matches
 harness.histories.reader: Given=ReadOptions look=peek of_clients=drop_anonymous_events told_format=detect_format
-harness.histories.records: LOOK_AT=SAMPLE_RECORDS fields_of=require_fields
-    from harness.histories.outcomes: MISSING NO NOTHING YES
-harness.histories.source: Stored=HistorySource chosen=choose_files told_encoding=detect_encoding
+harness.histories.records: LOOK_AT=SAMPLE_RECORDS fields_of=require_fields ENDLESS=INFINITY_WORDS
+    from harness.histories.outcomes: MISSING=NOT_FOUND_WORDS NO=FALSE_WORDS NOTHING=NULL_WORDS YES=TRUE_WORDS
+harness.histories.source: Stored=HistorySource chosen=choose_files told_encoding=detect_encoding PIECE=CHUNK_BYTES
+    HEAD=HEAD_BYTES MARKS=BYTE_ORDER_MARKS PACKERS=DECOMPRESSORS REFUSED=UNSUPPORTED_FORMATS
+    HISTORIES=HISTORY_FILE_NAMES BINARIES=BINARY_FILE_NAMES
 harness.histories.table: LOOK_AT=MAX_HEADER_LINE tells=matches
 harness.histories.task: Task=ReadTask
+harness.histories.times: scale_of=ns_per_unit
 harness.maelstrom.command_line: BYTE_ORDER_MARK=BOM_UTF8
 harness.maelstrom.messages: why_wrong=explain_malformed
 harness.maelstrom.setting: USUAL=DEFAULTS
@@ -356,7 +369,7 @@ harness.workloads.counter: DownAndUp=SignedCounting
 harness.workloads.decisions: ASKED_AGAIN=FINAL_INSTANCES OPEN=OPEN_INSTANCES
 harness.workloads.guarded: COMMANDS_A_GROUP=COMMANDS_PER_GROUP
 harness.workloads.multi_op: MAY_OWE=OVERDRAFT_LIMIT
-harness.workloads.queue: TIDE=PHASE_REQUESTS
+harness.workloads.queue: TIDE=PHASE_REQUESTS LAST_DEQUEUES=EXTRA_FINAL_DEQUEUES SHARES=ENQUEUE_SHARES
 harness.workloads.workload: offers=missing_methods
 nemesis.adaptive_scheduler: APART_NS=SPACING_NS LONGER=EXTENSION_FACTOR LOOK_AGAIN_NS=RECHECK_NS
     STAND_INS=FALLBACK_KINDS surer=more_effective

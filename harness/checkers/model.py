@@ -97,17 +97,17 @@ class KeyValueModel:
         return [held, answers]
 
 
-LONGEST_TEXT, LONGEST_LIST = 24, 12
+MAX_TEXT_SHOWN, MAX_ITEMS_SHOWN = 24, 12
 
 
 def shown(value: Any) -> str:
     """Format a value for a message. A long string keeps its beginning, and a long list both its ends."""
     if isinstance(value, str):
-        return repr(value if len(value) <= LONGEST_TEXT else value[: LONGEST_TEXT - 1] + "…")
+        return repr(value if len(value) <= MAX_TEXT_SHOWN else value[: MAX_TEXT_SHOWN - 1] + "…")
     if isinstance(value, list | tuple):
         items = [shown(item) for item in value]
-        if len(items) > LONGEST_LIST:
-            half = LONGEST_LIST // 2
+        if len(items) > MAX_ITEMS_SHOWN:
+            half = MAX_ITEMS_SHOWN // 2
             items = [*items[:half], f"… {len(items) - 2 * half} more …", *items[-half:]]
         return f"[{', '.join(items)}]"
     return repr(value)

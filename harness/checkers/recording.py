@@ -17,9 +17,9 @@ from harness.record.results import Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence
 from nemesis.evidence import took_effect
 
-LONGEST_TEXT = 300
+MAX_QUOTED_CHARACTERS = 300
 """The most characters of a log line or an operation that a violation quotes."""
-_HAPPENED = {
+_FAULT_VERBS = {
     "power": ("lost power", "lost power"),
     "kill": ("was killed", "were killed"),
     "pause": ("was paused", "were paused"),
@@ -38,7 +38,7 @@ def listed(names: Sequence[str], conjunction: str = "and") -> str:
     return "".join(names) if len(names) < 2 else f"{', '.join(names[:-1])} {conjunction} {names[-1]}"
 
 
-def shortened(text: str, limit: int = LONGEST_TEXT) -> str:
+def shortened(text: str, limit: int = MAX_QUOTED_CHARACTERS) -> str:
     return text if len(text) <= limit else f"{text[:limit]}…"
 
 
@@ -137,8 +137,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
             return f"`{self.action}` was called for {who}"
         if self.kind == "partition":
             return f"{f'the links of {who}' if who else 'some links'} were partly cut"
-        if self.kind in _HAPPENED and who:
-            return f"{who} {_HAPPENED[self.kind][len(self.nodes) != 1]}"
+        if self.kind in _FAULT_VERBS and who:
+            return f"{who} {_FAULT_VERBS[self.kind][len(self.nodes) != 1]}"
         return f"the fault `{self.kind}` hit {who or 'the cluster'}"
 
 

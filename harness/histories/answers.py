@@ -7,7 +7,7 @@ from harness.checkers.linearizability.history import UNKNOWN, Op, show_value
 from harness.checkers.linearizability.registers import READS, is_transaction
 from harness.histories.events import Event, NeedsGeneralReader, Nothing
 
-ECHOES = frozenset({"write", "delete", "add", "enqueue", "append", "cas", "inc", "dec"})
+ECHOING_FUNCTIONS = frozenset({"write", "delete", "add", "enqueue", "append", "cas", "inc", "dec"})
 """Functions whose completion repeats the request. For all others, its value is the result."""
 
 
@@ -32,7 +32,7 @@ def apply_completion(
     if f == "drain" and not isinstance(value, (tuple, frozenset, type(None))):
         # A keyword such as :exhausted means that each value was returned by its own dequeue.
         value = () if str(value).startswith(":") else (value,)
-    if f not in ECHOES:
+    if f not in ECHOING_FUNCTIONS:
         op.result = None if op.key is not None and value == op.key else value
         return ""
     if f in ("inc", "dec"):

@@ -15,7 +15,7 @@ from typing import Any, BinaryIO
 from harness.checkers.linearizability.history import Truth, freeze
 from harness.histories.events import FormatError, decode_utf8
 
-PIECE = 1 << 20
+CHUNK_BYTES = 1 << 20
 TOKEN = re.compile(r'#\{|#_|[{}\[\]()]|"(?:[^"\\]|\\.)*"?|;[^\n]*|\\.[^\s,{}\[\]()";]*|[^\s,{}\[\]()";\\]+', re.DOTALL)
 _CLOSERS = {"{": "}", "[": "]", "(": ")", "#{": "}"}
 _NUMBER = re.compile(r"([+-]?)(?:(0|[1-9]\d*)|0[xX]([\da-fA-F]+)|0([0-7]+)|(\d\d?)[rR](\w+))N?$")
@@ -160,7 +160,7 @@ def forms(
     if line == 1:
         carry += file.read(len(BOM_UTF8)).removeprefix(BOM_UTF8)
     while True:
-        data = file.read(max(PIECE, len(carry)))  # doubling keeps the time for one huge form linear
+        data = file.read(max(CHUNK_BYTES, len(carry)))  # doubling keeps the time for one huge form linear
         piece = carry + data
         cut = max(piece.rfind(b"\n"), piece.rfind(b"}")) + 1 if data else len(piece)  # never within a character
         text = decode_utf8(piece[:cut], path, line)

@@ -24,7 +24,7 @@ def matches(head: str) -> bool:
 
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     task.clock = "time"
-    rows = list(native.rows_of_text([file.read()], task))
+    rows = list(native.parse_records([file.read()], task))
     translator = _Translator([row for row, _ in rows])
     skipped = 0
     events: list[Event] = []

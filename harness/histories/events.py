@@ -88,7 +88,7 @@ NEMESIS = "nemesis"
 _INVISIBLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x08\x0b-\x1f\x7f\u200b-\u200f\u2060\ufeff]")
 
 
-def tidy(word: Any) -> str:
+def strip_invisible(word: Any) -> str:
     """The word without terminal colours and zero-width characters, and with full-width letters as ASCII."""
     text = str(word)
     is_clean = text.isascii() and text.isprintable()
@@ -110,7 +110,7 @@ class FunctionNames(dict[Any, str]):
         self.own = {str(name).removeprefix(":"): meant.removeprefix(":") for name, meant in (own or {}).items()}
 
     def __missing__(self, token: Any) -> str:
-        written = tidy(token).removeprefix(":")
+        written = strip_invisible(token).removeprefix(":")
         name = self.own.get(written, written)
         lower = name.lower().replace("_", "-").replace(" ", "-")
         known = ALIASES.get(name) or ALIASES.get(lower) or (lower if lower in KNOWN_FUNCTIONS else name)

@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.linearizability.history import Truth
-from harness.histories.events import tidy
+from harness.histories.events import strip_invisible
 from harness.histories.times import UNITS, is_time
 
 _CALL = "start begin invoke invocation call request sent"
@@ -136,7 +136,7 @@ class Fields(msgspec.Struct):
 
 @lru_cache(maxsize=4096)
 def _normalized(name: str) -> str:
-    return re.sub(r"[\s_:./()\[\]?-]", "", tidy(name)).lower()
+    return re.sub(r"[\s_:./()\[\]?-]", "", strip_invisible(name)).lower()
 
 
 def normalize_name(name: Any) -> str:

@@ -7,7 +7,7 @@ Tagged unions (``{"Put": {…}}``, ``{"Ok": 1}``), argument lists and the steps 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from harness.histories.events import KNOWN_FUNCTIONS, FunctionNames, tidy
+from harness.histories.events import KNOWN_FUNCTIONS, FunctionNames, strip_invisible
 from harness.histories.fields import EVENT_TYPES, REPLIES, ROLES, leaf, normalize_name
 from harness.histories.outcomes import is_flag, outcome_of
 
@@ -220,7 +220,7 @@ def _unpack_arguments(rows: list[Record], name: str, names: FunctionNames) -> li
     function = next((fields[word] for word in ROLES["f"].split() if word in fields), None)
     if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):
         return rows
-    calls = [(names[tidy(row.get(function))], row[name]) for row in rows if row.get(name) is not None]
+    calls = [(names[strip_invisible(row.get(function))], row[name]) for row in rows if row.get(name) is not None]
     extra_counts = {len(given) - _ARGUMENT_COUNT[f] if f in _ARGUMENT_COUNT else None for f, given in calls}
     if extra_counts not in ({0}, {1}):
         return rows

@@ -17,7 +17,7 @@ from typing import Any, BinaryIO
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, Truth
-from harness.checkers.linearizability.models.fields import is_map, plain
+from harness.checkers.linearizability.models.fields import is_map, without_colon
 from harness.checkers.linearizability.registers import is_transaction
 from harness.histories import edn, records
 from harness.histories.edn_layout import Layout
@@ -27,7 +27,7 @@ from harness.histories.frozen_types import Frozen
 from harness.histories.pairing import Block, client_events_of, in_blocks
 from harness.histories.task import ReadTask, read_all
 
-PIECE = 1 << 18
+CHUNK_BYTES = 1 << 18
 """The chunk size in bytes. It is small, because one irregular line sends its whole chunk to a slower parser."""
 FIELDS = (":type", ":f", ":value", ":process", ":time", ":index")
 """The fields that are read from each event, besides the one that holds the key."""
@@ -48,7 +48,7 @@ def read_blocks(file: BinaryIO, path: Path | str, notes: list[str], *, key_field
 
 
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
-    chunk = file.read(PIECE).removeprefix(BOM_UTF8)
+    chunk = file.read(CHUNK_BYTES).removeprefix(BOM_UTF8)
     chunk += file.readline()
     line = 1
     reader = None if task.fields or task.general_reader else _LineReader.of(chunk, task)
@@ -61,7 +61,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
         if rest:
             chunk = rest
             break
-        chunk = file.read(PIECE)
+        chunk = file.read(CHUNK_BYTES)
         chunk += file.readline()
     if chunk:
         yield from _parse_fully(file, chunk, line, task)
@@ -125,7 +125,10 @@ def _is_event(form: dict[str, Any]) -> bool:
 
 
 def _without_colons(form: dict[str, Any]) -> dict[str, Any]:
-    return {plain(name): value.removeprefix(":") if isinstance(value, str) else value for name, value in form.items()}
+    return {
+        without_colon(name): value.removeprefix(":") if isinstance(value, str) else value
+        for name, value in form.items()
+    }
 
 
 def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTask) -> Event | None:

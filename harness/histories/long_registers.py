@@ -20,7 +20,7 @@ from harness.checkers.linearizability.zones import NEVER, READ, WRITE, Columns, 
 from harness.histories.events import Event
 from harness.histories.keys import values_have_keys
 from harness.histories.reader import KEYS_IN_VALUES, Stream, peek
-from harness.histories.source import HEAD
+from harness.histories.source import HEAD_BYTES
 from harness.record.results import CheckResult
 
 _TYPES = {"invoke": 0, "ok": 1, "fail": 2, "info": 3}
@@ -42,7 +42,7 @@ def check_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult 
 
     ``init``: the initial value of every key. ``guessed``: the user did not name the model.
     """
-    if len(stream.stored.parts[0].head) < HEAD:
+    if len(stream.stored.parts[0].head) < HEAD_BYTES:
         return None
     try:
         return _check(stream, init, guessed)

@@ -18,14 +18,23 @@ import msgspec
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.checkers.linearizability.registers import is_transaction
 from harness.histories import records
-from harness.histories.events import NEMESIS, NEMESIS_NAMES, TYPES, Event, NeedsGeneralReader, decode_utf8, frozen, tidy
+from harness.histories.events import (
+    NEMESIS,
+    NEMESIS_NAMES,
+    TYPES,
+    Event,
+    NeedsGeneralReader,
+    decode_utf8,
+    frozen,
+    strip_invisible,
+)
 from harness.histories.fields import IGNORE, ROLE_BY_NAME, Fields, infer_fields, is_context, note_unused, without_unit
 from harness.histories.flatten import flatten_records
 from harness.histories.frozen_types import Frozen
 from harness.histories.outcomes import is_flag, outcome_of
 from harness.histories.pairing import Block, client_events_of
 from harness.histories.task import ReadTask, read_all
-from harness.histories.times import scale_of
+from harness.histories.times import ns_per_unit
 
 
 class NativeEvent(msgspec.Struct, omit_defaults=True):
@@ -69,7 +78,7 @@ def events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | 
     return client_events_of(read_all(blocks, file, ReadTask(path, notes, key_field=key_field)))
 
 
-PIECE = 1 << 18
+CHUNK_BYTES = 1 << 18
 """The chunk size in bytes, small enough for a chunk's events to stay in the CPU cache."""
 SAMPLE_LINES = 100
 """How many lines are inspected to infer the field names."""
@@ -81,7 +90,7 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     head = b"".join(itertools.islice(file, SAMPLE_LINES)).removeprefix(BOM_UTF8)
     fields = None if task.general_reader else _event_fields(head, task)
     if fields is None:
-        yield from records.blocks(rows_of_text(itertools.chain([head], _chunks(file)), task), task)
+        yield from records.blocks(parse_records(itertools.chain([head], _chunks(file)), task), task)
         return
     task.clock = "time" if fields.names.get("time") == "time_ns" else "place"
     decoder, fast_decoder = msgspec.json.Decoder(_struct(fields)), msgspec.json.Decoder(_struct(fields, plain=True))
@@ -125,7 +134,7 @@ def _decoded(piece: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
 
 def _chunks(file: BinaryIO) -> Iterator[bytes]:
     """The rest of the file, in chunks of complete lines."""
-    while piece := file.read(PIECE):
+    while piece := file.read(CHUNK_BYTES):
         yield piece + file.readline()
 
 
@@ -148,7 +157,7 @@ def _event_fields(head: bytes, task: ReadTask) -> Fields | None:
         fields = infer_fields(rows, task.given_fields)
     except ValueError:
         return None  # the field may be nested, or appear later
-    types = {tidy(row["type"]).removeprefix(":").lower() for row in rows if "type" in row}
+    types = {strip_invisible(row["type"]).removeprefix(":").lower() for row in rows if "type" in row}
     has_standard_types = fields.names.get("type") == "type" and types <= set(TYPES)
     if not has_standard_types or fields.whole_operations or fields.names.keys() & _GENERAL_READER_ROLES or fields.more:
         return None
@@ -193,7 +202,7 @@ class _Normalizer:
     def __init__(self, task: ReadTask, fields: Fields, head: bytes) -> None:
         self.task = task
         times = re.findall(rb'"%s"\s*:\s*"?([^",}\s]+)' % re.escape(fields.names.get("time", "time").encode()), head)
-        self.scale = scale_of([time.decode(errors="replace") for time in times], fields.units.get("time"))
+        self.scale = ns_per_unit([time.decode(errors="replace") for time in times], fields.units.get("time"))
 
     def are_plain(self, events: list[Event]) -> bool:
         names = self.task.names
@@ -202,7 +211,7 @@ class _Normalizer:
     def clean(self, row: Event, line: int) -> bool:
         """Normalise the event. Returns whether it belongs to a client or the nemesis."""
         process, task = row.process, self.task
-        row.type = tidy(row.type).removeprefix(":").lower()
+        row.type = strip_invisible(row.type).removeprefix(":").lower()
         if process is None and not row.f and row.type == "info":
             return False
         if isinstance(process, str):
@@ -221,7 +230,7 @@ class _Normalizer:
         if type(row.index) is not int:
             row.index = None
         if row.time is not None:
-            if self.scale == 1 and type(row.time) is not int and scale_of([row.time]) > 1:
+            if self.scale == 1 and type(row.time) is not int and ns_per_unit([row.time]) > 1:
                 what = f"{row.time} has a fraction, but earlier times have none; give the unit: --fields time_s=…"
                 raise task.error(line, what)
             row.time = task.time_ns(row.time, self.scale, line)
@@ -252,10 +261,10 @@ _NEXT_VALUE = re.compile(r"(?:[\s,\[\]]|//[^\n]*|#[^\n]*)*+(?=.)")
 """Matches up to the next object, if there is one: separators and comment lines."""
 
 
-def rows_of_text(pieces: Iterable[bytes], task: ReadTask) -> Iterator[records.Row]:
+def parse_records(pieces: Iterable[bytes], task: ReadTask) -> Iterator[records.Row]:
     """Every record in a JSON text: one per line, in arrays, in a map with an array, or spread over several lines."""
     text = decode_utf8(b"".join(pieces), task.path)
-    for found, line in _python_values(text, task) if PYTHON.match(text) else _json_values(text, task):
+    for found, line in _python_values(text, task) if PYTHON_LITERAL.match(text) else _json_values(text, task):
         if not isinstance(found, dict):
             raise task.error(
                 line, f"expected an object such as {EXAMPLE}, found {json.dumps(found, default=repr)[:60]}"
@@ -282,7 +291,7 @@ def _json_values(text: str, task: ReadTask) -> Iterator[tuple[Any, int]]:
         yield found, line
 
 
-PYTHON = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
+PYTHON_LITERAL = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
 """The start of a record that Python printed, with single-quoted names."""
 
 

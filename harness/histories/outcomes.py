@@ -14,15 +14,15 @@ succeed, and the record does not say whether it may have taken effect. ``fail`` 
 BY_SPECIFICITY: tuple[Outcome, ...] = ("ok", "no", "info", "fail", "missing", "differed")
 """If several fields of a record state an outcome, the most specific one is used, which is the one listed last here."""
 
-YES = frozenset({"true", "yes", "ok", "success", "succeeded", "successful", "1", "done", "completed", "applied"})
-NO = frozenset({"false", "no", "0"})
-NOTHING = frozenset({"", "null", "nil", "none", "nan", "undefined", "-", "n/a"})
-MISSING = frozenset({"notfound", "keynotfound", "nosuchkey", "nokey", "missing", "notexists", "doesnotexist"})
+TRUE_WORDS = frozenset({"true", "yes", "ok", "success", "succeeded", "successful", "1", "done", "completed", "applied"})
+FALSE_WORDS = frozenset({"false", "no", "0"})
+NULL_WORDS = frozenset({"", "null", "nil", "none", "nan", "undefined", "-", "n/a"})
+NOT_FOUND_WORDS = frozenset({"notfound", "keynotfound", "nosuchkey", "nokey", "missing", "notexists", "doesnotexist"})
 _WORDS: dict[str, Outcome] = {
     **{word: meaning for word, meaning in EVENT_TYPES.items() if meaning != "invoke"},  # type: ignore[misc]
-    **dict.fromkeys([*YES, "value", "some", "found", "written", "stored", "swapped", "committed", "ack"], "ok"),
-    **dict.fromkeys([*NO, "conflict"], "no"),
-    **dict.fromkeys([*MISSING, "keydoesnotexist"], "missing"),
+    **dict.fromkeys([*TRUE_WORDS, "value", "some", "found", "written", "stored", "swapped", "committed", "ack"], "ok"),
+    **dict.fromkeys([*FALSE_WORDS, "conflict"], "no"),
+    **dict.fromkeys([*NOT_FOUND_WORDS, "keydoesnotexist"], "missing"),
     **dict.fromkeys(
         ["differed", "mismatch", "casmismatch", "casfailed", "comparefailed", "preconditionfailed"], "differed"
     ),
@@ -50,8 +50,8 @@ def is_flag(value: Any) -> bool:
     return isinstance(value, (bool, Truth))
 
 
-def present(value: Any) -> Any:
+def none_if_blank(value: Any) -> Any:
     """The value, or None if it stands for an empty cell or for the time of an operation that never ended."""
     if isinstance(value, float) and not math.isfinite(value):
         return None
-    return None if isinstance(value, str) and value.strip().lower() in NOTHING else value
+    return None if isinstance(value, str) and value.strip().lower() in NULL_WORDS else value

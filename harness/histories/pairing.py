@@ -7,7 +7,7 @@ from typing import Any, Literal, NamedTuple
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models.fields import is_map
-from harness.histories.answers import ECHOES, apply_completion, step_mismatch
+from harness.histories.answers import ECHOING_FUNCTIONS, apply_completion, step_mismatch
 from harness.histories.events import KNOWN_FUNCTIONS, MAX_NOTES, NEMESIS, Event, Fails, FormatError, Nothing
 from harness.histories.faults import Faults
 
@@ -250,7 +250,7 @@ def _matches(invocation: Event, event: Event) -> bool:
         return False
     if event.f == "txn":
         return bool(event.value) and not step_mismatch(invocation.value, event.value)
-    return event.f not in ECHOES or event.value in (None, invocation.value)
+    return event.f not in ECHOING_FUNCTIONS or event.value in (None, invocation.value)
 
 
 def _process_of(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:

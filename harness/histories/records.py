@@ -8,17 +8,17 @@ from harness.checkers.linearizability.registers import is_transaction
 from harness.histories.events import NEMESIS, NEMESIS_NAMES, Event, frozen
 from harness.histories.fields import EVENT_TYPES, Fields, infer_fields, normalize_name, note_unused
 from harness.histories.flatten import flatten_records, is_flat
-from harness.histories.outcomes import Outcome, is_flag, present
+from harness.histories.outcomes import Outcome, is_flag, none_if_blank
 from harness.histories.pairing import Block, in_blocks
 from harness.histories.replies import RETURN_STATUS, Reply, ReplyParser
 from harness.histories.task import ReadTask
-from harness.histories.times import ambiguous_comma, date_scale, scale_of
+from harness.histories.times import ambiguous_comma, date_scale, ns_per_unit
 from harness.histories.unknown_fields import WRITES, Success, reject_ambiguous_fields
 
 Row = tuple[Mapping[str, Any], int]
 SAMPLE_RECORDS = 5000
 """The roles of fields are inferred from this many records, and from every later one that has a new field."""
-ENDLESS = frozenset({"inf", "+inf", "infinity", "never"})
+INFINITY_WORDS = frozenset({"inf", "+inf", "infinity", "never"})
 """Ways to write the end of an operation that never ended."""
 EXAMPLE = "--fields client=WHO,op=WHAT,value=…,start=…,end=…"
 
@@ -214,7 +214,7 @@ class _Reader:
         calls, rets, durations = (self.column(rows, role) for role in ("call", "ret", "duration"))
         timestamps = [time for times in (calls, rets) for time in times or () if time is not None]
         unit = units.get("call") or units.get("ret")
-        scale = scale_of(timestamps, unit)
+        scale = ns_per_unit(timestamps, unit)
         if calls is None or rets is None:
             scale, duration_scale = self.duration_units(timestamps, durations or [], unit, scale, rows[0][1])
         self.task.in_ns = unit is not None or scale > 1 or not all(isinstance(time, int) for time in timestamps)
@@ -236,8 +236,10 @@ class _Reader:
     def column(self, rows: list[Row], role: str) -> list[Any] | None:
         if role not in self.fields.names:
             return None
-        values = [present(self.get(row, role)) for row, _ in rows]
-        values = [None if isinstance(value, str) and value.strip().lower() in ENDLESS else value for value in values]
+        values = [none_if_blank(self.get(row, role)) for row, _ in rows]
+        values = [
+            None if isinstance(value, str) and value.strip().lower() in INFINITY_WORDS else value for value in values
+        ]
         doubtful = ambiguous_comma(values)
         if doubtful is not None:
             what = f"{doubtful!r} may be {doubtful.replace(',', '.')} or {doubtful.replace(',', '')}; write it without a comma"
@@ -250,7 +252,7 @@ class _Reader:
         """Return the nanoseconds per unit for timestamps and for durations, so that a duration can be added to a timestamp."""
         known = self.fields.units.get("duration")
         if known is None:
-            return scale, scale if scale > 1 else scale_of([time for time in durations if time is not None])
+            return scale, scale if scale > 1 else ns_per_unit([time for time in durations if time is not None])
         if unit is None:
             unit = date_scale(times) or (scale if scale > 1 else None)
         if unit is None and all(isinstance(time, int) for time in times):
@@ -265,7 +267,7 @@ class _Reader:
 
     def events(self, rows: list[Row]) -> Iterator[Event]:
         times = self.column(rows, "time") or [None] * len(rows)
-        scale = scale_of((time for time in times if time is not None), self.fields.units.get("time"))
+        scale = ns_per_unit((time for time in times if time is not None), self.fields.units.get("time"))
         if self.fields.names.get("time") == "time_ns":
             self.task.clock = "time"
         self.task.in_ns = "time" in self.fields.units or scale > 1 or not all(isinstance(time, int) for time in times)
@@ -288,7 +290,7 @@ class _Reader:
             index = self.get(row, "index")
             if isinstance(index, str) and index.strip().isdecimal():
                 index = int(index)
-            applied, seen, error = None, UNKNOWN, bool(present(self.get(row, "error")))
+            applied, seen, error = None, UNKNOWN, bool(none_if_blank(self.get(row, "error")))
             if type_ == "invoke":
                 value = self.argument(row, f)
                 invoked[process] = row, value

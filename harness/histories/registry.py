@@ -42,7 +42,7 @@ FORMATS: dict[str, Format] = {
     ),
     "native": Format(
         "JSON lines or arrays, with one record per event or per operation",
-        lambda head: (_JSON.match(head) or native.PYTHON.match(head)) is not None,
+        lambda head: (_JSON.match(head) or native.PYTHON_LITERAL.match(head)) is not None,
         native.blocks,
     ),
     "table": Format("CSV, TSV and spreadsheet exports", table.matches, table.blocks),

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.histories.events import FormatError, frozen
 from harness.histories.fields import Fields
-from harness.histories.outcomes import BY_SPECIFICITY, Outcome, is_flag, is_http_status, outcome_of, present
+from harness.histories.outcomes import BY_SPECIFICITY, Outcome, is_flag, is_http_status, none_if_blank, outcome_of
 from harness.histories.task import ReadTask
 from harness.histories.unknown_fields import MAX_STATUS_VALUES, WRITES, ask_for_role
 
@@ -52,7 +52,12 @@ class ReplyParser:
         if is_flag(result) and f == "read" and result not in self.written and self.fields.get(row, "value") is not None:
             status = "ok" if result else "no"
         outcome = max([stated, status or "ok", *self._outcomes(row, f, line)], key=BY_SPECIFICITY.index)
-        if outcome == "ok" and status is None and f in RETURN_STATUS and present(result) not in (None, (), argument):
+        if (
+            outcome == "ok"
+            and status is None
+            and f in RETURN_STATUS
+            and none_if_blank(result) not in (None, (), argument)
+        ):
             self._expect_data(row, name, f, argument, result, line)
         seen = self.fields.get(row, "seen")
         seen = UNKNOWN if seen is None else frozen(seen)
@@ -100,13 +105,13 @@ class ReplyParser:
     def _outcomes(self, row: Record, f: str, line: int) -> Iterator[Outcome]:
         """Yield the outcome that each error or status field of the record indicates."""
         user_names, fields = self.task.names.own, self.fields
-        errors = [error for name in fields.all("error") if (error := present(row.get(name)))]
+        errors = [error for name in fields.all("error") if (error := none_if_blank(row.get(name)))]
         for error in errors:
             meaning = outcome_of(error, user_names) if isinstance(error, str) and not error.isdecimal() else None
             yield meaning if meaning in ("ok", "missing", "differed") or (meaning and error in user_names) else "info"
         for role in ("ok", "applied", "found"):
             for name in fields.all(role):
-                word = present(row.get(name))
+                word = none_if_blank(row.get(name))
                 shared = name in fields.all("result") or name in fields.all("value")
                 if word is None or (shared and (f not in RETURN_STATUS or (role == "applied" and f != "cas"))):
                     continue

@@ -25,12 +25,12 @@ from typing import IO, Any, BinaryIO, cast
 from harness.histories.events import FormatError
 from harness.histories.limits import MAX_LINE_BYTES, expect_unpacked_size, expect_within_limits
 
-HEAD = 1 << 16
+HEAD_BYTES = 1 << 16
 """How many bytes are inspected to detect the encoding and the format."""
-PIECE = 1 << 20
+CHUNK_BYTES = 1 << 20
 JEPSEN_BINARY = b"JEPSEN"
 """The magic number of Jepsen's binary file, test.jepsen."""
-MARKS = (
+BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32-le"),
     (codecs.BOM_UTF32_BE, "utf-32-be"),
@@ -38,8 +38,8 @@ MARKS = (
     (codecs.BOM_UTF16_BE, "utf-16-be"),
 )
 GZIP = b"\x1f\x8b"
-PACKERS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
-REFUSED = {
+DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
+UNSUPPORTED_FORMATS = {
     JEPSEN_BINARY: "this is Jepsen's binary file; pass the history.edn in the same directory",
     b"\x28\xb5\x2f\xfd": "it is packed with zstd; unpack it first: zstd -dc FILE | torture check -",
     b"7z\xbc\xaf\x27\x1c": "it is packed with 7-Zip; unpack it first",
@@ -49,7 +49,7 @@ REFUSED = {
     b"%PDF": "this is a PDF, not a history",
 }
 """The error message for each unsupported binary format, keyed by its magic number."""
-HISTORIES = (
+HISTORY_FILE_NAMES = (
     "history.edn",
     "history.json",
     "history.jsonl",
@@ -59,7 +59,7 @@ HISTORIES = (
     "operations.json",
 )
 """The history files of a stored Jepsen test, in order of preference."""
-BINARIES = ("test.jepsen", "test.fressian")
+BINARY_FILE_NAMES = ("test.jepsen", "test.fressian")
 """Files that only Jepsen can read."""
 _SUFFIXES = (".edn", ".json", ".jsonl", ".ndjson", ".csv", ".tsv", ".txt", ".log")
 _NOT_HISTORIES = frozenset({"results", "test", "plan", "env", "package", "readme", "options", "watch", "config"})
@@ -74,15 +74,15 @@ class Part:
     ) -> None:
         self.name, self._opened, self._files, self._stored_bytes = name, opened, files, stored_bytes
         with self._reporting_damage(), self._raw() as file:
-            head = file.read(HEAD)
+            head = file.read(HEAD_BYTES)
         self._mark, self.encoding = detect_encoding(head, encoding)
         self._recoded = self.encoding != "utf-8" or b"\r" in head or b"```" in head[:100]
         self.blank_lines = 0
         """How many blank lines precede ``head``."""
         with self._reporting_damage(), self.open() as text:
-            self.head = text.read(HEAD)
-            for pieces in range(MAX_LINE_BYTES // HEAD):
-                expect_unpacked_size(name, pieces * HEAD, stored_bytes)
+            self.head = text.read(HEAD_BYTES)
+            for pieces in range(MAX_LINE_BYTES // HEAD_BYTES):
+                expect_unpacked_size(name, pieces * HEAD_BYTES, stored_bytes)
                 blank = self.head.rfind(b"\n", 0, len(self.head) - len(self.head.lstrip())) + 1
                 if not blank:
                     break
@@ -107,7 +107,9 @@ class Part:
         for _ in range(3):
             start = file.read(6)
             file.seek(0)
-            decompress = next((decompress for magic, decompress in PACKERS.items() if start.startswith(magic)), None)
+            decompress = next(
+                (decompress for magic, decompress in DECOMPRESSORS.items() if start.startswith(magic)), None
+            )
             if decompress is None:
                 break
             file = self._files.enter_context(decompress(file))
@@ -119,7 +121,7 @@ class Part:
         file.seek(self._mark)
         if not self._recoded:
             return cast("BinaryIO", file)
-        return cast("BinaryIO", io.BufferedReader(_Recoded(file, self.encoding, self.name), PIECE))
+        return cast("BinaryIO", io.BufferedReader(_Recoded(file, self.encoding, self.name), CHUNK_BYTES))
 
 
 _FENCE = re.compile(rb"^```\w*$", re.MULTILINE)
@@ -140,7 +142,7 @@ class _Recoded(io.RawIOBase):
         decoder = io.IncrementalNewlineDecoder(codecs.getincrementaldecoder(source)(), translate=True)
         line = 1
         while True:
-            piece = self._file.read(PIECE)
+            piece = self._file.read(CHUNK_BYTES)
             try:
                 text = decoder.decode(piece, final=not piece)
             except UnicodeDecodeError as error:
@@ -167,7 +169,7 @@ class _Recoded(io.RawIOBase):
 
 def detect_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]:
     """(length of the byte-order mark, encoding), from the mark or from the zero bytes between letters."""
-    for mark, name in MARKS:
+    for mark, name in BYTE_ORDER_MARKS:
         if head.startswith(mark):
             return len(mark), name
     if encoding is not None:
@@ -195,7 +197,7 @@ def is_history_folder(path: Path) -> bool:
     if any(path.glob("*/plan.json")) or any(path.glob("*/*/plan.json")):
         return False
     files = itertools.islice((file for file in path.rglob("*") if file.is_file()), 10_000)
-    return any(_base_name(file.name) in HISTORIES or file.name in BINARIES for file in files)
+    return any(_base_name(file.name) in HISTORY_FILE_NAMES or file.name in BINARY_FILE_NAMES for file in files)
 
 
 class HistorySource:
@@ -271,7 +273,7 @@ class HistorySource:
 
 
 def _refuse_known_binary(path: Path | str, head: bytes) -> None:
-    for magic, why in REFUSED.items():
+    for magic, why in UNSUPPORTED_FORMATS.items():
         if head.startswith(magic):
             raise FormatError(path, 1, why)
 
@@ -294,7 +296,7 @@ def choose_files(names: list[str], path: Path, what: str) -> list[str]:
     if clients := [name for name in names if _CLIENT.search(name)]:
         tests = {_CLIENT.split(name)[0] for name in clients}
         return _expect_one(sorted(tests), path, what) and clients
-    for wanted in HISTORIES:
+    for wanted in HISTORY_FILE_NAMES:
         if found := [name for name in names if _base_name(name) == wanted]:
             least = min(name.count("/") for name in found)
             return _expect_one([name for name in found if name.count("/") == least], path, what)
@@ -302,11 +304,11 @@ def choose_files(names: list[str], path: Path, what: str) -> list[str]:
     texts = [name for name in texts if _base_name(name).split(".")[0] not in _NOT_HISTORIES]
     if texts:
         return _expect_one(texts, path, what)
-    if any(_base_name(name) in BINARIES for name in names):
+    if any(_base_name(name) in BINARY_FILE_NAMES for name in names):
         raise FormatError(path, 1, f"{what} has only Jepsen's binary file, which cannot be read; add its history.edn")
     if len(names) == 1:
         return names
-    raise FormatError(path, 1, f"{what} holds no history; expected {', '.join(HISTORIES[:5])} or the like")
+    raise FormatError(path, 1, f"{what} holds no history; expected {', '.join(HISTORY_FILE_NAMES[:5])} or the like")
 
 
 def _base_name(name: str) -> str:

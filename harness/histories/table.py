@@ -14,9 +14,9 @@ from typing import Any, BinaryIO
 import msgspec
 
 from harness.histories import edn, records
-from harness.histories.events import decode_utf8, tidy
+from harness.histories.events import decode_utf8, strip_invisible
 from harness.histories.fields import ROLES, without_unit
-from harness.histories.outcomes import NOTHING
+from harness.histories.outcomes import NULL_WORDS
 from harness.histories.pairing import Block
 from harness.histories.task import ReadTask
 from harness.histories.times import UNITS
@@ -95,7 +95,7 @@ def _rows(file: BinaryIO, task: ReadTask) -> Iterator[records.Row]:
         if cells is None:
             return
         line = at + reader.line_num
-        if all(cell.strip().lower() in NOTHING for cell in cells) or all(map(_MARKDOWN_RULE.match, cells)):
+        if all(cell.strip().lower() in NULL_WORDS for cell in cells) or all(map(_MARKDOWN_RULE.match, cells)):
             continue
         if line == at + 2 and _are_units(cells):
             names = [f"{name}_{_unit(cell)}" if _unit(cell) else name for name, cell in zip(names, cells, strict=False)]
@@ -117,13 +117,13 @@ def _unit(cell: str) -> str:
 
 def _are_units(cells: list[str]) -> bool:
     """Whether a row gives the columns' units: ``,,,ms,ms``"""
-    return all(_unit(cell) in UNITS or _unit(cell) in NOTHING for cell in cells)
+    return all(_unit(cell) in UNITS or _unit(cell) in NULL_WORDS for cell in cells)
 
 
 def cell_value(cell: str) -> Any:
     """A cell as a number, a list, None or text. Raises ValueError for a number that a spreadsheet has rounded."""
-    text = tidy(cell)
-    if text.lower() in NOTHING:
+    text = strip_invisible(cell)
+    if text.lower() in NULL_WORDS:
         return None
     if _INTEGER.match(text):
         return int(text)

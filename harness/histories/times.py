@@ -24,7 +24,7 @@ _DATE = re.compile(
 _AMBIGUOUS_DATE = re.compile(r"\d\d?[./-]\d\d?[./-]\d{2,4}\b")
 
 
-def scale_of(values: Iterable[Any], unit: int | None = None) -> int:
+def ns_per_unit(values: Iterable[Any], unit: int | None = None) -> int:
     """Nanoseconds per unit in a column of plain numbers; 1 for integers of an unknown unit.
 
     Without ``unit``, a column with fractions is in seconds, unless it is large enough to be a Unix time in ms or µs.

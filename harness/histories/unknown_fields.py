@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from harness.checkers.linearizability.history import Truth, show_value
 from harness.histories.events import frozen
 from harness.histories.fields import Fields, is_context
-from harness.histories.outcomes import is_flag, outcome_of, present
+from harness.histories.outcomes import is_flag, none_if_blank, outcome_of
 from harness.histories.task import ReadTask
 
 WRITES = frozenset({"write", "append", "add", "enqueue"})
@@ -50,8 +50,8 @@ class Success(NamedTuple):
         return (self.result if self.f == "read" else self.argument[0] if self.f == "cas" else self.argument) is None
 
     def get(self, name: str) -> Any:
-        value = present(self.completion.get(name))
-        return frozen(present(self.invocation.get(name)) if value is None else value)
+        value = none_if_blank(self.completion.get(name))
+        return frozen(none_if_blank(self.invocation.get(name)) if value is None else value)
 
 
 def reject_ambiguous_fields(

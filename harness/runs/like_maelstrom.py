@@ -20,7 +20,7 @@ from harness.checkers.case import Call, Case
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import History, Op
-from harness.checkers.linearizability.models.stale_counter import amount, sums
+from harness.checkers.linearizability.models.stale_counter import amount, possible_sums
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.registers import CasRegister, MultiRegister
 from harness.checkers.transactions.check import check_level
@@ -141,7 +141,7 @@ def _counter(case: Case, read_once: bool) -> MaelstromVerdict:
     adds = [op for op in history.ops if op.f != "read"]
     total = sum(amount(op) for op in adds if not op.pending)
     unsure = [*(op for op in adds if op.pending), *(op for op in history.failed if op.f != "read")]
-    possible = sums(total, [amount(op) for op in unsure])
+    possible = possible_sums(total, [amount(op) for op in unsure])
     reads = [op for op in history.ops if op.f == "read" and not op.pending and op.call >= rounds[-1].time_ns]
     if wrong := [op.result for op in reads if op.result not in possible]:
         return MaelstromVerdict(INVALID, f"a final read returned {wrong[0]}, but the acknowledged adds total {total}")

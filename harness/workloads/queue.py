@@ -3,11 +3,11 @@
 from harness.workloads.workload import Request, Workload
 
 KEY = "queue"
-LAST_DEQUEUES = 1000
+EXTRA_FINAL_DEQUEUES = 1000
 """How many more final dequeues than enqueued values to allow, since values may be duplicated. They stop at an empty queue."""
 PHASE_REQUESTS = 200
 """The length in requests of the alternating fill and drain phases. They ensure that the queue holds values at a crash."""
-SHARES = (0.75, 0.4)
+ENQUEUE_SHARES = (0.75, 0.4)
 """The share of enqueues while filling and while emptying."""
 
 
@@ -17,7 +17,7 @@ class Queueing(Workload):
     needs = ("enqueue", "dequeue")
     model = "unordered-queue"
     key = KEY
-    shares = SHARES
+    shares = ENQUEUE_SHARES
 
     _requests = 0
 
@@ -32,7 +32,7 @@ class Queueing(Workload):
         return True
 
     def last(self, client: int) -> list[Request]:
-        return [Request("dequeue", self.key)] * (self._count + LAST_DEQUEUES)
+        return [Request("dequeue", self.key)] * (self._count + EXTRA_FINAL_DEQUEUES)
 
 
 class FirstInFirstOut(Queueing):

@@ -12,9 +12,9 @@ import msgspec
 from harness.checkers.linearizability.history import freeze
 from harness.checkers.recording import Op
 
-GROWS = ("append", "add", "send")
+APPENDING_FUNCTIONS = ("append", "add", "send")
 """Functions that add one value to a container."""
-_KNOWN = frozenset({"read", "write", "cas", "poll", *GROWS})
+_KNOWN = frozenset({"read", "write", "cas", "poll", *APPENDING_FUNCTIONS})
 _IN_TRANSACTIONS = {"r": "read", "w": "write", "append": "append"}
 
 
@@ -74,7 +74,7 @@ class KeyHistory:
         found = list(found)
         writes = [item for item in found if item.writes]
         self.writes = {write.value: write for write in writes}
-        self.is_container = any(write.f in GROWS for write in writes)
+        self.is_container = any(write.f in APPENDING_FUNCTIONS for write in writes)
         self.reads = [item for item in found if not item.writes]
         self.usable = len(self.writes) == len(writes) and all(write.f in _KNOWN for write in writes)
         if self.is_container:

@@ -13,7 +13,7 @@ from harness.checkers.linearizability.models.bank import balances
 from harness.record.results import Violation
 
 
-def lost(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Violation]:
+def find_lost(calls: Sequence[Call], final: Sequence[Call]) -> Iterator[Violation]:
     """``final``: the successful operations after the power cut."""
     yield from _lost_writes(calls, final)
     yield from _lost_transfers(calls, final)

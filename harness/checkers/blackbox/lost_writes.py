@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.anomalies.missed_writes import GROWS
+from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
 from harness.checkers.blackbox import lost_from_queues, lost_transactions
 from harness.checkers.blackbox.facts import final_fault, last_reads, note, notes
 from harness.checkers.case import Call, Case, conclude
@@ -25,9 +25,9 @@ from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
-FROM_THE_BEGINNING = 0
+FIRST_OFFSET = 0
 """The offset of a poll that returns a whole log."""
-SHOWN = 5
+MAX_VALUES_SHOWN = 5
 """A message lists a container's values only if there are at most this many."""
 
 
@@ -53,13 +53,13 @@ def check(case: Case) -> CheckResult | None:
     lost: dict[int, tuple[Call, Call]] = {}  # index of a change -> the change, and the read that misses it
     for read in reads.values():
         any_may_win = not in_real_time and not isinstance(read.result, list | tuple | None)
-        for change in () if any_may_win else missing(by_key[read.key], read):
+        for change in () if any_may_win else missing_writes(by_key[read.key], read):
             lost.setdefault(change.index, (change, read))
     violations = [_violation(case, change, read, since_ns, final is not None) for change, read in lost.values()]
     transactional = final is not None and any(call.f in ("txn", "transfer") for call in case.calls) and bool(final_ops)
-    violations += lost_transactions.lost(case.calls, final_ops) if transactional else ()
+    violations += lost_transactions.find_lost(case.calls, final_ops) if transactional else ()
     violations.sort(key=lambda one: -one.time_ns)
-    changes = [call for call in case.calls if call.type == "ok" and changed_to(call) is not None]
+    changes = [call for call in case.calls if call.type == "ok" and written_value(call) is not None]
     acknowledged = len(changes)
     stats: dict[str, Any] = {"acknowledged_changes": acknowledged, "last_reads": len(reads), "lost": len(lost)}
     if lost:
@@ -68,7 +68,7 @@ def check(case: Case) -> CheckResult | None:
         summary = "the final reads show no lost transaction"
         return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
     counted = {call.key for call in case.calls if call.f == "add" and isinstance(call.value, int)}
-    if not any(changed_to(call) for call in case.calls) or (counted and reads and not violations):
+    if not any(written_value(call) for call in case.calls) or (counted and reads and not violations):
         summary = "only the workload's model checks the final reads; see linearizability"
         summary = summary if final_ops else "the workload writes nothing that can be read back"
         return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
@@ -78,7 +78,7 @@ def check(case: Case) -> CheckResult | None:
     covered = sum(call.key in read_keys for call in changes)
     share = "all" if covered == acknowledged else f"{covered:,} of"
     summary = f"{len(reads)} final reads reflect {share} {acknowledged:,} acknowledged writes"
-    if not in_real_time and not any(call.f in GROWS for call in case.calls):
+    if not in_real_time and not any(call.f in APPENDING_FUNCTIONS for call in case.calls):
         summary = f"none of {len(reads)} final reads finds a written key empty; this level lets any of its writes win"
     summary += "" if final is not None else " (no final power cut)"
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
@@ -86,7 +86,7 @@ def check(case: Case) -> CheckResult | None:
 
 def as_read(call: Call) -> Iterator[Call]:
     """The call as a read of the value that it observed, if any. A compare-and-set observes one too."""
-    if call.f == "read" or (call.f == "poll" and call.value == FROM_THE_BEGINNING):
+    if call.f == "read" or (call.f == "poll" and call.value == FIRST_OFFSET):
         yield call
     elif call.f == "cas" and call.applied and isinstance(call.value, (list, tuple)):
         yield msgspec.structs.replace(call, result=call.value[0])
@@ -94,24 +94,26 @@ def as_read(call: Call) -> Iterator[Call]:
         yield msgspec.structs.replace(call, result=call.seen)
 
 
-def changed_to(call: Call) -> Any:
+def written_value(call: Call) -> Any:
     """The value that the call writes to its key or adds to its container; None if it changes nothing."""
-    if call.f in ("write", *GROWS):
+    if call.f in ("write", *APPENDING_FUNCTIONS):
         return call.value
     if call.f == "cas" and call.applied is not False and isinstance(call.value, (list, tuple)):
         return call.value[1]
     return None
 
 
-def missing(calls: Sequence[Call], read: Call) -> Iterable[Call]:
+def missing_writes(calls: Sequence[Call], read: Call) -> Iterable[Call]:
     """The acknowledged writes to one key that a final read should reflect and does not."""
-    done = (call for call in calls if call.type == "ok" and changed_to(call) is not None)
+    done = (call for call in calls if call.type == "ok" and written_value(call) is not None)
     before = [call for call in done if call.ret_ns is not None and call.ret_ns < read.call_ns]
     if read.f == "poll":
         contents = {str(value) for _, value in read.result or ()}
         return [call for call in before if call.f == "send" and str(call.value) not in contents]
-    if any(call.f in GROWS for call in before):
-        if any(call.f not in ("read", *GROWS) for call in calls) or not isinstance(read.result, list | tuple | None):
+    if any(call.f in APPENDING_FUNCTIONS for call in before):
+        if any(call.f not in ("read", *APPENDING_FUNCTIONS) for call in calls) or not isinstance(
+            read.result, list | tuple | None
+        ):
             return []  # not a plain container; a counter's model checks its sum
         contents = set(map(str, read.result or ()))
         return [call for call in before if str(call.value) not in contents]
@@ -119,7 +121,7 @@ def missing(calls: Sequence[Call], read: Call) -> Iterable[Call]:
         return []
     if read.result is None:
         return before
-    written = next((call for call in calls if changed_to(call) == read.result), None)
+    written = next((call for call in calls if written_value(call) == read.result), None)
     if written is None or written.type != "ok" or written.ret_ns is None:
         return []
     return [call for call in before if call.call_ns > written.ret_ns]
@@ -133,11 +135,12 @@ def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_
     if after_power_loss and since_ns >= change.ret_ns:
         when = f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the final power loss"
     found = "nothing" if read.result is None else f"{read.result!r}"
-    if isinstance(read.result, list | tuple) and len(read.result) > SHOWN:
+    if isinstance(read.result, list | tuple) and len(read.result) > MAX_VALUES_SHOWN:
         found = f"{len(read.result)} others"
+    write = f"{change.f} {change.key} {written_value(change)!r}"
     return Violation(
         "durability/lost-write",
-        f"{change.f} {change.key} {changed_to(change)!r} was acknowledged {when} and is gone: a final read{node} found {found}",
+        f"{write} was acknowledged {when} and is gone: a final read{node} found {found}",
         change.ret_ns,
         key=change.key,
         agents=agents,

@@ -146,8 +146,8 @@ def _register_result(history: History, model: MultiRegister) -> Result | None:
         return None
     append, read = lost
     because = (
-        explain.edge(append, read, "real time", history.times_are_ns),
-        explain.edge(read, append, "less", history.times_are_ns),
+        explain.describe_edge(append, read, "real time", history.times_are_ns),
+        explain.describe_edge(read, append, "less", history.times_are_ns),
     )
     sentence = explain.sentence("stale-list", read.key, lost)
     return Result(False, sentence, "zones", "stale-list", read.key, lost, because)
@@ -225,7 +225,7 @@ def _budget_exhausted(key: Any, result: SearchResult, steps: int, configurations
     return Result(None, sentence, "search", "budget", key, (result.op,))
 
 
-def relaxed(history: History, *, only: Op | None = None) -> History:
+def failures_as_pending(history: History, *, only: Op | None = None) -> History:
     """The history with all failures, or only one, treated as pending."""
     failures = history.failed if only is None else [only]
     ops = [replace(op, result=UNKNOWN, ret=NEVER) for op in failures if op.f != "read"]
@@ -247,7 +247,7 @@ def find_mistake(history: History, model: Model, result: Result, *, steps: int =
 
     def legal(only: Op | None) -> bool | None:
         nonlocal steps_left
-        found = check(relaxed(part, only=only), model, steps=steps_left)
+        found = check(failures_as_pending(part, only=only), model, steps=steps_left)
         steps_left -= steps_left if found.legal is None else found.stats.get("search_steps", 0)
         return found.legal
 

@@ -9,7 +9,7 @@ from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.containers import Counter
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
 from harness.checkers.linearizability.models import MODELS, Model
-from harness.checkers.linearizability.models.fields import field, is_map, plain
+from harness.checkers.linearizability.models.fields import field, is_map, without_colon
 from harness.checkers.linearizability.models.locks import fence
 from harness.checkers.linearizability.models.semaphore import permits
 from harness.checkers.linearizability.registers import is_transaction
@@ -103,7 +103,7 @@ def _kind_of_lock(ops: list[Op]) -> str:
 
 def _is_log_transaction(op: Op) -> bool:
     return isinstance(op.value, tuple) and any(
-        isinstance(step, tuple) and plain(step[0]) in _LOG_FUNCTIONS for step in op.value
+        isinstance(step, tuple) and without_colon(step[0]) in _LOG_FUNCTIONS for step in op.value
     )
 
 

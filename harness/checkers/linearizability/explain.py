@@ -52,7 +52,7 @@ def format_time(time: int, in_ns: bool) -> str:
     return f"{time} ns" if time < 100_000 and time % 1000 else f"{time / 1e6:.3f} ms"
 
 
-def edge(earlier: Op | None, later: Op | None, how: str, in_ns: bool) -> str:
+def describe_edge(earlier: Op | None, later: Op | None, how: str, in_ns: bool) -> str:
     """Describe why one operation precedes another. None stands for the initial value."""
     one = "the initial value" if earlier is None else show(earlier)
     two = "the initial value" if later is None else show(later)
@@ -88,7 +88,7 @@ def zones_violation(
         rule = "stale-list" if late is not None and late.f == "read" else "append-order"
         chain = "less" if rule == "stale-list" else "shown"
         edges = tuple((a, b, chain if how == "chain" else how) for a, b, how in edges)
-    because = [edge(op_of(a), op_of(b), how, in_ns) for a, b, how in edges]
+    because = [describe_edge(op_of(a), op_of(b), how, in_ns) for a, b, how in edges]
     values = [show_value(encoded.values[cluster]) for cluster in finding.clusters]
     if rule in ("overlapping-values", "stale-value"):
         because = _two_values(finding, encoded, in_ns)
@@ -117,7 +117,7 @@ def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
             because.append(f"{names[-1]} was built from {origin} with no other write in between")
     one, two = names
     because.append(f"the operations on {one} and those on {two} cannot interleave, since each value was written once")
-    because += [edge(a, b, how, in_ns) for (a, b), (_, _, how) in zip(ends, finding.edges, strict=True)]
+    because += [describe_edge(a, b, how, in_ns) for (a, b), (_, _, how) in zip(ends, finding.edges, strict=True)]
     return [*because, f"so {one} comes before {two}, and {two} before {one}: impossible"]
 
 
@@ -131,7 +131,7 @@ def _type_mismatch_hint(cluster: int, encoded: Encoded) -> list[str]:
     return []
 
 
-def assumed(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
+def describe_assumptions(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
     """The assumptions made about pending operations."""
     return tuple(
         f"{show(op)}: it may have taken effect at any time after {format_time(op.call, in_ns)}, or never"

@@ -5,7 +5,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.consistency import check as consistency
-from harness.checkers.linearizability.explain import assumed
+from harness.checkers.linearizability.explain import describe_assumptions
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.result import Result
@@ -33,7 +33,7 @@ def to_check_result(
         more["possible_states"] = list(result.states)
     if result.in_flight:
         more["in_flight"] = [op_dict(op) for op in result.in_flight[:20]]
-    if pending := assumed(result.ops, history.times_are_ns):
+    if pending := describe_assumptions(result.ops, history.times_are_ns):
         more["assumed"] = list(pending)
     if result.mistake:
         more["probable_client_mistake"] = result.mistake
@@ -63,17 +63,17 @@ def op_dict(op: Op) -> dict[str, Any]:
         "process": op.process,
         "f": op.f,
         "key": op.key,
-        "value": plain(op.value),
-        "result": plain(op.result),
+        "value": to_json_value(op.value),
+        "result": to_json_value(op.result),
         "call": op.call,
         "ret": None if op.ret >= NEVER else op.ret,
     }
 
 
-def plain(value: Any) -> Any:
+def to_json_value(value: Any) -> Any:
     """Convert a frozen value to one that JSON can hold."""
     if isinstance(value, (tuple, frozenset)):
-        return [plain(item) for item in (sorted(value, key=repr) if isinstance(value, frozenset) else value)]
+        return [to_json_value(item) for item in (sorted(value, key=repr) if isinstance(value, frozenset) else value)]
     if value is UNKNOWN:
         return "unknown"
     try:

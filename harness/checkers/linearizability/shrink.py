@@ -24,7 +24,7 @@ from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import CasRegister, Model
 from harness.checkers.linearizability.registers import written_value
 from harness.checkers.linearizability.result import Result
-from harness.checkers.linearizability.windows import from_write, pending
+from harness.checkers.linearizability.windows import as_pending, from_write
 
 MAX_LISTED = 20
 """The most operations named in one line, when there are too many to explain individually."""
@@ -40,18 +40,18 @@ def shrink(history: History, model: Model, result: Result, *, checks: int = 400,
     """
     if result.legal is not False:
         raise ValueError("only an illegal history can be shrunk: check it first")
-    ops, still_illegal, _ = _reduced(history, model, result, checks, steps)
+    ops, still_illegal, _ = _drop_operations(history, model, result, checks, steps)
     for number, op in enumerate(ops):  # step 6
         if (
             not op.pending
             and op.f != "read"
-            and still_illegal(relaxed := [*ops[:number], pending(op), *ops[number + 1 :]])
+            and still_illegal(relaxed := [*ops[:number], as_pending(op), *ops[number + 1 :]])
         ):
             ops = relaxed
     return ops
 
 
-def _reduced(
+def _drop_operations(
     history: History, model: Model, result: Result, checks: int, steps: int
 ) -> tuple[list[Op], IsIllegal, Op | None]:
     """Apply steps 1 to 5. Returns (remaining operations, test for further removals, starting write)."""
@@ -91,7 +91,7 @@ def shrink_result(history: History, model: Model, result: Result) -> Result:
     if result.engine != "search":
         return result
     originals = {op.index: op for op in history.ops}
-    ops, _, starting_write = _reduced(history, model, result, 150, 20_000)
+    ops, _, starting_write = _drop_operations(history, model, result, 150, 20_000)
     replaced: tuple[str, ...] = ()
     if starting_write is not None:
         replaced = (
@@ -121,7 +121,7 @@ def shrink_result(history: History, model: Model, result: Result) -> Result:
 def _cut(ops: list[Op], result: Result) -> list[Op]:
     """Drop everything called after the violation."""
     last = max((op.ret for op in result.ops if not op.pending), default=NEVER)
-    return [pending(op) if op.ret > last else op for op in ops if op.call <= last]
+    return [as_pending(op) if op.ret > last else op for op in ops if op.call <= last]
 
 
 def _drop_prefix(ops: list[Op], model: Model, still_illegal: IsIllegal) -> tuple[list[Op], Op | None]:

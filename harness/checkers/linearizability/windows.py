@@ -13,7 +13,7 @@ from harness.checkers.linearizability.history import NEVER, UNKNOWN, Op
 from harness.checkers.linearizability.sequential import Model
 
 
-def pending(op: Op) -> Op:
+def as_pending(op: Op) -> Op:
     """A copy that may have happened at any time after its call, or never."""
     return op if op.pending else replace(op, result=UNKNOWN, ret=NEVER)
 
@@ -25,13 +25,13 @@ def from_write(write: Op, ops: Iterable[Op], model: Model) -> list[Op]:
         if op.call > write.ret or op is write:
             kept.append(op)
         elif op.ret >= write.call and not model.is_query(op):
-            kept.append(op if op.f in model.overwrites else pending(op))
+            kept.append(op if op.f in model.overwrites else as_pending(op))
     return kept
 
 
 def ending_at(time: int, ops: list[Op], model: Model) -> Iterator[list[Op]]:
     """Cut the history off at ``time``, and yield ever longer suffixes of it. ``ops`` must be in call order."""
-    called = [op if op.ret <= time else pending(op) for op in ops if op.call <= time]
+    called = [op if op.ret <= time else as_pending(op) for op in ops if op.call <= time]
     writes = [op for op in called if op.f in model.overwrites and not op.pending]
     back = 1
     while back <= len(writes):

@@ -87,7 +87,7 @@ def test_edn_result_does_not_depend_on_chunk_size(monkeypatch: pytest.MonkeyPatc
     text = EDN + '{:type :invoke, :f :write, :value "a}\\"\n;b", :process 9, :extra {:nested [{:a #{1 2}}]}}\n'
     whole = list(jepsen_edn.client_events(io.BytesIO(text.encode()), "x", []))
     for piece in (7, 40, 100):
-        monkeypatch.setattr(edn, "PIECE", piece)
+        monkeypatch.setattr(edn, "CHUNK_BYTES", piece)
         assert [event.value for event in jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])] == [
             e.value for e in whole
         ]
@@ -701,3 +701,13 @@ def test_cas_with_key_expected_and_new_is_read(tmp_path: Path) -> None:
     assert check_file(path).verdict is Verdict.PASS
     assert check_file(write(path, one_by_one(*calls, ("read", '["a" nil]', '["a" 1]')))).verdict is Verdict.FAIL
     assert {op.key for op in read_history(write(path, one_by_one(*calls[:2]))).ops} == {"a"}
+
+
+@pytest.mark.parametrize("chunk_bytes", [1, 3, 7, 1000])
+def test_edn_forms_do_not_depend_on_where_chunks_end(chunk_bytes: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(edn, "CHUNK_BYTES", chunk_bytes)
+    text = '[{:a "é }\n;"} ; }\n#_{:b\n1} {:c #{12345}\n :d {:e nil}}\n{:f [1'
+    notes: list[str] = []
+    forms = list(edn.forms(io.BytesIO(text.encode()), "h.edn", notes))
+    assert forms == [({":a": "é }\n;"}, 1), ({":c": frozenset({12345}), ":d": {":e": None}}, 4)]
+    assert notes == ["line 6: the last operation is incomplete and was skipped"]

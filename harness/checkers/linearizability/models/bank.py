@@ -3,7 +3,7 @@
 from typing import Any
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
-from harness.checkers.linearizability.models.fields import field, is_map, number, plain
+from harness.checkers.linearizability.models.fields import field, is_map, number, without_colon
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 from harness.checkers.linearizability.sequential import Illegal, Model
 
@@ -15,7 +15,7 @@ def balances(result: Any) -> dict[str, Any] | None:
     if not isinstance(result, tuple):
         return None
     if is_map(result):
-        return {plain(account): number(balance) for account, balance in result}
+        return {without_colon(account): number(balance) for account, balance in result}
     return {str(account): number(balance) for account, balance in enumerate(result)}
 
 
@@ -28,7 +28,7 @@ def transfer(op: Op) -> tuple[str, str, Any]:
         amount = field(op.value, "amount")
     if source is None or target is None or amount is None:
         raise ValueError(f"operation {op.index}: a transfer needs from, to and amount, found {show_value(op.value)}")
-    return plain(source), plain(target), number(amount)
+    return without_colon(source), without_colon(target), number(amount)
 
 
 class Bank(InvariantModel):

@@ -12,11 +12,11 @@ def field(value: Any, *names: str) -> Any:
     """The first of these fields that the map has, with or without a colon. None if it has none or is not a map."""
     if not is_map(value):
         return None
-    held = {plain(name): one for name, one in value}
+    held = {without_colon(name): one for name, one in value}
     return next((held[name] for name in names if name in held), None)
 
 
-def plain(name: Any) -> str:
+def without_colon(name: Any) -> str:
     """A name as a string without a keyword's colon, so that ``:x`` equals ``x``, and 0 equals ``"0"``."""
     return str(name).removeprefix(":")
 

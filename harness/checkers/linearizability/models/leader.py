@@ -7,7 +7,7 @@ from harness.checkers.linearizability.models.fields import field, is_map
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 
-def named(answer: Any) -> tuple[Any, Any]:
+def term_and_leader(answer: Any) -> tuple[Any, Any]:
     """The (term, leader) in a reply, which is a list of two or a map."""
     term, leader = field(answer, "term", "epoch", "ballot", "view"), field(answer, "leader", "node", "id", "name")
     if term is None and isinstance(answer, tuple) and len(answer) == 2 and not is_map(answer):
@@ -23,7 +23,7 @@ class Leader(InvariantModel):
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
         first: dict[Any, tuple[Any, Op]] = {}
         for op in history.ops:
-            term, leader = (None, None) if op.pending or op.result is UNKNOWN else named(op.result)
+            term, leader = (None, None) if op.pending or op.result is UNKNOWN else term_and_leader(op.result)
             if term is None or leader is None:
                 continue
             other, before = first.setdefault(term, (leader, op))

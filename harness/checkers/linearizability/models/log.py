@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
-from harness.checkers.linearizability.models.fields import is_map, plain
+from harness.checkers.linearizability.models.fields import is_map, without_colon
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 Polled = tuple[tuple[Any, Any], ...]
@@ -149,7 +149,7 @@ def _has_start_offset(op: Op) -> bool:
 def _steps(value: Any) -> list[tuple[Any, ...]]:
     """The steps ``[:send key value]`` and ``[:poll …]`` in an operation's argument or result."""
     items = value if isinstance(value, tuple) else ()
-    return [step for step in items if isinstance(step, tuple) and step and plain(step[0]) in ("send", "poll")]
+    return [step for step in items if isinstance(step, tuple) and step and without_colon(step[0]) in ("send", "poll")]
 
 
 def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
@@ -161,7 +161,7 @@ def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
         keyed = op.key is None and isinstance(op.value, tuple) and len(op.value) == 2
         key, value = op.value if keyed else (op.key, op.value)
         yield key, offset, value
-    for _, key, value, *_ in (step for step in steps if plain(step[0]) == "send"):
+    for _, key, value, *_ in (step for step in steps if without_colon(step[0]) == "send"):
         if answered and isinstance(value, tuple) and len(value) == 2:
             yield key, value[0], value[1]
         else:
@@ -178,7 +178,7 @@ def _polls(op: Op) -> Iterator[tuple[Any, Polled]]:
         else:
             yield op.key, op.result
     for step in steps:
-        if plain(step[0]) == "poll" and len(step) > 1 and isinstance(step[1], tuple):
+        if without_colon(step[0]) == "poll" and len(step) > 1 and isinstance(step[1], tuple):
             yield from ((key, records) for key, records in step[1] if records)
 
 

@@ -28,7 +28,7 @@ class StaleCounter(InvariantModel):
             ended = max((op.ret for op in changes if not op.pending), default=-1)
             total = self.init + sum(amount(op) for op in changes if not op.pending)
             pending = [amount(op) for op in changes if op.pending]
-            possible = sums(total, pending)
+            possible = possible_sums(total, pending)
             last = {op.process: op for op in sorted(ops, key=lambda op: op.call) if op.f == "read" and not op.pending}
             for op in last.values():
                 if op.result is UNKNOWN or op.call <= ended or op.call < (history.final_from or op.call):
@@ -44,7 +44,7 @@ class StaleCounter(InvariantModel):
 MAX_SUMS = 100_000
 
 
-def sums(total: Any, pending: list[Any]) -> Container[Any]:
+def possible_sums(total: Any, pending: list[Any]) -> Container[Any]:
     """The possible values after any subset of the pending changes."""
     found = {total}
     for change in pending:

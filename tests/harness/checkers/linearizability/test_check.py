@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.linearizability import search
-from harness.checkers.linearizability.check import check, find_mistake, relaxed
+from harness.checkers.linearizability.check import check, failures_as_pending, find_mistake
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze, show, show_value
 from harness.checkers.linearizability.models import (
     AppendList,
@@ -291,7 +291,7 @@ def test_search_for_client_mistakes_has_a_budget() -> None:
     history = History([write(0, 0, 1), write(1, 2, 3), write(0, 4, 5), read(1, 100, 101)], failed)
     model = CasRegister()
     result = check(history, model)
-    spent = check(relaxed(history), model).stats["search_steps"]
+    spent = check(failures_as_pending(history), model).stats["search_steps"]
     assert "operation 80" in find_mistake(history, model, result)
     assert find_mistake(history, model, result, steps=0) == ""
     assert "one or more of the failures" in find_mistake(history, model, result, steps=spent)
