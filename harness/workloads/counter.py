@@ -15,7 +15,9 @@ class Counting(Workload):
     mix: ClassVar[dict[str, float]] = {"count": 0.5, "increment": 0.5}
     amounts: ClassVar[tuple[int, ...]] = (1, 1, 2, 3)
 
-    _sum = 0
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._sum = 0
 
     def next(self, client: int) -> Request:
         if self.function() == "count":

@@ -1,6 +1,6 @@
 """Single decisions: clients propose different values for one instance after another. Each is decided at most once."""
 
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from harness.workloads.workload import Request, Workload
 
@@ -18,7 +18,9 @@ class Decisions(Workload):
     mix: ClassVar[dict[str, float]] = {"read": 0.3, "cas": 0.7}
     stateless_clients = True
 
-    _requests = 0
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._requests = 0
 
     def next(self, client: int) -> Request:
         self._requests += 1

@@ -1,5 +1,7 @@
 """Clients pass unique values through a queue, which is emptied at the end. No value may be lost or delivered twice."""
 
+from typing import Any
+
 from harness.workloads.workload import Request, Workload
 
 KEY = "queue"
@@ -19,7 +21,9 @@ class Queueing(Workload):
     key = KEY
     shares = ENQUEUE_SHARES
 
-    _requests = 0
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._requests = 0
 
     def next(self, client: int) -> Request:
         share = self.shares[self._requests // PHASE_REQUESTS % len(self.shares)]
