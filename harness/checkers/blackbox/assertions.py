@@ -10,12 +10,14 @@ Rules
 """
 
 import json
+import re
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 
 import msgspec
 
+from harness.checkers.blackbox.facts import IO_ERRORS
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, listed, shortened
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
@@ -25,6 +27,7 @@ from harness.record.results import CheckResult, Verdict, Violation
 NAME = "assertions"
 ABOUT = "The program's own Antithesis-style assertions hold."
 MAX_NAMED = 5
+_DISK_ERROR = re.compile(r"input/output error|no space left on device|\bEIO\b|\bENOSPC\b", re.IGNORECASE)
 
 Seen = tuple[Assertion, str, int, LogLine | None]
 """(assertion, node, incarnation, log line). The line is None unless the assertion was printed to the node's log."""
@@ -41,7 +44,7 @@ def check(case: Case) -> CheckResult | None:
         names.add(assertion.name)
         forbidden = assertion.assert_type == "reachability" and not assertion.must_hit
         if assertion.hit and (forbidden or (assertion.assert_type == "always" and not assertion.condition)):
-            if assertion.name not in violations:
+            if assertion.name not in violations and not (forbidden and _reports_injected_error(case, seen)):
                 violations[assertion.name] = _violation(case, seen, forbidden)
         elif assertion.assert_type == "sometimes":
             times_held[f"sometimes: {assertion.name}"] += assertion.hit and assertion.condition
@@ -60,6 +63,13 @@ def check(case: Case) -> CheckResult | None:
         named = [f"`{shortened(label, 80)}`" for label in never[:MAX_NAMED]]
         summary += f"; never held or reached: {listed(named + more)}"
     return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats)
+
+
+def _reports_injected_error(case: Case, seen: Seen) -> bool:
+    """Programs mark their handlers of disk errors as unreachable if their own tests inject no such errors."""
+    assertion, name, _, _ = seen
+    injected = any(row.kind in IO_ERRORS and name.partition(".")[0] in row.targets for row in case.faults)
+    return injected and bool(_DISK_ERROR.search(str(assertion.details)))
 
 
 def _assertions(case: Case, unreadable: list[str]) -> Iterator[Seen]:

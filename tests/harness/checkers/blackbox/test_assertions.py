@@ -79,3 +79,19 @@ def test_unreadable_assertion_does_not_pass(tmp_path: Path) -> None:
     run = Run(tmp_path)
     write(run, '{"antithesis_assert": {"assert_type": "always", "condition": "no"}}\n')
     assert run.check("assertions").verdict is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize(
+    ("kind", "target", "error", "rules"),
+    [
+        ("reachability", "n2", "write 3.blk: input/output error", []),
+        ("reachability", "n1", "write 3.blk: input/output error", ["assertion/unreachable"]),
+        ("reachability", "n2", "lost commits", ["assertion/unreachable"]),
+        ("always", "n2", "write 3.blk: input/output error", ["assertion/always"]),
+    ],
+)
+def test_handler_of_an_injected_disk_error_may_be_reached(tmp_path, kind, target, error, rules):
+    run = Run(tmp_path)
+    run.fault("io_error", 2, 3, target)
+    write(run, line(kind, must_hit=False).replace("null", json.dumps({"err": error})))
+    assert run.rules("assertions") == rules
