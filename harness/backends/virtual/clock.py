@@ -46,9 +46,6 @@ class NodeClock:
             return now_ns + self.ahead_ns
         return max(self.floor_ns, self._reading_ns + int((now_ns - self._since_ns) * self.rate))
 
-    def wall(self, now_ns: int) -> int:
-        return self.monotonic(now_ns) + self.wall_offset_ns
-
     def time_of_reading(self, reading_ns: int, wall: bool = False) -> int:
         """Return the virtual time at which the clock will show ``reading_ns``, unless it jumps or changes its rate first."""
         if wall:

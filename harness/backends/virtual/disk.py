@@ -27,6 +27,7 @@ from harness.backends.virtual.mappings import Mappings
 from harness.backends.virtual.space import Space
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.waiting import end_short_sleeps
+from harness.images.root import Root
 from nemesis.draws import stream
 from nemesis.port import Evidence
 
@@ -105,20 +106,35 @@ class Disk:
         if stat.S_ISLNK(status.st_mode):
             inode.target = os.readlink(path)  # noqa: PTH115
         elif stat.S_ISREG(status.st_mode):
-            os.link(self._own_path(path), self.volume.path(inode))
+            # A hard link cannot cross mounts, so the file is reached through ``self.files``.
+            os.link(self.files / _resolved(path, os.O_NOFOLLOW).relative_to(self.folder), self.volume.path(inode))
             inode.size = size = status.st_size
             if (durable := self._synced_nameless.pop(status.st_ino, 0)) < size:
                 self.volume.note_write(inode, durable, size - durable, b"", durable)
             if size and self.machine.processes:  # it was created with O_TMPFILE, and may be mapped
                 self.mappings.track(inode)
 
-    def _own_path(self, path: bytes) -> Path:
-        """Translate the node's path to one below ``self.files``, so that it is on the same mount as the model's hard links."""
-        fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
-        try:
-            return self.files / Path(f"/proc/self/fd/{fd}").readlink().relative_to(self.folder)
-        finally:
-            os.close(fd)
+    def _adopt_with_parents(self, relative: Path) -> None:
+        folder, path = self.volume.top, self.folder
+        for part in relative.parts:
+            path /= part
+            self.adopt(folder, os.fsencode(part), os.fsencode(path))
+            folder = folder.entries[os.fsencode(part)]
+
+    def fill_volumes(self, image: Root) -> None:
+        """Copy the image's content of each volume to this empty disk, where it counts as synced."""
+        image.fill(self.files)
+        for path in sorted(self.folder.rglob("*")):
+            self._adopt_with_parents(path.relative_to(self.folder))
+        self.volume.all_synced()
+
+    def volume_path(self, image: Root, directory: bytes) -> bytes:
+        """Translate a directory on one of the image's volumes to its path below ``folder``, where the model knows it."""
+        seen = _resolved(directory)
+        for volume, place in image.volumes.items():
+            if seen.is_relative_to(volume):
+                return bytes(self.folder / place / seen.relative_to(volume))
+        return directory
 
     def put_files(self, files: Mapping[str, str]) -> None:
         """Write the files that the system's definition supplies. They count as synced."""
@@ -126,11 +142,7 @@ class Disk:
         for name, text in files.items():
             (self.files / name).parent.mkdir(parents=True, exist_ok=True)
             (self.files / name).write_text(text, encoding="utf-8")
-            folder, path = self.volume.top, self.folder
-            for part in Path(name).parts:
-                path /= part
-                self.adopt(folder, os.fsencode(part), os.fsencode(path))
-                folder = folder.entries[os.fsencode(part)]
+            self._adopt_with_parents(Path(name))
         self.volume.full = full
         if files:
             self.volume.all_synced()
@@ -351,6 +363,15 @@ def sync_flags(flags: int) -> int:
 def check_alignment(offset: int, length: int) -> None:
     if (offset | length) % SECTOR_BYTES:
         raise OSError(errno.EINVAL, "direct I/O must be aligned")
+
+
+def _resolved(path: bytes, flags: int = 0) -> Path:
+    """The path at which the node sees a file that the tracer reaches at ``path``."""
+    fd = os.open(path, os.O_PATH | flags)
+    try:
+        return Path(f"/proc/self/fd/{fd}").readlink()
+    finally:
+        os.close(fd)
 
 
 def _remove_entries(path: Path) -> None:

@@ -90,7 +90,7 @@ class Machine:
         return now_ns + clock.ahead_ns if clock.rate == 1.0 else clock.monotonic(now_ns)
 
     def wall(self) -> int:
-        return self.clock.wall(self.scheduler.now)
+        return self.monotonic() + self.clock.wall_offset_ns
 
     def threads(self) -> list[Thread]:
         return [thread for process in self.processes for thread in process.threads]

@@ -22,7 +22,6 @@ from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.debugging import CallPrinter, freeze
 from harness.backends.virtual.descriptors import Output
 from harness.backends.virtual.disk import Disk
-from harness.backends.virtual.in_image import fill_volumes
 from harness.backends.virtual.instructions import Instructions
 from harness.backends.virtual.limits import CHECK_EVERY_NS, check_limits
 from harness.backends.virtual.machine import Machine
@@ -120,7 +119,7 @@ class Simulation:
     def prepare_disk(self, node: int, files: Mapping[str, str], empty: bool) -> None:
         """Write the files that the system definition provides, and fill the volumes of an empty disk from the node's image."""
         if empty and (image := self.nodes[node].image) is not None:
-            fill_volumes(image, self.disk(node))
+            self.disk(node).fill_volumes(image)
         self.disk(node).put_files(files)
 
     def start(self, node: int, program: Program) -> int:

@@ -183,13 +183,10 @@ class Supervisor:
         machine.processor_s += processor_s(resource.RUSAGE_CHILDREN) - before_s
         code = os.waitstatus_to_exitcode(status)
         self.log.rows.append((self.scheduler.now, machine.number, process.pid, call_log.EXIT, code))
-        self._notify_relatives(process)
-        self.on_end(process, code)
-
-    def _notify_relatives(self, process: Process) -> None:
         self._release_vfork_parent(process)
-        wake_all_shared(process.machine)
+        wake_all_shared(machine)
         notify_parent_and_children(process)
+        self.on_end(process, code)
 
     def _forget(self, thread: Thread) -> None:
         thread.alive = False

@@ -116,9 +116,6 @@ class TcpSocket(InetSocket):
     def is_listening(self) -> bool:
         return self.state == LISTENING
 
-    def is_open(self) -> bool:
-        return self.state == OPEN
-
     def linux_state(self) -> int:
         if self.state == CLOSED:  # also after the program has shut down both directions
             return FIN_WAIT_2 if self._sent_fin and not (self._received_fin or self._lost) else CLOSE

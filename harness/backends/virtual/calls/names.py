@@ -17,7 +17,6 @@ from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNLOGGED, Result
 from harness.backends.virtual.devices import PRIVATE
 from harness.backends.virtual.disk import Disk
-from harness.backends.virtual.in_image import volume_path
 from harness.backends.virtual.messages import FOLDERS
 from harness.backends.virtual.tracee import RESTART, Thread, Waiting, signed
 from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
@@ -82,7 +81,7 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
         return None
     folder = machine.disk.inode(status.st_ino)
     if machine.image is not None:
-        above = volume_path(machine.image, machine.disk.folder, above)
+        above = machine.disk.volume_path(machine.image, above)
     return None if folder is None or name in (b"", b".", b"..") else Entry(folder, name, above + b"/" + name)
 
 

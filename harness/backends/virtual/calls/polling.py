@@ -7,7 +7,7 @@ import struct
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import Epoll, Result, describe
 from harness.backends.virtual.seccomp import When
-from harness.backends.virtual.tcp import TcpSocket
+from harness.backends.virtual.tcp import OPEN, TcpSocket
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.waiting import BAD_DESCRIPTOR, TIMED_OUT, until_ready
 from harness.backends.virtual.x86_64 import NUMBERS
@@ -64,7 +64,7 @@ def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *
 def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
     """Whether the first descriptor is a writable TCP socket. This is a fast path for clients that poll before each send."""
     found = thread.process.files.get(asked[0][0]) if asked and asked[0][1] & select.POLLOUT else None
-    return isinstance(found, TcpSocket) and found.is_open() and found.room_bytes() > 0
+    return isinstance(found, TcpSocket) and found.state == OPEN and found.room_bytes() > 0
 
 
 @handles("select", "pselect6")
