@@ -10,6 +10,7 @@ Rules
 
 import concurrent.futures
 import os
+import pickle
 import resource
 import signal
 import threading
@@ -110,6 +111,18 @@ def _end_with_parent(parent: int) -> None:
     os._exit(1)
 
 
+def _call(function: Callable[..., Any], *arguments: Any) -> Any:
+    """Run a call in a worker. An exception that cannot be unpickled would break the executor, as if the worker had died."""
+    try:
+        return function(*arguments)
+    except Exception as error:
+        try:
+            pickle.loads(pickle.dumps(error))
+        except Exception:
+            raise HarnessFault(f"{type(error).__name__}: {error}") from error
+        raise
+
+
 class WorkerDied(Exception):
     """The worker that ran a call died; the text says how, if that is known."""
 
@@ -130,7 +143,7 @@ class Pool(Generic[Key]):
         """Submit a call, whose result ``collect`` returns with ``key``. Raises HarnessFault if no worker can be started."""
         try:
             executor = self._executor = self._executor or self._make()
-            future = executor.submit(function, *arguments)
+            future = executor.submit(_call, function, *arguments)
         except BrokenExecutor as error:  # a worker died since the last submit, so this call fails like the pending ones
             future = Future()
             future.set_exception(error)

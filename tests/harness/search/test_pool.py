@@ -14,6 +14,7 @@ import pytest
 
 from harness.errors import HarnessFault
 from harness.search.pool import WORKER_BYTES, LocalExecutor, Pool, WorkerDied, call_in_new_worker, local_executor
+from nemesis.plan import Plan, validate
 
 
 def twice_or_death(number: int) -> int:
@@ -42,6 +43,11 @@ def test_worker_crash_fails_only_a_few_calls_and_the_rest_return_results() -> No
 def test_pool_reports_how_a_worker_died(end: Callable[[], Any], told: str) -> None:
     with pytest.raises(WorkerDied, match=told):
         call_in_new_worker(partial(local_executor, 1), end)
+
+
+def test_exception_that_cannot_be_unpickled_keeps_its_message() -> None:
+    with pytest.raises(HarnessFault, match=r"(?s)PlanError.*version"):
+        call_in_new_worker(partial(local_executor, 1), validate, Plan(version=99))
 
 
 def test_a_worker_takes_no_more_memory_than_the_user_allows() -> None:
