@@ -4,11 +4,11 @@ import http.client
 import json
 from contextlib import closing
 
-from harness import System
+from harness import Refused, System
 
 
 class Vault(System):
-    isolated = True
+    isolated, joined = True, ()
     start_timeout_s, recovery_s = 120, 40
 
     def files(self, node, cluster):
@@ -27,8 +27,10 @@ class Vault(System):
             secrets = first.call("PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
             self.key, self.token = secrets["keys"][0], secrets["root_token"]
         for node in cluster.nodes:
-            self.after_restart(node, cluster)
-        first = self.connect(cluster.nodes[0], cluster)
+            if node.name not in self.joined:  # a node that gets the key twice while it joins may never step down
+                Client(node).call("PUT", "sys/unseal", {"key": self.key})
+                self.joined += (node.name,)
+        first = Client(cluster.nodes[0], self.token)
         if "kv/" not in first.call("GET", "sys/mounts"):
             first.call("POST", "sys/mounts/kv", {"type": "kv"})
         servers = first.call("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
@@ -43,13 +45,15 @@ class Vault(System):
 
 class Client:
     def __init__(self, node, token=""):
-        self.address, self.token = node.address, token
+        self.address, self.headers = node.address, {"X-Vault-Token": token}
 
-    def call(self, method, path, body=None):
-        with closing(http.client.HTTPConnection(self.address, 8200, timeout=30)) as connection:
-            connection.request(method, f"/v1/{path}", body and json.dumps(body), {"X-Vault-Token": self.token})
+    def call(self, method, path, body=None, timeout_s=30):
+        with closing(http.client.HTTPConnection(self.address, 8200, timeout=timeout_s)) as connection:
+            connection.request(method, f"/v1/{path}", body and json.dumps(body), self.headers)
             response = connection.getresponse()
             answer = json.loads(response.read() or "{}")
+        if response.status == 307:
+            raise Refused("not the leader")
         assert response.status < 300 or (response.status, answer) == (404, {"errors": []}), (response.status, answer)
         return answer
 

@@ -8,8 +8,14 @@ from harness.systems.system import System
 
 class Ovsdb(System):
     name, about, missing = "ovsdb", "database of Open vSwitch in C (Raft)", "apt install openvswitch-switch"
-    isolated, log_events, settings = True, {"elected": "elected leader"}, {"reads": ("writing", "local")}
+    isolated, log_events = True, {"elected": "elected leader"}
+    settings = {"reads": ("writing", "local"), "disk_errors": ("yes", "no")}  # noqa: RUF012
+    version_command = ("ovsdb-server", "--version")
     agreement = {"leader of term": r"term (?P<key>\d+): elected leader"}  # noqa: RUF012
+
+    @property
+    def excluded_faults(self):  # either can damage its log; see docs/hunt.md
+        return ("sync_error", "disk_full") if self.setting("disk_errors") == "no" else ()
 
     def files(self, node, cluster):
         table = {"isRoot": True, "indexes": [["k"]], "columns": {"k": {"type": "string"}, "v": {"type": "string"}}}

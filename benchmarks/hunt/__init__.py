@@ -1,0 +1,1 @@
+"""The system files and plans of docs/hunt.md."""
