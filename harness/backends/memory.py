@@ -22,7 +22,7 @@ LOCKED = f"{PREFIX}locked-"
 def memory_directory() -> Iterator[Path]:
     """A temporary directory in memory, or on disk if that is not possible. Also removes what killed runs left behind."""
     base = MEMORY if os.access(MEMORY, os.W_OK) else Path(tempfile.gettempdir())
-    _sweep(base)
+    _remove_unlocked(base)
     made = Path(tempfile.mkdtemp(prefix=".new-", dir=base))
     lock = os.open(made, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
@@ -35,8 +35,7 @@ def memory_directory() -> Iterator[Path]:
         os.close(lock)
 
 
-def _sweep(base: Path) -> None:
-    """Remove the directories that are no longer locked."""
+def _remove_unlocked(base: Path) -> None:
     for path in base.glob(f"{LOCKED}*"):
         with suppress(OSError):  # it is in use, belongs to another user, or is already gone
             lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)

@@ -375,7 +375,6 @@ class BlackBoxClients:
         return time.monotonic_ns()
 
     def _claim_due_time(self) -> int:
-        """Claim the next scheduled operation, and return its due time."""
         now_ns = time.monotonic_ns()
         if not self._interval_ns:
             return now_ns

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import socket
 from typing import ClassVar
 
 from harness.systems.system import Cluster, Node, System
+from harness.systems.tcp_client import TcpClient
 
 PORT = 11300
 FILE_BYTES = {"half-full": 1_000_000, "full": 100_000, "tiny": 4096}
@@ -36,12 +36,9 @@ class Beanstalkd(System):
         return Client(node.address)
 
 
-class Client:
+class Client(TcpClient):
     def __init__(self, address: str) -> None:
-        self._stream = socket.create_connection((address, PORT), timeout=5).makefile("rwb")
-
-    def close(self) -> None:
-        self._stream.close()
+        super().__init__(address, PORT)
 
     def enqueue(self, queue: str, value: str) -> None:
         body = value.encode()
@@ -51,15 +48,13 @@ class Client:
         answer = self._request("reserve-with-timeout 0", wanted="RESERVED TIMED_OUT")
         if answer[0] == "TIMED_OUT":
             return None
-        body = self._stream.read(int(answer[2]) + 2)[:-2].decode()
+        body = self._read_bytes(int(answer[2]) + 2)[:-2].decode()
         self._request(f"delete {answer[1]}", wanted="DELETED")
         return body
 
     def _request(self, line: str, body: bytes | None = None, wanted: str = "") -> list[str]:
-        self._stream.write(line.encode() + b"\r\n" + (b"" if body is None else body + b"\r\n"))
-        self._stream.flush()
-        answer = self._stream.readline()
-        words = answer.decode().split() if answer.endswith(b"\r\n") else []
+        self._socket.sendall(line.encode() + b"\r\n" + (b"" if body is None else body + b"\r\n"))
+        words = self._read_line().split()
         if not words or words[0] not in wanted.split():
-            raise OSError(" ".join(words) or "the server closed the connection")
+            raise OSError(" ".join(words) or "an empty reply")
         return words

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import socket
 import struct
 from typing import ClassVar
 
 from harness.systems.system import Cluster, Node, System
+from harness.systems.tcp_client import TcpClient
 
 PORT = 4730
 CAN_DO, GRAB_JOB, NO_JOB, JOB_ASSIGN, WORK_COMPLETE, SUBMIT_JOB_BG, JOB_CREATED = 1, 9, 10, 11, 13, 18, 8
@@ -34,15 +34,10 @@ class Gearmand(System):
         return Client(node.address)
 
 
-class Client:
+class Client(TcpClient):
     def __init__(self, address: str) -> None:
-        self._socket = socket.create_connection((address, PORT), timeout=5)
-        self._file = self._socket.makefile("rb")
+        super().__init__(address, PORT)
         self._can_do: set[str] = set()
-
-    def close(self) -> None:
-        self._file.close()
-        self._socket.close()
 
     def enqueue(self, queue: str, value: str) -> None:
         self._send(SUBMIT_JOB_BG, queue, value, value)
@@ -67,13 +62,8 @@ class Client:
         self._socket.sendall(struct.pack(">4sII", b"\0REQ", kind, len(body)) + body)
 
     def _receive(self, *wanted: int) -> tuple[int, list[str]]:
-        head = self._file.read(12)
-        if len(head) < 12:
-            raise ConnectionError("the server closed the connection")
-        _, kind, size = struct.unpack(">4sII", head)
-        if len(body := self._file.read(size)) < size:
-            raise ConnectionError("the server closed the connection")
-        words = body.decode().split("\0")
+        _, kind, size = struct.unpack(">4sII", self._read_bytes(12))
+        words = self._read_bytes(size).decode().split("\0")
         if kind not in wanted:
             raise OSError(f"packet {kind}: {' '.join(words)}")
         return kind, words

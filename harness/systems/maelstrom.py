@@ -84,7 +84,6 @@ class Client:
         return reply[wanted[0]] if wanted else None
 
     def _report_mistake(self, text: str) -> None:
-        """Report a harmless mistake of the node."""
         self._write(b"!" + text.encode())
 
     def _write(self, line: bytes) -> None:

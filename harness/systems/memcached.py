@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import socket
-
 from harness.systems.system import Cluster, Node, System
+from harness.systems.tcp_client import TcpClient
 
 PORT = 11211
 
@@ -24,12 +23,9 @@ class Memcached(System):
         return Client(node.address)
 
 
-class Client:
+class Client(TcpClient):
     def __init__(self, address: str) -> None:
-        self._stream = socket.create_connection((address, PORT), timeout=5).makefile("rwb")
-
-    def close(self) -> None:
-        self._stream.close()
+        super().__init__(address, PORT)
 
     def read(self, key: str) -> str | None:
         return self._get(key)[0]
@@ -47,25 +43,17 @@ class Client:
                 return True, None
 
     def _get(self, key: str) -> tuple[str | None, str]:
-        self._stream.write(f"gets {key}\r\n".encode())
-        self._stream.flush()
+        self._socket.sendall(f"gets {key}\r\n".encode())
         words = self._read_line().split()
         if words == ["END"]:
             return None, ""
-        value = self._stream.read(int(words[3]) + 2)[:-2].decode()
+        value = self._read_bytes(int(words[3]) + 2)[:-2].decode()
         self._read_line()
         return value, words[4]
 
     def _put(self, line: str, value: str, wanted: str, version: str = "") -> str:
-        self._stream.write(f"{line} {len(value.encode())} {version}".rstrip().encode() + f"\r\n{value}\r\n".encode())
-        self._stream.flush()
+        self._socket.sendall(f"{line} {len(value.encode())} {version}".rstrip().encode() + f"\r\n{value}\r\n".encode())
         answer = self._read_line()
         if answer not in wanted.split():
             raise OSError(answer)
         return answer
-
-    def _read_line(self) -> str:
-        line = self._stream.readline()
-        if not line.endswith(b"\r\n"):
-            raise ConnectionError("the server closed the connection")
-        return line.decode().strip()

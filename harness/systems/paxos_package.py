@@ -122,6 +122,7 @@ if __name__ == "__main__":
     serve(*sys.argv[1:])
 else:
     from harness.systems.system import Cluster, Node, Refused, System
+    from harness.systems.tcp_client import TcpClient
 
     class PaxosPackage(System):
         name = "paxos_package"
@@ -141,12 +142,9 @@ else:
             self.connect(node, cluster).close()
             return True
 
-    class Client:
+    class Client(TcpClient):
         def __init__(self, address: str) -> None:
-            self._lines = socket.create_connection((address, PORT), timeout=2 * PATIENCE_S).makefile("rw")
-
-        def close(self) -> None:
-            self._lines.close()
+            super().__init__(address, PORT, 2 * PATIENCE_S)
 
         def read(self, key: str) -> Any:
             """Return the value that this node's learner knows to be decided."""
@@ -162,6 +160,4 @@ else:
             return answer["answer"] == new, answer["answer"]
 
         def _ask(self, key: str, value: str | None) -> Any:
-            self._lines.write(json.dumps([int(key.removeprefix("i")), value]) + "\n")
-            self._lines.flush()
-            return json.loads(self._lines.readline())
+            return self._exchange_json([int(key.removeprefix("i")), value])

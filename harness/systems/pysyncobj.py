@@ -7,7 +7,6 @@ Reads go through the log like writes. The journal is enabled, although the libra
 from __future__ import annotations
 
 import json
-import socket
 import socketserver
 import sys
 from typing import Any
@@ -68,6 +67,7 @@ if __name__ == "__main__":
     serve(*sys.argv[1:])
 else:
     from harness.systems.system import Cluster, Node, System
+    from harness.systems.tcp_client import TcpClient
 
     class PySyncObj(System):
         name = "pysyncobj"
@@ -83,12 +83,9 @@ else:
         def connect(self, node: Node, cluster: Cluster) -> Client:
             return Client(node.address)
 
-    class Client:
+    class Client(TcpClient):
         def __init__(self, address: str) -> None:
-            self._lines = socket.create_connection((address, PORT), timeout=2 * PATIENCE_S).makefile("rw")
-
-        def close(self) -> None:
-            self._lines.close()
+            super().__init__(address, PORT, 2 * PATIENCE_S)
 
         def read(self, key: str) -> Any:
             return self._request("read", key)
@@ -100,9 +97,7 @@ else:
             return self._request("cas", key, expected, new)
 
         def _request(self, *request: Any) -> Any:
-            self._lines.write(json.dumps(request) + "\n")
-            self._lines.flush()
-            answer = json.loads(self._lines.readline())
+            answer = self._exchange_json(request)
             if "error" in answer:
                 raise OSError(f"PySyncObj failed: {answer['error']}")
             return answer["answer"]

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import secrets
-import socket
 from contextlib import closing, suppress
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, Refused, System
+from harness.systems.tcp_client import TcpClient
 
 PORT, SENTINEL = 6379, 26379
 MASTER = "main"
@@ -104,15 +104,7 @@ def _master(node: Node, timeout_s: float = 5.0) -> str:
         return str(connection.ask("sentinel", "get-master-addr-by-name", MASTER)[0])
 
 
-class Connection:
-    def __init__(self, address: str, port: int, timeout_s: float = 5.0) -> None:
-        self._socket = socket.create_connection((address, port), timeout=timeout_s)
-        self._file = self._socket.makefile("rb")
-
-    def close(self) -> None:
-        self._file.close()
-        self._socket.close()
-
+class Connection(TcpClient):
     def ask(self, *words: str) -> Any:
         encoded = [word.encode() for word in words]
         parts = [b"*%d\r\n" % len(encoded), *(b"$%d\r\n%s\r\n" % (len(word), word) for word in encoded)]
@@ -120,25 +112,17 @@ class Connection:
         return self._answer()
 
     def _answer(self) -> Any:
-        line = self._file.readline()
-        if not line.endswith(b"\r\n"):
-            raise ConnectionError("the server closed the connection")
-        kind, text = line[:1], line[1:-2].decode()
-        if kind == b"-":
+        line = self._read_line()
+        kind, text = line[:1], line[1:]
+        if kind == "-":
             raise Refused(text) if text.split()[0] in REFUSALS else OSError(text)
-        if kind == b":":
+        if kind == ":":
             return int(text)
-        if kind == b"*":
+        if kind == "*":
             return None if text == "-1" else [self._answer() for _ in range(int(text))]
-        if kind == b"$":
-            return None if text == "-1" else self._bulk(int(text))
+        if kind == "$":
+            return None if text == "-1" else self._read_bytes(int(text) + 2)[:-2].decode()
         return text
-
-    def _bulk(self, size: int) -> str:
-        body = self._file.read(size + 2)
-        if len(body) < size + 2:
-            raise ConnectionError("the server closed the connection")
-        return body[:-2].decode()
 
 
 class Client:

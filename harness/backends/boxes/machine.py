@@ -70,7 +70,7 @@ def _probe() -> Abilities:
     try:
         unshare_all()
     except OSError as error:
-        return Abilities(boxes=f"{error.strerror}; {_advice(error)}")
+        return Abilities(boxes=f"{error.strerror}; {_user_namespace_advice(error)}")
     answer, far_end = os.pipe()
     if os.fork() == 0:  # the first process of the new process namespace, as in a run
         mount_processes()
@@ -146,8 +146,7 @@ def _in_container() -> bool:
     return Path("/.dockerenv").exists() or Path("/run/.containerenv").exists()
 
 
-def _advice(error: OSError) -> str:
-    """Return advice on how to enable user namespaces on this machine."""
+def _user_namespace_advice(error: OSError) -> str:
     if _contains(APPARMOR, "1"):
         return f"AppArmor restricts user namespaces: sudo sysctl -w kernel.{APPARMOR.name}=0"
     if _contains(DEBIAN, "0"):

@@ -50,7 +50,6 @@ class BoxedNode(Member):
         return self.processes[process] if process else self
 
     def name_or_first(self, process: str) -> str:
-        """Return the given name, or else the name of the first process."""
         return process or next(iter(self.processes), "")
 
     def log(self, process: str) -> Path:

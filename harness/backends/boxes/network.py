@@ -78,7 +78,7 @@ def make_box(address: str) -> int:
         box = os.open("/proc/self/ns/net", os.O_RDONLY)
         _set_up("lo")
         enter(hub, Space.NETWORK)
-        cable = _cable(address)
+        cable = _veth_name(address)
         netlink.make_veth_pair(cable, DEVICE, box, mac_address(address), MTU_BYTES)
         _set_up(cable, _NO_ARP)
         netlink.add_route(address, 32, cable)
@@ -94,7 +94,7 @@ def make_box(address: str) -> int:
 def cut_cable(address: str) -> None:
     """Disconnect a box silently. Raises OSError."""
     try:
-        _set(_SET_FLAGS, _cable(address), struct.pack("H", 0))
+        _set(_SET_FLAGS, _veth_name(address), struct.pack("H", 0))
     except OSError as error:
         if error.errno != errno.ENODEV:  # an earlier power cut has already removed it
             raise
@@ -102,7 +102,7 @@ def cut_cable(address: str) -> None:
 
 def remove_cable(address: str) -> None:
     """Remove a box's veth pair, so that a new box can take the address. Raises OSError."""
-    netlink.remove_device(_cable(address))
+    netlink.remove_device(_veth_name(address))
 
 
 def make_shared_network(addresses: list[str]) -> int:
@@ -119,8 +119,7 @@ def make_shared_network(addresses: list[str]) -> int:
         os.close(before)
 
 
-def _cable(address: str) -> str:
-    """Return the name of the veth device in the hub."""
+def _veth_name(address: str) -> str:
     return "to-" + address.rpartition(".")[2]
 
 

@@ -241,7 +241,6 @@ class _Server:
         self.channels.pop(fd).end.close()
 
     def _open_streams(self, request: Start | RestartProcess, program: Program) -> list[int]:
-        """Open the program's standard input, output and error."""
         setup = self._setup
         if file := program.environment.get(assertions.VARIABLE):
             self.assertion_files.guard(Path(setup.directory, assertions.FOLDER, Path(file).name))

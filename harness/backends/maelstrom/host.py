@@ -409,7 +409,6 @@ class Host:
             self._schedule(time.monotonic_ns() + READ_POLL_NS, self._await_reading, program)
 
     def _deliver_held(self, program: Program) -> None:
-        """Deliver the peer messages that were held until the node's first output."""
         held, program.held = program.held or [], None
         now_ns = time.monotonic_ns()
         for message in held:

@@ -284,7 +284,6 @@ class Volume:
                 self._discard_unused(existing)
 
     def forget(self, inode: Inode, lookups: int) -> None:
-        """Subtract from the kernel's lookup count."""
         inode.lookups -= lookups
         self._discard_unused(inode)
 

@@ -1,0 +1,31 @@
+"""The base class of the bundled clients that implement a wire protocol themselves. A truncated reply always raises."""
+
+import json
+import socket
+from typing import Any
+
+
+class TcpClient:
+    """Its methods are private, because each public method of a client counts as an operation."""
+
+    def __init__(self, address: str, port: int, timeout_s: float = 5.0) -> None:
+        self._socket = socket.create_connection((address, port), timeout=timeout_s)
+        self._file = self._socket.makefile("rb")
+
+    def close(self) -> None:
+        self._file.close()
+        self._socket.close()
+
+    def _read_line(self) -> str:
+        if not (line := self._file.readline()).endswith(b"\r\n"):
+            raise ConnectionError("the server closed the connection")
+        return line[:-2].decode()
+
+    def _read_bytes(self, size: int) -> bytes:
+        if len(data := self._file.read(size)) < size:
+            raise ConnectionError("the server closed the connection")
+        return data
+
+    def _exchange_json(self, request: object) -> Any:
+        self._socket.sendall(json.dumps(request).encode() + b"\n")
+        return json.loads(self._file.readline())
