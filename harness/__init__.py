@@ -13,39 +13,25 @@ from harness import _compat
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from harness.api.checking import check
-    from harness.api.listener import Interrupted
-    from harness.api.reproducing import replay, shrink
-    from harness.api.running import run, simulate
-    from harness.checkers.checker import Checker, Inconclusive
-    from harness.errors import HarnessFault, UserError
-    from harness.systems.image import Image
-    from harness.systems.settings import Between, OneOf
-    from harness.systems.system import Refused, System
-    from harness.workloads.workload import Workload
-    from nemesis.faults import Fault
-    from nemesis.plan import Plan
+    from harness.api.checking import check as check
+    from harness.api.listener import Interrupted as Interrupted
+    from harness.api.reproducing import replay as replay
+    from harness.api.reproducing import shrink as shrink
+    from harness.api.running import run as run
+    from harness.api.running import simulate as simulate
+    from harness.checkers.checker import Checker as Checker
+    from harness.checkers.checker import Inconclusive as Inconclusive
+    from harness.errors import HarnessFault as HarnessFault
+    from harness.errors import UserError as UserError
+    from harness.systems.image import Image as Image
+    from harness.systems.settings import Between as Between
+    from harness.systems.settings import OneOf as OneOf
+    from harness.systems.system import Refused as Refused
+    from harness.systems.system import System as System
+    from harness.workloads.workload import Workload as Workload
+    from nemesis.faults import Fault as Fault
+    from nemesis.plan import Plan as Plan
 
-__all__ = [
-    "Between",
-    "Checker",
-    "Fault",
-    "HarnessFault",
-    "Image",
-    "Inconclusive",
-    "Interrupted",
-    "OneOf",
-    "Plan",
-    "Refused",
-    "System",
-    "UserError",
-    "Workload",
-    "check",
-    "replay",
-    "run",
-    "shrink",
-    "simulate",
-]
 _EXPORTS = {
     "harness.api.checking": ("check",),
     "harness.api.listener": ("Interrupted",),
@@ -60,6 +46,7 @@ _EXPORTS = {
     "nemesis.faults": ("Fault",),
     "nemesis.plan": ("Plan",),
 }
+__all__ = sorted(name for names in _EXPORTS.values() for name in names)
 
 
 class _Package(ModuleType):

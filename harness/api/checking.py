@@ -27,12 +27,14 @@ def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
                 return check_file(path, **options)
         except ValueError as error:
             raise UserError(str(error)) from error
-    if options:
-        raise UserError(
-            f"{', '.join(options)}: only for a history file; leave this out for a recorded run, whose plan specifies "
-            "how it is checked"
-        )
+    refuse_history_options(list(options))
     directory = find_run(path)
     result = RunResult(directory, check_run(directory))
     render(directory)
     return result
+
+
+def refuse_history_options(names: list[str]) -> None:
+    if names:
+        why = "leave this out for a recorded run, whose plan specifies how it is checked"
+        raise UserError(f"{', '.join(names)}: only for a history file; {why}")

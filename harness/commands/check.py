@@ -10,7 +10,7 @@ from typing import Any
 import click
 
 from harness.commands.control_characters import one_line
-from harness.commands.options import FILE, PATH, Choice, Name, json_option
+from harness.commands.options import FILE, PATH, Choice, Name, given_flags, json_option
 from harness.commands.output import emit, emit_result, print_headline
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
@@ -19,8 +19,6 @@ from harness.record.results import EXIT_CODES, CheckResult
 
 MAX_LINE = 2000
 """Longer lines of an explanation are cut; ``--json`` has them in full."""
-_DEFAULTS = (None, "auto", ())
-"""The default values of the options that apply only to history files."""
 
 
 def _models() -> list[str]:
@@ -112,18 +110,14 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
         return (_check_stream if stream else _check_file)(path, as_json, options)
     if path.suffix and not path.exists():
         raise UserError(f"no such file: {path}")
+    from harness.api.checking import refuse_history_options
     from harness.commands.run import print_verdict, summary
     from harness.histories.export import export_run
     from harness.record.store import find_run
     from harness.runs.checking import check_run, render
 
     directory = find_run(path)
-    unused = [f"--{name.replace('_', '-')}" for name, value in options.items() if value not in _DEFAULTS]
-    if unused:
-        raise UserError(
-            f"{', '.join(unused)}: only for a history file; leave this out for a recorded run, whose plan specifies "
-            "how it is checked"
-        )
+    refuse_history_options(given_flags(*(name for name, value in options.items() if value != "auto")))
     if export is not None:
         export_run(directory, export)
     warnings: list[str] = []

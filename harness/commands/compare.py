@@ -7,7 +7,8 @@ import click
 
 from harness.commands.gate_output import finish
 from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option, only_with
-from harness.commands.output import emit_result, progress_printer
+from harness.commands.output import emit_result
+from harness.commands.progress import Terminal
 from harness.devtools.calibration import calibrate_wall, table
 from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
 from harness.regression.gate import PLANS
@@ -61,7 +62,7 @@ def command(
     directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of `torture
     gate`.
     """
-    progress, duration_ns = progress_printer(quiet=as_json, indent="  "), options.pop("duration")
+    progress, duration_ns = Terminal(quiet=as_json).step, options.pop("duration")
     only_with("--calibrate", runs is not None, "runs_file", "comparisons")
     if runs is not None:
         if base is not None:

@@ -7,7 +7,8 @@ from pathlib import Path
 import click
 
 from harness.commands.options import Name
-from harness.commands.output import emit_result, progress_printer
+from harness.commands.output import emit_result
+from harness.commands.progress import Terminal
 from harness.devtools.known_bugs.matrix import Outcome, gate, measure
 from harness.devtools.known_bugs.page import document
 from harness.devtools.known_bugs.rows import Row, read_rows
@@ -34,7 +35,7 @@ def matrix_systems(
     shrink: bool = True,
 ) -> int:
     """Run the command and return its exit code. ``state`` is the results file, by default docs/real-bugs.jsonl."""
-    rows, file, progress = _chosen(ids), state or STATE, progress_printer(quiet=as_json)
+    rows, file, progress = _chosen(ids), state or STATE, Terminal(quiet=as_json).step
     if as_gate:
         outcome = gate([row for row in rows if row.quick or ids], progress)
     else:

@@ -4,7 +4,7 @@ import contextlib
 import os
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -70,10 +70,6 @@ def print_headline(verdict: str, sentence: str) -> None:
 def print_warnings(warnings: Iterable[str]) -> None:
     for warning in warnings:
         click.echo(f"warning: {warning}", err=True)
-
-
-def progress_printer(*, quiet: bool, indent: str = "") -> Callable[[str], None]:
-    return lambda text: None if quiet else click.echo(indent + text, err=True)
 
 
 class Counter:

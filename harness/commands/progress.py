@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import sys
 import time
+from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING
 
 import click
 
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from nemesis.plan import Plan
 
 
-class Terminal(Listener):
+class Terminal(Listener, AbstractContextManager["Terminal"]):
     """Prints progress, or only notes if ``quiet``. ``runs`` and ``seconds`` are the campaign's limits, shown as totals."""
 
     def __init__(self, *, quiet: bool = False, runs: int | None = None, seconds: float | None = None) -> None:
@@ -33,9 +34,6 @@ class Terminal(Listener):
         self._next_s = 0.0
         self._live: Live | None = None
         self._announced: set[str] = set()
-
-    def __enter__(self) -> Self:
-        return self
 
     def __exit__(self, *_: object) -> None:
         self.close()

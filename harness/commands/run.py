@@ -137,13 +137,11 @@ def command(as_json: bool, **options: Any) -> int:
             if terminal.recorded is not None:
                 click.echo(f"\nthe record is complete; check it with: torture check {terminal.recorded}", err=True)
             raise
-    if isinstance(result, RunResult):
-        if as_json:
-            emit(summary(result.results, result.directory) | {"warnings": terminal.warnings})
-        else:
-            print_verdict(result.results, result.directory, terminal.warnings)
-    elif as_json:
-        emit(campaign_summary(result) | {"warnings": terminal.warnings})
+    if as_json:
+        json = summary(result.results, result.directory) if isinstance(result, RunResult) else campaign_summary(result)
+        emit(json | {"warnings": terminal.warnings})
+    elif isinstance(result, RunResult):
+        print_verdict(result.results, result.directory, terminal.warnings)
     else:
         print_campaign(result, terminal.warnings)
     return int(result.exit_code)

@@ -5,13 +5,7 @@ from typing import Any
 import click
 
 from harness.api.listener import Interrupted
-from harness.commands.options import (
-    Duration,
-    api_options,
-    jobs_option,
-    json_option,
-    store_option,
-)
+from harness.commands.options import Duration, api_options, jobs_option, json_option, store_option
 from harness.commands.output import emit
 from harness.commands.progress import Terminal
 from harness.commands.run import campaign_options, load_options, paxos_options, plan_options

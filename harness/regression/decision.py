@@ -71,6 +71,8 @@ class Comparison(msgspec.Struct, frozen=True):
 
 
 class Broken(msgspec.Struct, frozen=True):
+    """A run that violated a rule."""
+
     what: str
     """Identifies the run, such as "plan 3, salt 0"."""
     rule: str

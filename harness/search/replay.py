@@ -37,8 +37,6 @@ class Try(msgspec.Struct, frozen=True):
 
 
 class ReplayResult(msgspec.Struct, frozen=True):
-    """The outcome of a replay."""
-
     plan: str
     world: str
     tries: tuple[Try, ...]

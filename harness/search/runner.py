@@ -26,6 +26,8 @@ Wanted = Callable[[Results, Path], Sequence[Violation]]
 
 
 class Begun(msgspec.Struct, frozen=True):
+    """When a fault began in a run, and which nodes it hit."""
+
     time_ns: int
     targets: tuple[str, ...]
     leader: str

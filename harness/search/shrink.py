@@ -43,8 +43,6 @@ MAX_CONSECUTIVE_ERRORS = 3
 
 
 class ShrinkResult(msgspec.Struct, frozen=True):
-    """The outcome of shrinking."""
-
     plan: Plan
     """The smallest failing plan that was found."""
     rule: str | None
