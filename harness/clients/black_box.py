@@ -324,7 +324,7 @@ class BlackBoxClients:
             return self.workload.probe(node)
         if (surge := client.surge) is not None:
             self._surges[surge.key] += 1
-            reads, surge.reads_first = surge.reads_first or self._draw() < surge.reads, False
+            reads, surge.reads_first = surge.reads_first or (surge.reads and self._draw() < surge.reads), False
             if reads and (probe := self.workload.probe(node)) is not None:
                 return probe
         request = self.workload.next(client.index)
