@@ -22,6 +22,7 @@ from harness.maelstrom.topology import TOPOLOGIES
 from harness.record.results import Results
 from harness.runs.progress import Status
 from nemesis.plan import Plan, members
+from nemesis.validation import MAX_NODES
 
 WORKLOADS = (
     *("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter", "lin-kv", "kafka"),
@@ -126,7 +127,7 @@ def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> I
 @click.option("-w", "--workload", type=Choice(WORKLOADS), default="lin-kv", help="The workload to run.")
 @click.option("--bin", "program", required=True, metavar="PROGRAM", help="The program that runs a node.")
 @click.argument("arguments", nargs=-1)
-@click.option("--node-count", type=click.IntRange(1, 100), help="Number of nodes, named n0, n1, …  [default: 5]")
+@click.option("--node-count", type=click.IntRange(1, MAX_NODES), help="Number of nodes, named n0, n1, …  [default: 5]")
 @click.option("--nodes", multiple=True, metavar="NAME,…", help="Names of the nodes, instead of --node-count.")
 @click.option("-n", "--node", multiple=True, metavar="NAME", help="Name of one node; may be repeated.")
 @click.option(

@@ -20,6 +20,7 @@ from harness.search.recorded_runner import RecordedRunner
 from harness.search.runner import Runner
 from harness.search.tally import CampaignResult
 from nemesis.plan import Plan, PlanError, load_plan
+from reports.wording import count
 
 MAX_RERUNS = 12
 BUDGET_S = 30.0
@@ -45,7 +46,7 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
         candidates[-1] = replace(plan, final_power_cut=False)
     if not 0 < len(candidates) <= MAX_RERUNS:
         return None
-    announce(f"rerunning without each fault, to find the cause (up to {len(candidates)} runs)")
+    announce(f"rerunning without each fault, to find the cause (up to {count(len(candidates), 'run')})")
     until_s = time.monotonic() + BUDGET_S
     recurs: dict[int, bool | None] = {}
     with suppress(KeyboardInterrupt):  # the verdict is already known
