@@ -14,10 +14,12 @@ T = TypeVar("T")
 
 class Step(msgspec.Struct, frozen=True):
     episodes: int
+    """How many fault scenarios have run."""
     sites: int
     pairs: int
     """How many pairs of a site and a fault kind have been tried."""
     lines_stalled: int
+    """At how many source lines a thread has been stalled."""
     lines_covered: int
 
 

@@ -7,7 +7,7 @@ import msgspec
 
 from nemesis.aliases import LEADER
 from nemesis.plan import MILLISECOND
-from nemesis.storm.episode import OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
+from nemesis.storm.episode import OUTAGES, STRUCK, WHOLE_EPISODE, Episode, group
 from nemesis.storm.memory import QUIET, STEADY
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.strikes import ERRORS
@@ -18,14 +18,14 @@ DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "star
 
 def lagging_minority(episode: Episode) -> None:
     """A minority is unavailable during the stimulus, and sometimes before. It returns when the targeted fault (strike) hits."""
-    lead_ns = episode.beats(0.3, 1)
+    lead_ns = episode.short_span(0.3, 1)
     if episode.stimulus not in (STEADY, QUIET) and episode.chance(0.7):
         lead_ns = 0
     until: dict[str, Any] = {"until": STRUCK} if episode.strike else {}
-    at_ns = max(0, episode.open_ns - episode.unit_ns) - lead_ns
-    episode.take_away(group(episode.minority), UNTIL_CLOSED, at_ns=at_ns, **until)
+    at_ns = max(0, episode.strike_ns - episode.unit_ns) - lead_ns
+    episode.take_away(group(episode.minority), WHOLE_EPISODE, at_ns=at_ns, **until)
     if lead_ns:
-        episode.trickle(LEADER, lead_ns, at_ns=at_ns)
+        episode.light_writes(LEADER, lead_ns, at_ns=at_ns)
 
 
 def isolated_leader(episode: Episode) -> None:
@@ -34,9 +34,9 @@ def isolated_leader(episode: Episode) -> None:
     side = group([LEADER, *episode.minority[1:]] if episode.chance(0.5) else [LEADER])
     shape: Parameters = {"shape": "one_way", "direction": "mute"} if episode.chance(0.25) else {"shape": "isolate"}
     if episode.chance(0.25):  # isolate it early enough that a new leader is already elected
-        episode.take_away(side, UNTIL_CLOSED, "partition", shape, at_ns=-episode.span(1, 1.3))
+        episode.take_away(side, WHOLE_EPISODE, "partition", shape, at_ns=-episode.span(1, 1.3))
     else:
-        episode.replace(side, episode.beats(0.3, 1), "partition", at_ns=-episode.instant(), shape=shape)
+        episode.depose(side, episode.short_span(0.3, 1), "partition", at_ns=-episode.instant(), shape=shape)
 
 
 def deaf_leader(episode: Episode) -> None:
@@ -51,58 +51,61 @@ def deaf_leader(episode: Episode) -> None:
 
 def cut_links(episode: Episode) -> None:
     """Two nodes cannot reach each other, or the network has another partial partition."""
-    lead_ns = episode.beats(0.005, 0.3)
+    lead_ns = episode.short_span(0.005, 0.3)
     if episode.chance(0.6) and episode.has("drop"):
         source = episode.pick(episode.nodes)
         target = episode.pick([node for node in episode.nodes if node != source])
         way = episode.pick(("both", "both", "out"))
-        episode.link("drop", source, target, UNTIL_CLOSED, -lead_ns, way=way, probability=1.0)
+        episode.link("drop", source, target, WHOLE_EPISODE, -lead_ns, way=way, probability=1.0)
     else:
-        episode.add("partition", episode.node(), UNTIL_CLOSED, at_ns=-lead_ns)
+        episode.add("partition", episode.node(), WHOLE_EPISODE, at_ns=-lead_ns)
 
 
 def slow_links(episode: Episode) -> None:
     """Delay all messages slightly, which widens the windows between the steps of a protocol."""
-    hop_ns = min(episode.beats(0.02, 0.15), 60 * MILLISECOND)
-    episode.add("delay", "all", UNTIL_CLOSED, at_ns=-3 * hop_ns, params={"delay_ns": hop_ns, "way": "in"})
+    hop_ns = min(episode.short_span(0.02, 0.15), 60 * MILLISECOND)
+    episode.add("delay", "all", WHOLE_EPISODE, at_ns=-3 * hop_ns, params={"delay_ns": hop_ns, "way": "in"})
 
 
 def late_links(episode: Episode) -> None:
     """The messages to or from one node take about as long as a timeout, so they arrive in a later round."""
-    node, lead_ns = episode.node(), episode.instant() if episode.chance(0.5) else episode.beats(0.1, 1)
+    node, lead_ns = episode.node(), episode.instant() if episode.chance(0.5) else episode.short_span(0.1, 1)
     way = episode.pick(("in", "in", "out"))
     for peer in [one for one in episode.nodes if one != node] if episode.chance(0.5) else [""]:
         late: Parameters = {"delay_ns": episode.span(0.15, 1.5), "way": way, "peer": peer}
-        episode.add("delay", node, UNTIL_CLOSED, at_ns=-lead_ns, params=late)
+        episode.add("delay", node, WHOLE_EPISODE, at_ns=-lead_ns, params=late)
 
 
 def slow_disks(episode: Episode) -> None:
     """Slow down syncs, so that a node's background work overlaps with its requests."""
-    delay_ns = min(episode.beats(0.01, 0.1), 100 * MILLISECOND)
+    delay_ns = min(episode.short_span(0.01, 0.1), 100 * MILLISECOND)
     target = "all" if episode.chance(0.5) else episode.subject or episode.node()
-    episode.add("slow_sync", target, UNTIL_CLOSED, at_ns=-2 * delay_ns, params={"delay_ns": delay_ns})
+    episode.add("slow_sync", target, WHOLE_EPISODE, at_ns=-2 * delay_ns, params={"delay_ns": delay_ns})
 
 
 def wrong_clock(episode: Episode) -> None:
     """The wall clock jumps on one node, or on every node by a different amount."""
     for node in episode.nodes if episode.chance(0.5) else [episode.subject or episode.node()]:
-        episode.add("clock_jump", node, UNTIL_CLOSED, at_ns=-episode.beats(0.005, 0.2))
+        episode.add("clock_jump", node, WHOLE_EPISODE, at_ns=-episode.short_span(0.005, 0.2))
 
 
 def failing_disk(episode: Episode) -> None:
     episode.add(
-        episode.kind(*ERRORS), episode.subject or episode.node(), episode.beat_ns, at_ns=-episode.beats(0.005, 0.5)
+        episode.kind(*ERRORS),
+        episode.subject or episode.node(),
+        episode.short_ns,
+        at_ns=-episode.short_span(0.005, 0.5),
     )
 
 
 def degraded(episode: Episode) -> None:
-    episode.add(episode.kind(*DEGRADING), episode.node(), UNTIL_CLOSED, at_ns=-episode.beats(0.05, 0.5))
+    episode.add(episode.kind(*DEGRADING), episode.node(), WHOLE_EPISODE, at_ns=-episode.short_span(0.05, 0.5))
 
 
 def busy_clients(episode: Episode) -> None:
     """Add a load surge, so that requests queue up at every node around the time of the strike."""
     load: Parameters = {"clients": 8, "per_second": 80}
-    episode.surge("all", episode.beats(0.3, 0.6), at_ns=episode.open_ns - episode.beat_ns // 10, params=load)
+    episode.surge("all", episode.short_span(0.3, 0.6), at_ns=episode.strike_ns - episode.short_ns // 10, params=load)
 
 
 def operator_at_work(episode: Episode) -> None:
@@ -111,7 +114,7 @@ def operator_at_work(episode: Episode) -> None:
     moments["election"] = float(episode.subject == LEADER and episode.fails_over)
     name = episode.choose_action(f"action during {episode.stimulus}")
     moment = episode.choose(f"moment of {name} during {episode.stimulus}", moments)
-    when: dict[str, Any] = {"at_ns": episode.open_ns + episode.instant()}
+    when: dict[str, Any] = {"at_ns": episode.strike_ns + episode.instant()}
     if moment != "stimulus":
         when = {"on": STRUCK if moment == "strike" else episode.election(), "after_ns": episode.downtime() // 4}
     affected = episode.minority[0] if episode.lagging else episode.subject
@@ -120,7 +123,7 @@ def operator_at_work(episode: Episode) -> None:
 
 
 class Background(msgspec.Struct, frozen=True):
-    write: Callable[[Episode], None]
+    build: Callable[[Episode], None]
     weight: float
     needs: tuple[str, ...]
     nodes: int = 2

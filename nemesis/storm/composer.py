@@ -36,7 +36,7 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     """Fill in the episode's faults, and return the name of its follow-up. ``action`` forces the stimulus: (action, node)."""
     if action and episode.chance(UNDISTURBED):
         episode.label = episode.stimulus = episode.context = f"{ACTION} {action[0]}"
-        episode.subject, episode.patience_ns, episode.is_chore = action[1], 0, True
+        episode.subject, episode.grace_ns, episode.is_chore = action[1], 0, True
         episode.act(*action)
         return NOTHING
     at_lines = not action and _crashes_at_lines(episode)
@@ -59,19 +59,19 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
         episode.subject = action[1] if action else _choose_subject(episode, backgrounds)
 
     episode.part = STIMULUS
-    stimulus.write(episode)
+    stimulus.build(episode)
     episode.part = BACKGROUND
     backgrounds += _choose_conditions(episode) if backgrounds else []
     for background in backgrounds:
-        (BACKGROUNDS | CONDITIONS)[background].write(episode)
+        (BACKGROUNDS | CONDITIONS)[background].build(episode)
     episode.part = STRIKE
     if interrupts:
         interrupt(episode, brief=follow_up != NOTHING)
     elif episode.strike and not (episode.strike == STALL and stall_at_lines(episode, follow_up == RESTART)):
         strike(episode, brief=follow_up != NOTHING)
     episode.part = FOLLOW_UP
-    if write := FOLLOW_UPS[follow_up].write:
-        write(episode)
+    if build := FOLLOW_UPS[follow_up].build:
+        build(episode)
     parts = (*backgrounds, name, episode.strike, follow_up)
     episode.label = " + ".join(part for part in parts if part not in ("", CALM, NOTHING))
     return follow_up

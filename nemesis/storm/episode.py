@@ -20,7 +20,7 @@ T = TypeVar("T")
 BACKGROUND, STIMULUS, STRIKE, FOLLOW_UP, LOAD = "background", "stimulus", "strike", "follow-up", "load"
 """The ``name`` of a fault says which part of its episode it belongs to."""
 STRUCK = FAULT + STRIKE
-UNTIL_CLOSED = -1
+WHOLE_EPISODE = -1
 """Placeholder duration of a background fault. The scheduler sets the real one when the rest of the episode is over."""
 USUAL_UNIT_NS = 500 * MILLISECOND
 """The assumed failover time until one is measured."""
@@ -78,7 +78,7 @@ class Episode:
         self.draw = draw
         self.unit_ns = max(SHORTEST_UNIT_NS, knowledge.failover_ns or USUAL_UNIT_NS)
         """The failover time, which is the unit of ``span``."""
-        self.beat_ns = int(math.sqrt(self.unit_ns * SHORTEST_UNIT_NS))
+        self.short_ns = int(math.sqrt(self.unit_ns * SHORTEST_UNIT_NS))
         """The unit of waits that need not outlast a timeout. It grows only as the root of ``unit_ns``, as waiting is costly."""
         self.fails_over = offer.names_leader and knowledge.failover_ns is not None
         everyone = follower_aliases(nodes)
@@ -86,8 +86,8 @@ class Episode:
         self.removed = [one for one in everyone if one not in self.followers]
         self.nodes = [LEADER, *self.followers]
         spare = max(1, len(self.followers) // 2)
-        self.minority, self.witnesses = self.followers[-spare:], self.followers[:-spare]
-        """``minority``: as many followers as can fail without losing the quorum. ``witnesses``: the remaining followers."""
+        self.minority, self.up_to_date = self.followers[-spare:], self.followers[:-spare]
+        """``minority``: as many followers as can fail without losing the quorum. ``up_to_date``: the remaining followers."""
         self.faults: list[Fault] = []
         self.part = STIMULUS
         """The part of the episode (background, stimulus, strike, …) to which new faults are added."""
@@ -99,11 +99,11 @@ class Episode:
         """The node that the stimulus acts on, if there is one."""
         self.lagging = False
         """Whether the background keeps the minority unavailable, so that one more failure loses the quorum."""
-        self.open_ns = 0
+        self.strike_ns = 0
         """When the trigger of the strike (the episode's targeted fault) is armed."""
-        self.window_ns = self.beat_ns // 2
-        """A strike without a trigger starts at a random time within this long after ``open_ns``."""
-        self.patience_ns = self.beat_ns // 2
+        self.window_ns = self.short_ns // 2
+        """A strike without a trigger starts at a random time within this long after ``strike_ns``."""
+        self.grace_ns = self.short_ns // 2
         """How long triggers are still awaited after the last fault has ended."""
         self.strike = ""
         """The kind of the strike; empty if there is none."""
@@ -132,16 +132,16 @@ class Episode:
         highest_ns = min(highest * self.unit_ns, max(LONGEST_SPAN_NS, 2 * self.unit_ns))
         return int(log_uniform(self.draw, min(lowest * self.unit_ns, highest_ns), highest_ns)) // 1000 * 1000
 
-    def beats(self, lowest: float, highest: float) -> int:
-        """Like ``span``, in multiples of ``beat_ns``."""
-        return int(log_uniform(self.draw, lowest, highest) * self.beat_ns) // 1000 * 1000
+    def short_span(self, lowest: float, highest: float) -> int:
+        """Like ``span``, in multiples of ``short_ns``."""
+        return int(log_uniform(self.draw, lowest, highest) * self.short_ns) // 1000 * 1000
 
     def instant(self) -> int:
         """A random delay between an event and the fault that it triggers: zero, or about a few message latencies."""
-        return 0 if self.chance(0.6) else int(log_uniform(self.draw, 0.2 * MILLISECOND, 0.1 * self.beat_ns))
+        return 0 if self.chance(0.6) else int(log_uniform(self.draw, 0.2 * MILLISECOND, 0.1 * self.short_ns))
 
     def downtime(self) -> int:
-        return 0 if self.chance(0.5) else self.beats(0.02, 0.8)
+        return 0 if self.chance(0.5) else self.short_span(0.02, 0.8)
 
     def node(self) -> str:
         """A random node, which is the leader about half of the time."""
@@ -182,8 +182,8 @@ class Episode:
             return
         fields |= {"at_ns": at_ns, "after_ns": 0} if on is None else {"trigger": on, "wait_ns": at_ns}
         drawn = bounded(kind, parameters(kind, self.draw, self.unit_ns, self.offer.actions) | dict(params or {}))
-        if length_ns != UNTIL_CLOSED and (KINDS[kind].lasts or kind == "pause" or fields.get("until")):
-            length_ns = max(length_ns, self.beat_ns // 20)
+        if length_ns != WHOLE_EPISODE and (KINDS[kind].lasts or kind == "pause" or fields.get("until")):
+            length_ns = max(length_ns, self.short_ns // 20)
         target = f"agent:{target}" if target.startswith("@") else target
         name = LOAD if kind == "surge" and self.strike != kind else self.part
         self.faults.append(Fault(kind, target, duration_ns=length_ns, params=drawn, name=name, **fields))
@@ -218,7 +218,7 @@ class Episode:
     def act(self, name: str, target: str | None = None, **when: Any) -> None:
         """Run an operator action, by default on a random node."""
         target = target or self.pick([*self.nodes, *self.removed])
-        self.add("action", target, self.beats(0.6, 1.2), params={"name": name}, **when)
+        self.add("action", target, self.short_span(0.6, 1.2), params={"name": name}, **when)
 
     def choose_action(self, decision: str) -> str:
         return self.choose(decision, self.action_shares())
@@ -229,7 +229,7 @@ class Episode:
         actions = self.offer.actions if self.has("action") else ()
         return {name: 0.1 if name in undoes else 0.6 if name in undoes.values() else 1.0 for name in actions}
 
-    def replace(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
+    def depose(self, target: str, linger_ns: int, kind: str | None = None, **when: Any) -> None:
         """Make the leader unavailable until another node has led for ``linger_ns``."""
         if election := self.election():
             self.take_away(target, 3 * self.unit_ns + linger_ns, kind, until=election, linger_ns=linger_ns, **when)
@@ -245,11 +245,11 @@ class Episode:
         """Add extra write load. Its duration is capped, because writes are the most expensive part of a run."""
         self.add("surge", target, min(length_ns, LONGEST_SURGE_NS), **when)
 
-    def trickle(self, target: str, length_ns: int, **when: Any) -> None:
+    def light_writes(self, target: str, length_ns: int, **when: Any) -> None:
         """Add a light write load, so that even a short interval contains several writes."""
         self.surge(target, length_ns, params={"clients": 2, "per_second": 30}, **when)
 
-    def pile_up(self, target: str, *, early: bool) -> None:
+    def add_uncommitted(self, target: str, *, early: bool) -> None:
         """Give a node that is being cut off many uncommitted writes, possibly more than fit into one batch.
 
         With ``early``, the writes start just before the cut while replies are delayed, so peers hold uncommitted ones too."""
@@ -260,10 +260,10 @@ class Episode:
         if early:
             self.add("delay", target, -at_ns, at_ns=at_ns, params={"delay_ns": -at_ns, "jitter_ns": 0, "way": "in"})
 
-    def burst(self, length_ns: int, **when: Any) -> None:
+    def probe_all(self, length_ns: int, **when: Any) -> None:
         """Send reads and writes to every node, so that a short window contains some even though the usual load is light. A
         fresh client takes over whenever the earlier ones are blocked."""
-        rate = max(30, 20 * SECOND // self.beat_ns)  # a fast system has short windows
+        rate = max(30, 20 * SECOND // self.short_ns)  # a fast system has short windows
         self.add("surge", "all", length_ns, params={"clients": 12, "per_second": rate, "reads": 0.5}, **when)
 
     def link(self, kind: str, source: str, target: str, length_ns: int, at_ns: int = 0, **params: Parameter) -> None:

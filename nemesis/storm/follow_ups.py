@@ -19,36 +19,36 @@ def _others(episode: Episode) -> str:
 
 def restart_it(episode: Episode) -> None:
     """The struck node crashes while it is stalled, or soon after another strike, and recovers from its disk."""
-    kind, after_ns = episode.crash_kind(), episode.beats(0.25, 0.9)
+    kind, after_ns = episode.crash_kind(), episode.short_span(0.25, 0.9)
     if episode.strike == STALL and episode.has("kill") and episode.chance(0.5):
         kind = "kill"  # unlike a power cut, a kill keeps what other threads wrote during the stall
-    after_ns += episode.beat_ns // 5 if episode.struck else 0  # the stalls begin one after the other
+    after_ns += episode.short_ns // 5 if episode.struck else 0  # the stalls begin one after the other
     for event in [f"agent {node} {STRUCK}" for node in episode.struck] or [STRUCK]:
         episode.add(kind, "it", episode.downtime() // 4, on=event, after_ns=after_ns)
 
 
 def rely_on_it(episode: Episode) -> None:
     """Make the other up-to-date nodes unavailable, so that the cluster depends on the data that the struck node has kept."""
-    after_ns = episode.beats(0.1, 0.4) if class_of(episode.strike) == ERROR else 0
+    after_ns = episode.short_span(0.1, 0.4) if class_of(episode.strike) == ERROR else 0
     if class_of(episode.strike) != CRASH and episode.chance(0.7):
         episode.crash("it", 0, on=STRUCK, after_ns=after_ns)
-    episode.do_without(_others(episode), episode.beats(0.1, 0.5), on=STRUCK, after_ns=after_ns)
+    episode.do_without(_others(episode), episode.short_span(0.1, 0.5), on=STRUCK, after_ns=after_ns)
 
 
 def go_on_without_it(episode: Episode) -> None:
     """Keep the struck node unavailable until the others serve again. Sometimes restart the others first, from their disks."""
     kind = episode.strike if episode.strike in OUTAGES else episode.kind("partition") or episode.kind(*OUTAGES)
-    episode.do_without("it", episode.beats(0.1, 1), kind, on=STRUCK)
+    episode.do_without("it", episode.short_span(0.1, 1), kind, on=STRUCK)
     if episode.chance(0.9 if episode.lagging else 0.4):
-        episode.crash(_others(episode), episode.beats(0.05, 0.8), on=STRUCK)
+        episode.crash(_others(episode), episode.short_span(0.05, 0.8), on=STRUCK)
 
 
 def strike_again(episode: Episode, node: str) -> None:
     """Hit the node with a second fault while it recovers from the first."""
     kind = episode.crash_kind() if episode.chance(0.7) else episode.kind(*OUTAGES, "io_error", STALL)
     if kind is not None and (trigger := trigger_for(episode, kind, aftermath(episode.strike), node)):
-        episode.add(kind, "it", episode.beats(0.02, 0.4), on=trigger)
-        episode.patience_ns = episode.beat_ns + episode.knowledge.recovery_ns // 2
+        episode.add(kind, "it", episode.short_span(0.02, 0.4), on=trigger)
+        episode.grace_ns = episode.short_ns + episode.knowledge.recovery_ns // 2
 
 
 def rely_on_it_later(episode: Episode, node: str) -> None:
@@ -56,15 +56,15 @@ def rely_on_it_later(episode: Episode, node: str) -> None:
     writes. This exposes bad state that one recovery leaves on disk and only the next recovery reads."""
     others = [one for one in episode.nodes if one != node]
     lagging, leaving = others[-len(episode.minority) :], others[: -len(episode.minority)]
-    when: dict[str, Any] = {"at_ns": episode.beats(0.5, 1.2)}
+    when: dict[str, Any] = {"at_ns": episode.short_span(0.5, 1.2)}
     episode.take_away(group(lagging), when["at_ns"])
-    episode.trickle(node, when["at_ns"])
-    episode.crash(node, episode.beats(0.005, 0.1), **when)
-    episode.do_without(group(leaving), episode.beats(0.1, 0.5), **when)
+    episode.light_writes(node, when["at_ns"])
+    episode.crash(node, episode.short_span(0.005, 0.1), **when)
+    episode.do_without(group(leaving), episode.short_span(0.1, 0.5), **when)
 
 
 class FollowUp(msgspec.Struct, frozen=True):
-    write: Callable[[Episode], None] | None
+    build: Callable[[Episode], None] | None
     weights: dict[str, float]
     """The follow-up's weight for each class of strike (crash, outage, …)."""
     needs: tuple[str, ...] = ()

@@ -279,7 +279,7 @@ class StormScheduler(LivePlan):
     def _start(self, episode: Episode) -> _Running:
         from_ns = self._next_start_ns()
         lead_ns = -min([0, *(fault.wait_ns if fault.at_ns is None else fault.at_ns for fault in episode.faults)])
-        running = self._running = _Running(episode, from_ns, active_ns=from_ns + lead_ns + episode.open_ns)
+        running = self._running = _Running(episode, from_ns, active_ns=from_ns + lead_ns + episode.strike_ns)
         running.indexes = self.append(episode.faults, from_ns, from_ns + lead_ns, episode.label)
         self._count += bool(episode.faults) and not episode.is_chore
         episode.faults.clear()
@@ -293,8 +293,8 @@ class StormScheduler(LivePlan):
 
     def _play(self, episode: Episode, follow_up: str = "") -> Steps:
         running = self._start(episode)
-        open_ns, invoked = running.active_ns, self._client_totals().get("invoke", 0)
-        yield lambda: self._wake_at(open_ns - 1)
+        strike_ns, invoked = running.active_ns, self._client_totals().get("invoke", 0)
+        yield lambda: self._wake_at(strike_ns - 1)
         self._survey.begin(episode.context, lines=episode.context == episode.stimulus)
         yield lambda: running.struck is not None or self._settled(running)
         names, failover_ns = self.names_at(running.from_ns), self._failover_ns(running)
@@ -343,7 +343,7 @@ class StormScheduler(LivePlan):
             running.active_ns = max(running.active_ns, self._now_ns)
             return False
         patient = not self.waiting().isdisjoint(running.indexes) or (running.struck is None and running.episode.context)
-        return self._now_ns >= running.active_ns + (running.episode.patience_ns if patient else 0)
+        return self._now_ns >= running.active_ns + (running.episode.grace_ns if patient else 0)
 
     def _finish(self, running: _Running) -> Steps:
         """End the episode, and verify that the system works before another fault can accidentally unstick a node."""

@@ -1,4 +1,7 @@
-"""Stimuli: events that push a system out of its steady state. Each sets the time window for the strike (the targeted fault)."""
+"""Stimuli: events that push a system out of its steady state. Each sets the time window for the strike (the targeted fault).
+
+The ``Episode`` class documents the time units (``span`` and ``short_span``) and the kinds of extra load.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -9,7 +12,7 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, UNTIL_CLOSED, Episode, group
+from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, WHOLE_EPISODE, Episode, group
 from nemesis.storm.memory import QUIET, STEADY, SURGE
 from nemesis.storm.parameters import Parameters, log_uniform
 from nemesis.storm.strikes import STALL
@@ -19,14 +22,14 @@ ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "lo
 
 
 def steady_load(episode: Episode) -> None:
-    episode.window_ns = episode.patience_ns = min(episode.beat_ns, 500 * MILLISECOND)
-    if episode.strike and episode.strike != STALL:  # episodes with stalls add their own load
-        episode.trickle(LEADER, episode.window_ns, until=STRUCK)
+    episode.window_ns = episode.grace_ns = min(episode.short_ns, 500 * MILLISECOND)
+    if episode.strike and episode.strike != STALL:  # ``stall_at_lines`` adds its own load
+        episode.light_writes(LEADER, episode.window_ns, until=STRUCK)
 
 
 def quiet_period(episode: Episode) -> None:
     """Inject nothing, for long enough that work triggered by a timer or a request count can run."""
-    episode.window_ns = episode.patience_ns = int(log_uniform(episode.draw, 3 if episode.strike else 1.5, 8) * SECOND)
+    episode.window_ns = episode.grace_ns = int(log_uniform(episode.draw, 3 if episode.strike else 1.5, 8) * SECOND)
 
 
 def surge(episode: Episode) -> None:
@@ -39,24 +42,24 @@ def election(episode: Episode) -> None:
     episode.subject, episode.window_ns = LEADER, 3 * episode.unit_ns // 2
     if episode.lagging or (episode.chance(0.1) and episode.has(*CRASHES)):  # the election needs the old leader's vote
         if episode.has(*CRASHES):
-            episode.crash(LEADER, episode.beats(0.01, 0.3))
+            episode.crash(LEADER, episode.short_span(0.01, 0.3))
         else:
             episode.take_away(LEADER, episode.unit_ns)
-        episode.patience_ns = 3 * episode.unit_ns // 2
+        episode.grace_ns = 3 * episode.unit_ns // 2
         return
-    kind, linger_ns = episode.kind(*OUTAGES), episode.beats(0.25, 1.2)
+    kind, linger_ns = episode.kind(*OUTAGES), episode.short_span(0.25, 1.2)
     if episode.chance(0.2) and episode.has("pause"):  # it resumes still partitioned, with stale timers and requests
-        episode.replace(LEADER, linger_ns, "pause")
-        kind, linger_ns = episode.kind("partition"), linger_ns + episode.beats(0.2, 0.5)
-    episode.replace(LEADER, linger_ns, kind)
+        episode.depose(LEADER, linger_ns, "pause")
+        kind, linger_ns = episode.kind("partition"), linger_ns + episode.short_span(0.2, 0.5)
+    episode.depose(LEADER, linger_ns, kind)
     if episode.chance(0.3):
-        episode.pile_up(LEADER, early=kind != "partition" or episode.chance(0.4))
+        episode.add_uncommitted(LEADER, early=kind != "partition" or episode.chance(0.4))
     elif episode.chance(
         0.7
     ):  # the followers have the last acknowledged writes, but do not know that they are committed
-        episode.trickle(LEADER, episode.beat_ns // 4, at_ns=-episode.beat_ns // 4)
+        episode.light_writes(LEADER, episode.short_ns // 4, at_ns=-episode.short_ns // 4)
     if episode.chance(0.7) and (event := episode.election()):
-        episode.burst(linger_ns + episode.beat_ns // 4, on=event)
+        episode.probe_all(linger_ns + episode.short_ns // 4, on=event)
 
 
 def leader_churn(episode: Episode) -> None:
@@ -72,10 +75,10 @@ def leader_churn(episode: Episode) -> None:
     kind = "partition" if episode.chance(0.8) and episode.has("partition") else None
     hop_ns = min(episode.span(0.02, 0.04), 20 * MILLISECOND) if episode.chance(0.85) else 0
     if hop_ns:
-        episode.add("delay", "all", UNTIL_CLOSED, params={"delay_ns": hop_ns, "jitter_ns": 0, "way": "in"})
+        episode.add("delay", "all", WHOLE_EPISODE, params={"delay_ns": hop_ns, "jitter_ns": 0, "way": "in"})
     episode.take_away(LEADER, 3 * unit_ns, kind, until=event)
     if episode.chance(0.8):
-        episode.pile_up(LEADER, early=episode.chance(0.3))
+        episode.add_uncommitted(LEADER, early=episode.chance(0.3))
     at_once, voters_restart = episode.chance(0.85), episode.chance(0.3)
     repeated = episode.choose_action("action at each leader") if episode.has(ACTION) and episode.chance(0.3) else ""
     if repeated:
@@ -89,7 +92,7 @@ def leader_churn(episode: Episode) -> None:
         else:
             episode.take_away("it", 3 * unit_ns, kind, until=event, **when)
         if voters_restart:
-            episode.crash("others", episode.beats(0.005, 0.1), **when)
+            episode.crash("others", episode.short_span(0.005, 0.1), **when)
         if repeated:
             episode.act(repeated, on=when["on"])
         at_once = episode.chance(0.1 if at_once else 0.6)
@@ -119,40 +122,40 @@ def split(episode: Episode) -> None:
     episode.add(
         "partition", group(side), length_ns, params={"shape": "isolate"} if episode.chance(0.5) and side[1:] else None
     )
-    episode.burst(episode.beat_ns // 2, at_ns=length_ns - episode.beat_ns // 2)
+    episode.probe_all(episode.short_ns // 2, at_ns=length_ns - episode.short_ns // 2)
     episode.window_ns = length_ns
 
 
 def restart(episode: Episode) -> None:
     """One node recovers from its disk."""
-    episode.subject = episode.pick([LEADER, *(episode.witnesses or episode.followers)])
-    episode.open_ns = episode.downtime()
-    episode.crash(episode.subject, episode.open_ns)
-    episode.patience_ns += episode.knowledge.recovery_ns // 2
+    episode.subject = episode.pick([LEADER, *(episode.up_to_date or episode.followers)])
+    episode.strike_ns = episode.downtime()
+    episode.crash(episode.subject, episode.strike_ns)
+    episode.grace_ns += episode.knowledge.recovery_ns // 2
 
 
 def blackout(episode: Episode) -> None:
     """All nodes crash at once, and return in any order."""
     kind = episode.crash_kind()
     for node in episode.nodes:
-        episode.add(kind, node, episode.beats(0.05, 3) if node == LEADER else episode.downtime())
-    episode.window_ns = episode.patience_ns = episode.unit_ns
+        episode.add(kind, node, episode.short_span(0.05, 3) if node == LEADER else episode.downtime())
+    episode.window_ns = episode.grace_ns = episode.unit_ns
 
 
 def catch_up(episode: Episode) -> None:
     """A follower returns after it has fallen far behind, perhaps behind a snapshot."""
-    episode.subject, episode.open_ns = episode.followers[0], max(episode.beats(1, 5), episode.span(0.3, 2))
-    episode.take_away(episode.subject, episode.open_ns)
+    episode.subject, episode.strike_ns = episode.followers[0], max(episode.short_span(1, 5), episode.span(0.3, 2))
+    episode.take_away(episode.subject, episode.strike_ns)
     if episode.chance(0.8):
-        episode.surge(LEADER, min(episode.open_ns, int(log_uniform(episode.draw, 0.2, 1.2) * SECOND)))
-    episode.patience_ns = episode.beat_ns
+        episode.surge(LEADER, min(episode.strike_ns, int(log_uniform(episode.draw, 0.2, 1.2) * SECOND)))
+    episode.grace_ns = episode.short_ns
 
 
 def late_delivery(episode: Episode) -> None:
     """Delay the leader's messages to a follower past the connection timeout, so that they arrive after newer messages. The
     follower is paused meanwhile, so that no election makes the delayed messages obsolete."""
-    node, silent_ns, at_ns = episode.followers[0], episode.beats(3.5, 9), episode.beats(0.1, 0.4)
-    stuck_ns = min(silent_ns + episode.beats(0.5, 2), LONGEST_NS)
+    node, silent_ns, at_ns = episode.followers[0], episode.short_span(3.5, 9), episode.short_span(0.1, 0.4)
+    stuck_ns = min(silent_ns + episode.short_span(0.5, 2), LONGEST_NS)
     if episode.has("hold") and (episode.chance(0.15) or not episode.has("delay")):
         episode.add("hold", node, stuck_ns, at_ns=at_ns)
     else:
@@ -162,28 +165,28 @@ def late_delivery(episode: Episode) -> None:
         episode.add("pause", node, silent_ns)
     if not episode.lagging:
         episode.surge(LEADER, silent_ns)
-    episode.subject, episode.open_ns = node, at_ns + stuck_ns - episode.beat_ns // 20
-    episode.window_ns, episode.patience_ns = episode.beat_ns // 10, silent_ns // 2
+    episode.subject, episode.strike_ns = node, at_ns + stuck_ns - episode.short_ns // 20
+    episode.window_ns, episode.grace_ns = episode.short_ns // 10, silent_ns // 2
 
 
 def action(episode: Episode, name: str) -> None:
     """Run an operator action on ``episode.subject``. A burst of requests shows whether it breaks consistency."""
     episode.act(name, episode.subject)
-    episode.window_ns = episode.patience_ns = episode.beat_ns // 8
-    lead_ns = episode.beats(0.1, 0.25) if episode.chance(0.7) else 0  # usually the action starts under load
-    episode.burst(lead_ns + episode.beats(0.4, 0.8), at_ns=-lead_ns)
+    episode.window_ns = episode.grace_ns = episode.short_ns // 8
+    lead_ns = episode.short_span(0.1, 0.25) if episode.chance(0.7) else 0  # usually the action starts under load
+    episode.probe_all(lead_ns + episode.short_span(0.4, 0.8), at_ns=-lead_ns)
 
 
 def long_outage(episode: Episode) -> None:
     """Make a node unavailable for as long as a slow failure detector may need to notice."""
     episode.subject = episode.node()
-    episode.open_ns = int(episode.offer.failover_ns * (0.25 + 0.75 * episode.draw()))
-    episode.take_away(episode.subject, episode.open_ns)
-    episode.patience_ns = episode.beat_ns
+    episode.strike_ns = int(episode.offer.failover_ns * (0.25 + 0.75 * episode.draw()))
+    episode.take_away(episode.subject, episode.strike_ns)
+    episode.grace_ns = episode.short_ns
 
 
 class Stimulus(msgspec.Struct, frozen=True):
-    write: Callable[[Episode], None]
+    build: Callable[[Episode], None]
     weight: float
     needs: tuple[str, ...] = ()
     """The stimulus is possible only if at least one of these fault kinds is enabled."""
@@ -192,7 +195,7 @@ class Stimulus(msgspec.Struct, frozen=True):
     alone: float = 0.15
     """The share of its episodes that have no strike."""
     takes_minority: bool = False
-    """Whether the stimulus itself makes nodes unavailable, which rules out backgrounds that do so too."""
+    """Whether the stimulus itself makes nodes unavailable, so that a second outage would lose the quorum."""
 
 
 STIMULI = {

@@ -132,7 +132,7 @@ def _node_in(episode: Episode, role: str, roles: Roles) -> str:
         return ""
     if role in (SUBJECT, LEADING):
         return episode.subject if role == SUBJECT else LEADER
-    bystanders = [node for node in episode.witnesses or episode.followers if node != episode.subject]
+    bystanders = [node for node in episode.up_to_date or episode.followers if node != episode.subject]
     return bystanders[0] if bystanders and roles.keys() & {SUBJECT, LEADING} else ""
 
 
@@ -146,17 +146,17 @@ def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
         leads = node == LEADER and episode.offer.names_leader
         role = SUBJECT if node == episode.subject else LEADING if leads else OTHER
         # Wait until requests are in flight. Stall the followers first, because a stalled leader sends them no work.
-        at_ns = episode.open_ns + steady * episode.beat_ns * (2 if leads and len(nodes) > 1 else 1) // 3
+        at_ns = episode.strike_ns + steady * episode.short_ns * (2 if leads and len(nodes) > 1 else 1) // 3
         lines = _lines(episode, LINES_BEFORE_CRASH if before_crash else LINES_ALONE // len(nodes) or 1, role)
         for number, line in enumerate(lines):
             # Stagger the stalls: a stall early in a pipeline would keep requests from reaching the later lines.
-            armed_ns = at_ns + steady * number * episode.beat_ns // 12
+            armed_ns = at_ns + steady * number * episode.short_ns // 12
             until: dict[str, Any] = {"until": f"agent {node} {FAULT}{FOLLOW_UP}"} if before_crash else {}
-            length_ns = 3 * episode.beat_ns // 2 if before_crash else episode.beats(0.02, 1)
+            length_ns = 3 * episode.short_ns // 2 if before_crash else episode.short_span(0.02, 1)
             episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=armed_ns, **until)
             episode.struck += [] if node in episode.struck else [node]
     if episode.struck:
-        episode.burst(episode.beats(0.6, 0.9), at_ns=episode.open_ns)
+        episode.probe_all(episode.short_span(0.6, 0.9), at_ns=episode.strike_ns)
     return bool(episode.struck)
 
 
@@ -206,7 +206,7 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
             name: weight for name, weight in _TARGETS[class_of(kind)].items() if not brief or name in ("here", LEADER)
         }
         target = episode.choose(f"target of {class_of(kind)} in {episode.stimulus}", targets).replace("here", target)
-    when: dict[str, Any] = {"on": trigger, "at_ns": episode.open_ns}
+    when: dict[str, Any] = {"on": trigger, "at_ns": episode.strike_ns}
     if trigger is None:
         when["at_ns"] += int(episode.window_ns * episode.draw() ** 2)
         target = "majority" if target == "others" else target
@@ -227,7 +227,7 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
             params = {"unsynced": episode.choose(f"unsynced at {site}", {"lost": 1.0, "torn": 1.0})}
         episode.add(kind, target, length_ns, **when | {"on": one, "params": params})
     if class_of(kind) in (ERROR, STALL, DISTURBANCE) and at_site and episode.chance(0.8):
-        episode.burst(episode.beats(0.4, 0.8), on=STRUCK)
+        episode.probe_all(episode.short_span(0.4, 0.8), on=STRUCK)
 
 
 def interrupt(episode: Episode, *, brief: bool) -> None:
@@ -235,7 +235,7 @@ def interrupt(episode: Episode, *, brief: bool) -> None:
     kind, target = episode.strike, episode.choose(f"interrupted in {episode.stimulus}", {LEADER: 3.0, "it": 1.0})
     length_ns = _length(episode, kind, brief)
     for site in telltale_sites(episode):
-        episode.take_away(target, length_ns, kind, {"shape": "isolate"}, on=site, at_ns=episode.open_ns)
+        episode.take_away(target, length_ns, kind, {"shape": "isolate"}, on=site, at_ns=episode.strike_ns)
 
 
 _TARGETS = {
@@ -248,9 +248,9 @@ _TARGETS = {
 
 def _length(episode: Episode, kind: str, brief: bool) -> int:
     if kind in CRASHES:
-        return episode.beats(0.005, 0.1) if brief else episode.downtime()
+        return episode.short_span(0.005, 0.1) if brief else episode.downtime()
     if kind in ERRORS:
-        return episode.beats(0.3, 0.8)
+        return episode.short_span(0.3, 0.8)
     if KINDS[kind].device == "clients":  # long enough for a client's lease to expire
-        return episode.beats(0.5, 1) if kind in ("action", "surge") else episode.span(2, 14)
-    return episode.beats(0.05, 0.4) if brief and kind in OUTAGES else episode.span(0.2, 2)
+        return episode.short_span(0.5, 1) if kind in ("action", "surge") else episode.span(2, 14)
+    return episode.short_span(0.05, 0.4) if brief and kind in OUTAGES else episode.span(0.2, 2)

@@ -8,7 +8,7 @@ Rules
 -----
 * linearizability/no-state-left and those below: one order of the operations, consistent with real time, explains all
   results. If there is none, the explanation lists the operations that prove it and why each precedes the next
-  (docs/histories.md). The first rule below that applies is reported.
+  (docs/histories.md). In the list of rules (docs/reference/rules.md), the first one that applies is reported.
 """
 
 from __future__ import annotations
@@ -109,7 +109,7 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
 
 
 def to_history(calls: Iterable[Call]) -> History:
-    """Convert the built-in Paxos's calls to the engines' form."""
+    """Convert the built-in Paxos's calls to the histories that the linearizability search takes."""
     history = History([], [], times_are_ns=True)
     for call in calls:
         if call.f in KNOWN:

@@ -694,7 +694,7 @@ def test_phase_markers_are_skipped_and_client_field_is_recognised(tmp_path: Path
         assert [(op.process, op.result) for op in read_history(write(tmp_path / "h.json", text)).ops] == [(3, 1)]
 
 
-def test_cas_with_key_expected_and_new_is_read(tmp_path: Path) -> None:
+def test_cas_written_as_a_key_old_new_triple_is_parsed(tmp_path: Path) -> None:
     calls = [("write", '["a" 1]', '["a" 1]'), ("cas", '["a" 1 2]', '["a" 1 2]'), ("read", '["b" nil]', '["b" nil]')]
     path = write(tmp_path / "h.edn", one_by_one(*calls, ("read", '["a" nil]', '["a" 2]')))
     assert [(op.key, op.value) for op in read_history(path).ops[:2]] == [("a", 1), ("a", (1, 2))]

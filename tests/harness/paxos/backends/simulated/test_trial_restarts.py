@@ -59,7 +59,7 @@ def test_checkpoint_that_loses_state_is_found_without_a_planned_crash() -> None:
     assert simulate(msgspec.structs.replace(plan, faults=())).violations == []
 
 
-def test_lockstep_performs_the_same_trial_restarts_as_the_simulator(
+def test_lockstep_backend_checks_recovery_at_the_same_points_as_the_simulator(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(memory_directories, "MEMORY", tmp_path)
