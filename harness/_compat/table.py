@@ -226,14 +226,17 @@ harness.commands.simulate:
 harness.devtools.calibration: Figured=Slowdown SLOWER=REAL_SLOWDOWNS
 harness.devtools.compare: RUN_ENDS_S=RUN_TIMEOUT_S VIRTUAL_ENDS_S=VIRTUAL_TIMEOUT_S
 harness.devtools.costs: ANSWER_S=TIMEOUT_S PRICES=COST_FIELDS
+harness.devtools.documents.planted_bugs from harness._compat.retired: document=planted_bugs_page
 harness.devtools.documents.rules: judges=checkers_with_rules
 harness.devtools.documents.tables: markdown=markdown_table
 harness.devtools.kill_matrix.confirmation: FREE_DURATION_NS=MIN_DURATION_NS FREE_TRIES=REAL_TIME_TRIES
     not_free=why_not_in_real_time plan_for_free=plans_for_real_time
 harness.devtools.kill_matrix.document from harness.devtools.documents.planted_bugs: origin
 harness.devtools.kill_matrix.page from harness._compat.retired: write_kill_matrix_page
-harness.devtools.known_bugs.matrix: told=describe
+harness.devtools.known_bugs.matrix: told=describe Tell=Progress
     from harness.devtools.known_bugs.trial: GATE_TRIES=REAL_TIME_RUNS
+harness.devtools.known_bugs.page: MANY=MAX_FAULTS_SHOWN NUMBER=FAULT_NUMBER
+harness.devtools.known_bugs.trial: ASK_S=VERSION_TIMEOUT_S
 harness.devtools.revisions: ANSWER_S=PROBE_TIMEOUT_S
 harness.histories.answers: loose=nil_reads_as_unknown other_steps=step_mismatch take_answer=apply_completion
     ECHOES=ECHOING_FUNCTIONS

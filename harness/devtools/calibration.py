@@ -20,6 +20,7 @@ from harness.devtools.markdown import markdown_table
 from harness.record.figures import Figures, WallFigures, pooled
 from harness.regression.decision import LOST, MESSAGES, MUST_DETECT, P99, RECOVERY, compare_virtual, compare_wall
 from harness.regression.gate import SALTS, Progress, measure_all
+from nemesis.draws import Draw, below, choice
 from nemesis.plan import Plan
 
 POOL_SALTS = 10
@@ -72,9 +73,8 @@ def _slower(metric: str, factor: float) -> Slowdown:
 
 def with_election_timeout(plan: Plan, factor: float) -> Plan:
     """Scale the election timeout, but not the times of the faults."""
-    return replace(
-        plan, timing=replace(plan.timing, election_timeout_ns=round(plan.timing.election_timeout_ns * factor))
-    )
+    timeout_ns = round(plan.timing.election_timeout_ns * factor)
+    return replace(plan, timing=replace(plan.timing, election_timeout_ns=timeout_ns))
 
 
 def calibrate_virtual(
@@ -95,42 +95,31 @@ def calibrate_virtual(
             nothing = Rate("interrupted", 0, 0)
             return Calibration("virtual time", "interrupted", nothing, nothing, (), True)
     same, *slow = ([[run.figures for run in many] for many in one.runs] for one in measured)
-    random = Random(0)
+    draw = Random(0).random
     alarms = undecided = 0
     seen: Counter[str] = Counter()
     for _ in range(comparisons):
-        base_salts, head_salts = _split_salts(random, pool_salts)
-        sample = [int(random.random() * len(plans)) for _ in plans]
-        base, head = _pooled_figures(same, sample, base_salts), _pooled_figures(same, sample, head_salts)
+        unused = list(range(pool_salts))
+        chosen = [unused.pop(below(draw, len(unused))) for _ in range(2 * SALTS)]
+        sample = [choice(draw, range(len(plans))) for _ in plans]
+        base, head = _pooled_figures(same, sample, chosen[:SALTS]), _pooled_figures(same, sample, chosen[SALTS:])
         found = compare_virtual(base, head, resamples=RESAMPLES)
         alarms += bool(found.having("worse"))
         undecided += bool(found.having("unknown"))
         for metric in (RECOVERY, P99, MESSAGES, LOST):
             slower = [_slower(metric, 1.0 + MUST_DETECT)(one) for one in head]
-            seen[metric] += metric in compare_virtual(base, slower, resamples=RESAMPLES).having("worse")
+            worse = compare_virtual(base, slower, resamples=RESAMPLES).having("worse")
+            seen[f"{metric} + {MUST_DETECT:.0%}"] += metric in worse
         for (name, _), figures in zip(REAL_SLOWDOWNS, slow, strict=True):
             slower = _pooled_figures(figures, sample, range(SALTS))
             seen[name] += bool(compare_virtual(base, slower, resamples=RESAMPLES).having("worse"))
-    return Calibration(
-        "virtual time",
-        f"{len(plans)} plans, {pool_salts} salts each, {comparisons} comparisons of {SALTS} salts against {SALTS}",
-        Rate("no change", alarms, comparisons),
-        Rate("no change", undecided, comparisons),
-        (
-            *(
-                Rate(f"{metric} + {MUST_DETECT:.0%}", seen[metric], comparisons)
-                for metric in (RECOVERY, P99, MESSAGES, LOST)
-            ),
-            *(Rate(name, seen[name], comparisons) for name, _ in REAL_SLOWDOWNS),
-        ),
-    )
+    what = f"{len(plans)} plans, {pool_salts} salts each, {comparisons} comparisons of {SALTS} salts against {SALTS}"
+    return _calibration("virtual time", what, alarms, undecided, seen, comparisons)
 
 
-def _split_salts(random: Random, salts: int) -> tuple[list[int], list[int]]:
-    """Choose disjoint salts for base and head."""
-    left = list(range(salts))
-    chosen = [left.pop(int(random.random() * len(left))) for _ in range(2 * SALTS)]
-    return chosen[:SALTS], chosen[SALTS:]
+def _calibration(kind: str, what: str, alarms: int, undecided: int, seen: Counter[str], total: int) -> Calibration:
+    power = tuple(Rate(name, times, total) for name, times in seen.items())
+    return Calibration(kind, what, Rate("no change", alarms, total), Rate("no change", undecided, total), power)
 
 
 def _pooled_figures(figures: Sequence[Sequence[Figures]], plans: Sequence[int], salts: Sequence[int]) -> list[Figures]:
@@ -141,49 +130,35 @@ def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int)
     """``runs`` are runs of one version in chronological order. Raises ValueError if there are fewer than two blocks."""
     if len(runs) < 2 * BLOCK:
         raise ValueError(f"{len(runs)} runs are too few for block resampling; make at least {2 * BLOCK}")
-    random = Random(0)
+    draw, factor = Random(0).random, 1.0 + MUST_DETECT
     alarms = undecided = 0
     seen: Counter[str] = Counter()
-    metrics: list[str] = []
     for _ in range(comparisons):
-        base, head = _sample_pairs(runs, pairs, random)
+        base, head = _sample_pairs(runs, pairs, draw)
         found = compare_wall(base, head, resamples=RESAMPLES)
         alarms += bool(found.having("worse"))
         undecided += bool(found.having("unknown"))
-        slower = compare_wall(base, [_slower_run(run, 1.0 + MUST_DETECT) for run in head], resamples=RESAMPLES)
-        metrics = [finding.metric for finding in slower.findings]
-        seen.update(slower.having("worse"))
-        seen["any"] += bool(slower.having("worse"))
-        seen["unknown"] += bool(slower.having("unknown")) and not slower.having("worse")
-    return Calibration(
-        "wall clock",
-        f"{len(runs)} real runs, {comparisons} comparisons of {pairs} pairs, in blocks of {BLOCK} consecutive runs",
-        Rate("no change", alarms, comparisons),
-        Rate("no change", undecided, comparisons),
-        (
-            *(Rate(f"{metric} + {MUST_DETECT:.0%}", seen[metric], comparisons) for metric in metrics),
-            Rate(f"any metric, all + {MUST_DETECT:.0%}", seen["any"], comparisons),
-            Rate(f"cannot tell, all + {MUST_DETECT:.0%}", seen["unknown"], comparisons),
-        ),
-    )
+        head = [WallFigures(run.throughput_per_s / factor, run.p50_ns * factor, run.p99_ns * factor) for run in head]
+        slower = compare_wall(base, head, resamples=RESAMPLES)
+        worse, size = slower.having("worse"), f"+ {MUST_DETECT:.0%}"
+        for finding in slower.findings:
+            seen[f"{finding.metric} {size}"] += finding.metric in worse
+        seen[f"any metric, all {size}"] += bool(worse)
+        seen[f"cannot tell, all {size}"] += bool(slower.having("unknown")) and not worse
+    what = f"{len(runs)} real runs, {comparisons} comparisons of {pairs} pairs, in blocks of {BLOCK} consecutive runs"
+    return _calibration("wall clock", what, alarms, undecided, seen, comparisons)
 
 
-def _sample_pairs(
-    runs: Sequence[WallFigures], pairs: int, random: Random
-) -> tuple[list[WallFigures], list[WallFigures]]:
+def _sample_pairs(runs: Sequence[WallFigures], pairs: int, draw: Draw) -> tuple[list[WallFigures], list[WallFigures]]:
     """Sample the runs of base and of head, in blocks of four consecutive runs: base, head, head, base."""
     base: list[WallFigures] = []
     head: list[WallFigures] = []
     while len(base) < pairs:
-        start = int(random.random() * (len(runs) - BLOCK + 1))
+        start = below(draw, len(runs) - BLOCK + 1)
         one, two, three, four = runs[start : start + BLOCK]
         base += [one, four]
         head += [two, three]
     return base[:pairs], head[:pairs]
-
-
-def _slower_run(run: WallFigures, factor: float) -> WallFigures:
-    return WallFigures(run.throughput_per_s / factor, run.p50_ns * factor, run.p99_ns * factor)
 
 
 def table(found: Calibration) -> str:

@@ -189,19 +189,16 @@ def compare_recorded(
         for check in run.checks
         for violation in check.violations[:1]
     )
-    sides = [_wall_figures(name, runs) for name, runs in ((base_name, base), (head_name, head))]
-    both = min(len(side) for side in sides)
-    compared = compare_wall(sides[0][:both], sides[1][:both], hard=hard_wall)
+    before, after = _wall_figures(base_name, base), _wall_figures(head_name, head)
+    both = min(len(before), len(after))
+    compared = compare_wall(before[:both], after[:both], hard=hard_wall)
     notes = [
         "these runs were recorded earlier and not interleaved, so changes in machine load may account for part of the "
         "difference"
     ]
-    if both < max(len(side) for side in sides):
-        notes.append(
-            f"base has {len(sides[0])} runs and head has {len(sides[1])}: only the first {both} of each are paired"
-        )
-    compared = replace(compared, notes=tuple(notes))
-    return GateResult(base_name, head_name, 0, broken, (compared,))
+    if len(before) != len(after):
+        notes.append(f"base has {len(before)} runs and head has {len(after)}: only the first {both} of each are paired")
+    return GateResult(base_name, head_name, 0, broken, (replace(compared, notes=tuple(notes)),))
 
 
 def _wall_figures(name: str, runs: Sequence[Results]) -> list[WallFigures]:

@@ -6,12 +6,12 @@ with a small and a large write. Link rates are not measured, because they depend
 """
 
 import mmap
+import multiprocessing
 import os
 import statistics
 import sys
 import tempfile
 import time
-import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -27,16 +27,7 @@ from harness.ipc.seq_queue import SeqQueue
 from harness.paxos.backends.real.agent_process import run_agent
 from harness.record.rows import AgentEvent, read_rows
 from nemesis.plan import Cluster, Costs, Limits, Plan
-from paxos_impl.messages import (
-    FIRST_CLIENT_ADDRESS,
-    NOT_LEADER,
-    AnyMessage,
-    Command,
-    LocalRead,
-    Reply,
-    Request,
-)
-from paxos_impl.process.host import EXIT_CRASHED
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NOT_LEADER, AnyMessage, Command, LocalRead, Reply, Request
 from paxos_impl.process.mailbox import decode_frame, is_control
 from paxos_impl.process.panel import PANEL_BYTES
 
@@ -65,11 +56,16 @@ class Load(msgspec.Struct, frozen=True):
     state_kb: float
     cpu_ns: int
 
+    @property
+    def units(self) -> tuple[float, ...]:
+        """The amounts of work, in the order of ``COST_FIELDS``."""
+        return self.messages, self.coded_kb, self.commands, self.logged_kb, self.state_kb
+
 
 class _Node:
     """Sends requests to a one-node cluster, and reads the node's CPU time and disk usage."""
 
-    def __init__(self, pid: int, queue: SeqQueue, directory: Path) -> None:
+    def __init__(self, pid: int | None, queue: SeqQueue, directory: Path) -> None:
         self.pid = pid
         self.queue = queue
         self.data = directory / "data" / "r0"
@@ -77,10 +73,9 @@ class _Node:
         self.seq = 0
         self.messages = 0
         self.bytes = 0
-        self.session = 0
         deadline = time.monotonic() + TIMEOUT_S
         while True:
-            (reply,) = self.ask([Request(Command(CLIENT, 0, 0, "open", ""))])
+            (reply,) = self.request([Request(Command(CLIENT, 0, 0, "open", ""))])
             assert isinstance(reply, Reply)
             if reply.status != NOT_LEADER:
                 break
@@ -89,13 +84,13 @@ class _Node:
             time.sleep(0.02)
         self.session = reply.result
 
-    def ask(self, requests: list[AnyMessage], most_in_flight: int = IN_FLIGHT) -> list[AnyMessage]:
+    def request(self, requests: list[AnyMessage], max_in_flight: int = IN_FLIGHT) -> list[AnyMessage]:
         """Send each request in its own frame, and return the answers."""
         answers: list[AnyMessage] = []
         waiting = iter(requests)
         in_flight = 0
         while len(answers) < len(requests):
-            while in_flight < most_in_flight and (request := next(waiting, None)) is not None:
+            while in_flight < max_in_flight and (request := next(waiting, None)) is not None:
                 (frame,) = encode_frames(FIRST_CLIENT_ADDRESS, 1, (0,), (request,))
                 self.queue.put(frame, timeout=TIMEOUT_S)
                 self._count(frame, 1)
@@ -143,32 +138,28 @@ def _start_node(snapshot_every: int) -> Iterator[_Node]:
         near, far = SeqQueue.pair()
         memory = memoryview(mmap.mmap(-1, PANEL_BYTES))
         parent = os.getpid()
-        pid = os.fork()
-        if pid == 0:
-            code = EXIT_CRASHED
-            try:
-                die_with_parent(parent)
-                near.close()
-                code = run_agent(plan, directory, directory / "data", far, memory, 0, 1)
-            except BaseException:
-                traceback.print_exc()
-            finally:
-                sys.stderr.flush()
-                os._exit(code)
+
+        def serve() -> None:
+            die_with_parent(parent)
+            near.close()
+            sys.exit(run_agent(plan, directory, directory / "data", far, memory, 0, 1))
+
+        child = multiprocessing.get_context("fork").Process(target=serve)
+        child.start()
         far.close()
         try:
-            yield _Node(pid, near, directory)
+            yield _Node(child.pid, near, directory)
         except EOFError:
             raise HarnessFault("the measured node exited; see its output above") from None
         finally:
             near.close()
-            os.waitpid(pid, 0)
+            child.join()
 
 
 def _measure_load(node: _Node, name: str, requests: list[AnyMessage], in_flight: int = IN_FLIGHT) -> Load:
     messages, size, stored, taken = node.messages, node.bytes, node.stored_bytes(), node.snapshots()
     cpu_ns = node.cpu_ns()
-    node.ask(requests, in_flight)
+    node.request(requests, in_flight)
     spent_ns, taken = node.cpu_ns() - cpu_ns, node.snapshots() - taken
     # A snapshot encodes the state twice, for its checksum and for the disk, and is also logged.
     logged = taken * stored if taken else node.stored_bytes() - stored
@@ -190,22 +181,20 @@ def _reads(count: int) -> list[AnyMessage]:
 def measure_loads() -> list[Load]:
     found = []
     with _start_node(0) as node:
-        node.ask(node.writes(KEYS, SMALL_BYTES))
+        node.request(node.writes(KEYS, SMALL_BYTES))
         found.append(_measure_load(node, "small reads", _reads(3000)))
         found.append(_measure_load(node, "small writes", node.writes(3000, SMALL_BYTES)))
         found.append(_measure_load(node, "large writes", node.writes(600, LARGE_BYTES)))
         found.append(_measure_load(node, "large reads", _reads(1500)))
     with _start_node(SNAPSHOT_SLOTS) as node:
-        node.ask(node.writes(MANY_KEYS, MANY_BYTES, MANY_KEYS))
+        node.request(node.writes(MANY_KEYS, MANY_BYTES, MANY_KEYS))
         found.append(_measure_load(node, "snapshots", node.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), 1))
     return found
 
 
 def fit(loads: Sequence[Load]) -> dict[str, int]:
     """The non-negative unit costs that best fit the loads, by relative error."""
-    done = np.array([[load.messages, load.coded_kb, load.commands, load.logged_kb, load.state_kb] for load in loads])
-    taken = np.array([load.cpu_ns for load in loads], dtype=float)
-    scaled = done / taken[:, None]
+    scaled = np.array([np.divide(load.units, load.cpu_ns) for load in loads])
     used = list(range(len(COST_FIELDS)))
     while True:
         found = np.linalg.lstsq(scaled[:, used], np.ones(len(loads)), rcond=None)[0]
@@ -239,14 +228,7 @@ class Measured(msgspec.Struct, frozen=True):
 
     def explained(self, load: Load) -> float:
         """A load's predicted time, as a share of its measured time."""
-        costs = self.costs
-        return (
-            load.messages * costs.message_ns
-            + load.coded_kb * costs.coding_ns_per_kb
-            + load.commands * costs.command_ns
-            + load.logged_kb * costs.log_ns_per_kb
-            + load.state_kb * costs.state_ns_per_kb
-        ) / load.cpu_ns
+        return float(np.dot(load.units, [getattr(self.costs, name) for name in COST_FIELDS]) / load.cpu_ns)
 
 
 def measure(directory: Path, rounds: int, progress: Callable[[int], None] = lambda _: None) -> Measured:

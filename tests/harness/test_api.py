@@ -16,12 +16,12 @@ from harness.api.listener import Listener
 from harness.api.options import normalized
 from harness.api.planning import task_maker
 from harness.backends.registry import BACKENDS
-from harness.devtools.documents.api import INTRODUCTION
+from harness.devtools.documents.pages import DOCS
 from harness.examples import my_store
 from harness.systems.resolve import system_of
 from nemesis.plan import SECOND, decode_plan, encode_plan
 
-EXAMPLES = re.findall(r"```python\n(.*?)```", INTRODUCTION, re.DOTALL)
+EXAMPLES = re.findall(r"```python\n(.*?)```", (DOCS / "reference/api.md").read_text("utf-8"), re.DOTALL)
 
 
 def python(program: str, folder: Path) -> str:

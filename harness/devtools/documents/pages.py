@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.devtools.documents import api, plan_format, plan_schema, planted_bugs, protocol, rules
+from harness.devtools.documents import plan_schema, protocol, rules
 from harness.devtools.documents.commands import reference
 from harness.devtools.documents.tables import fill
 from harness.devtools.kill_matrix.document import document as kill_matrix
@@ -18,18 +18,14 @@ DOCS = (_CHECKOUT if (_CHECKOUT / "pyproject.toml").is_file() else Path.cwd()) /
 
 PAGES: dict[str, Callable[[str], str]] = {
     "reference/commands.md": lambda _: reference(),
-    "reference/api.md": lambda _: api.document(),
     "reference/rules.md": lambda _: rules.document(),
     "reference/protocol.md": lambda _: protocol.page(),
-    "reference/mutants.md": lambda _: planted_bugs.document(),
     "reference/kill-matrix.md": lambda _: kill_matrix(read_recorded(DOCS / "kill-matrix.json")),
     "reference/real-bugs.md": lambda _: real_bugs(
         read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))
     ),
-    "reference/plan-format.md": lambda _: plan_format.document(),
     "schemas/plan.schema.json": lambda _: plan_schema.document(),
-    "verdicts.md": fill,
-    "histories.md": fill,
-    "workloads.md": fill,
+    **dict.fromkeys(("reference/api.md", "reference/mutants.md", "reference/plan-format.md"), fill),
+    **dict.fromkeys(("verdicts.md", "histories.md", "workloads.md"), fill),
 }
 """Maps each file name to a function that takes the page's current text and returns its new text."""

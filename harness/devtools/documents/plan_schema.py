@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from harness.devtools.documents.tables import field_descriptions
+from harness.devtools.documents.docstrings import field_descriptions
 from nemesis.durations import PATTERN
 from nemesis.faults import KINDS, TARGETS, Fault, ParameterSpec
 from nemesis.plan import Plan

@@ -33,8 +33,6 @@ _SECTION = re.compile(r"\n\nRules?\b[^\n]*\n(?:-+\n)?(.*?)(?=\n\n|\Z)", re.DOTAL
 _BULLET = re.compile(r"^\* (?P<names>[^:]+): (?P<text>.*?)(?=^\* |\Z)", re.DOTALL | re.MULTILINE)
 _NAME = re.compile(r"[a-z0-9-]+/[A-Za-z0-9-]+")
 _LISTED_FIRST = ("blackbox/", "consistency/", "linearizable")
-_OVERVIEW = "all_oracles"
-"""This module combines the other oracles, and has no rules of its own."""
 
 
 class Rule(msgspec.Struct, frozen=True):
@@ -61,7 +59,7 @@ def checkers_with_rules() -> Iterator[tuple[str, str, list[Rule]]]:
         (module.name, package.__name__)
         for package in (checkers, oracles, paxos_checkers, recorded, blackbox, consistency)
         for module in pkgutil.iter_modules(package.__path__)
-        if not module.ispkg and module.name != _OVERVIEW
+        if not module.ispkg
     }
     for name, package in sorted(modules):
         docstring = inspect.getdoc(import_module(f"{package}.{name}")) or ""

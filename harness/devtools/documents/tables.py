@@ -3,12 +3,8 @@
 In a hand-written page, ``fill`` replaces the text between ``<!-- table: NAME -->`` and ``<!-- end of table -->``.
 """
 
-import ast
-import inspect
 import re
-import sys
-from collections.abc import Callable, Iterator, Sequence
-from itertools import pairwise
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 import msgspec
@@ -17,7 +13,9 @@ from harness.checkers.linearizability.models import MODELS
 from harness.checkers.recorded import evidence
 from harness.checkers.registry import BLACK_BOX_CHECKS
 from harness.commands.list import parameters
+from harness.devtools.documents import api, planted_bugs
 from harness.devtools.documents.commands import EXIT_CODES
+from harness.devtools.documents.docstrings import field_descriptions
 from harness.devtools.markdown import markdown_table
 from harness.histories.registry import FORMATS
 from harness.paxos.checkers.registry import CHECKERS
@@ -41,13 +39,11 @@ def events() -> str:
 
 
 def faults() -> str:
-    return markdown_table(
-        ("kind", "affects", "what it does", "parameters"),
-        (
-            (f"`{kind.name}`", kind.device, kind.about, ", ".join(f"`{name}`" for name in kind.params) or "none")
-            for kind in KINDS.values()
-        ),
+    rows = (
+        (f"`{kind.name}`", kind.device, kind.about, ", ".join(f"`{name}`" for name in kind.params) or "none")
+        for kind in KINDS.values()
     )
+    return markdown_table(("kind", "affects", "what it does", "parameters"), rows)
 
 
 def fault_parameters() -> str:
@@ -59,14 +55,9 @@ def targets() -> str:
     return markdown_table(("target", "selects"), ((f"`{name}`", about) for name, about in TARGETS.items()))
 
 
-def black_box_checks() -> str:
-    names = [(name, about) for name, about, _ in BLACK_BOX_CHECKS]
-    return markdown_table(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
-
-
-def checks() -> str:
-    names = [(name, about) for name, about, *_ in CHECKERS]
-    return markdown_table(("check", "description"), [*names, (evidence.NAME, evidence.ABOUT)])
+def checks(listed: Iterable[tuple[str, str, Any]] = CHECKERS) -> str:
+    rows = [(name, about) for name, about, _ in listed]
+    return markdown_table(("check", "description"), [*rows, (evidence.NAME, evidence.ABOUT)])
 
 
 def fields() -> str:
@@ -103,21 +94,6 @@ def _value(value: Any) -> str:
     return "none" if text in ('""', "null") else f"`{text}`"
 
 
-def field_descriptions(record: type) -> dict[str, str]:
-    """Map each field of the class to the docstring that follows it in the source."""
-    module = ast.parse(inspect.getsource(sys.modules[record.__module__]))
-    body = next(node.body for node in module.body if isinstance(node, ast.ClassDef) and node.name == record.__name__)
-    return {
-        node.target.id: following.value.value
-        for node, following in pairwise(body)
-        if isinstance(node, ast.AnnAssign)
-        and isinstance(node.target, ast.Name)
-        and isinstance(following, ast.Expr)
-        and isinstance(following.value, ast.Constant)
-        and isinstance(following.value.value, str)
-    }
-
-
 def formats() -> str:
     rows = ((f"`{name}`", one.about) for name, one in FORMATS.items())
     return markdown_table(("`--format`", "description"), rows)
@@ -142,7 +118,9 @@ TABLES: dict[str, Callable[[], str]] = {
     "parameters": fault_parameters,
     "targets": targets,
     "checks": checks,
-    "black box checks": black_box_checks,
+    "black box checks": lambda: checks(BLACK_BOX_CHECKS),
+    "api": api.reference,
+    "planted bugs": planted_bugs.tables,
     "fields": fields,
     "formats": formats,
     "models": models,

@@ -15,6 +15,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.devtools.markdown import markdown_table
 from harness.errors import UserError
@@ -58,7 +59,7 @@ Runner = Callable[[Plan], Try]
 def killing_plan(trial: Trial) -> Plan:
     mutants = find(trial.mutant)
     plan = plan_for(trial.strategy, trial.seed, mutants)
-    return msgspec.structs.replace(plan, mutant=Plant(trial.mutant, trial.source_hash))
+    return replace(plan, mutant=Plant(trial.mutant, trial.source_hash))
 
 
 def confirm(
@@ -70,10 +71,9 @@ def confirm(
     if shrunk.rule is None:
         raise UserError(f"{trial.mutant}: seed {trial.seed} no longer finds this bug; run the matrix again")
     in_simulator, on_processes = simulated(shrunk.plan), in_lockstep(shrunk.plan)
-    why_not = why_not_in_real_time(trial.mutant)
-    tries_made, rule = (
-        (0, "") if why_not or not tries else _try_in_real_time(*plans_for_real_time(trial, shrunk), tries, freely)
-    )
+    why_not, tries_made, rule = why_not_in_real_time(trial.mutant), 0, ""
+    if tries and not why_not:
+        tries_made, rule = _try_in_real_time(*plans_for_real_time(trial, shrunk), tries, freely)
     return Confirmation(
         trial.mutant, trial.source_hash, shrunk.rule, shrunk.plan, shrunk.faults_before, shrunk.faults_after,
         in_simulator.rule == on_processes.rule and in_simulator.digest == on_processes.digest, tries_made, rule, why_not,
@@ -82,17 +82,15 @@ def confirm(
 
 def why_not_in_real_time(ids: str) -> str:
     """Returns "" if the bug can be tried in real time."""
-    hidden = [
-        one for one in find(ids) if "free" not in one.seen_in and one.seen_in.startswith(("simulated", "lockstep"))
-    ]
-    return "; ".join(f"{one.id} is seen in {one.seen_in}" for one in hidden)
+    hidden = [one for one in find(ids) if one.seen_in.startswith(("simulated", "lockstep"))]
+    return "; ".join(f"{one.id} is seen in {one.seen_in}" for one in hidden if "free" not in one.seen_in)
 
 
 def plans_for_real_time(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan, str]:
     """Find a plan whose violation is detectable in real time, or else use the trial's. Returns (shrunk, original, rule)."""
     parts = plant(find(trial.mutant))
     for seed in range(trial.seed, trial.seed + RECORDED_SCHEDULES):
-        original = killing_plan(msgspec.structs.replace(trial, seed=seed))
+        original = killing_plan(replace(trial, seed=seed))
         found, _ = first_violation(original, parts, as_recorded=True)
         if found is not None and not found.rule.startswith("harness/"):
             recorded = shrink(original, budget=SHRINK_BUDGET, as_recorded=True)
@@ -103,18 +101,18 @@ def plans_for_real_time(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan,
 
 def _try_in_real_time(shrunk: Plan, original: Plan, rule: str, tries: int, run: Runner) -> tuple[int, str]:
     counts_liveness = rule.startswith("liveness/")
-    longer = msgspec.structs.replace(
+    longer = replace(
         shrunk,
         duration_ns=max(shrunk.duration_ns, MIN_DURATION_NS),
         settle_ns=original.settle_ns,
         final_power_cut=original.final_power_cut,
-        workload=msgspec.structs.replace(shrunk.workload, operations=0),
+        workload=replace(shrunk.workload, operations=0),
     )
     for number in range(1, tries + 1):
         plan = longer if number % 2 else original
-        plan = msgspec.structs.replace(plan, seed=plan.seed + number)
+        plan = replace(plan, seed=plan.seed + number)
         shown = next((one for one in run(plan).rules if counts_liveness or not one.startswith("liveness/")), "")
-        if shown and not run(msgspec.structs.replace(plan, mutant=None)).rules:
+        if shown and not run(replace(plan, mutant=None)).rules:
             return number, shown
     return tries, ""
 
@@ -142,7 +140,8 @@ def confirm_all(
     found: list[Confirmation] = []
     for trial in first:
         done = known.get(trial.mutant)
-        if done is None or done.source_hash != trial.source_hash or _needs_more_tries(done, tries):
+        needs_more_tries = done is not None and not (done.free_rule or done.not_free) and done.free_tries < tries
+        if done is None or done.source_hash != trial.source_hash or needs_more_tries:
             try:
                 done = one(trial, tries=tries)
             except KeyboardInterrupt:
@@ -153,10 +152,6 @@ def confirm_all(
         if progress is not None:
             progress(done, len(found), len(first))
     return found
-
-
-def _needs_more_tries(done: Confirmation, tries: int) -> bool:
-    return not done.free_rule and not done.not_free and done.free_tries < tries
 
 
 def read_confirmations(state: Path) -> list[Confirmation]:

@@ -20,22 +20,8 @@ def document(recorded: Recorded) -> str:
     sometimes = ", ".join(f"{bug.id} ({bug.killed} of {bug.trials})" for bug in bugs if 0 < bug.killed < bug.trials)
     never = ", ".join(f"{bug.id} ({longest[bug.id]:,} schedules)" for bug in bugs if not bug.killed)
     aimed = sum(strategy_for(PORTFOLIO, find(bug.id)) != PORTFOLIO for bug in bugs)
-    bug_table = markdown_table(
-        (
-            "id",
-            "bug",
-            "family",
-            "trials",
-            "killed",
-            "schedules: median",
-            "p95",
-            "events: median",
-            "p95",
-            "rule",
-            "clients",
-        ),
-        map(_cells, bugs),
-    )
+    quantiles = ("schedules: median", "p95", "events: median", "p95")
+    columns = ("id", "bug", "family", "trials", "killed", *quantiles, "rule", "clients")
     harmless_table = markdown_table(
         ("id", "change", "why it is harmless", "schedules survived", "killed"),
         ((one.id, one.about, one.why, one.schedules, one.killed) for one in matrix.harmless),
@@ -64,7 +50,7 @@ get three quarters of their plans from [the strategy for that feature](mutants.m
 an unknown bug. A few trials say little about a single row, and bugs without a row have not been measured. For a forecast, see
 the [blind scores](../measured.md#blind-planted-bugs).
 
-{bug_table}
+{markdown_table(columns, map(_cells, bugs))}
 ## Equivalent mutants
 
 These changes are harmless, so a kill would be a false alarm.

@@ -12,13 +12,14 @@ import math
 from collections import defaultdict
 from collections.abc import Sequence
 from random import Random
-from statistics import fmean, geometric_mean
+from statistics import geometric_mean
 
 import msgspec
 
 from harness.devtools.markdown import markdown_table
 from harness.paxos.mutation.aim import PORTFOLIO
 from harness.paxos.mutation.trial import Trial, is_equivalent
+from nemesis.draws import Draw, choice
 from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import all_mutants, find
 
@@ -90,10 +91,6 @@ def compare_all(trials: Sequence[Trial]) -> tuple[PowerResult, ...]:
     return tuple(compare(trials, rival) for rival in RIVALS)
 
 
-def _largest_budget(usable: dict[str, dict[str, list[Trial]]], strategy: str) -> int:
-    return max(trial.budget for both in usable.values() for trial in both[strategy])
-
-
 def exit_code(results: Sequence[PowerResult]) -> int:
     """The worst exit code of the results: 1, then 3, then 0."""
     codes = {result.exit_code for result in results}
@@ -117,13 +114,13 @@ def compare(trials: Sequence[Trial], rival: str, resamples: int = RESAMPLES, see
     ratios = tuple(_ratio(mutant, both, rival) for mutant, both in sorted(usable.items()))
     if not ratios:
         return PowerResult(rival, (), math.nan, math.nan, math.nan, 0, tuple(left_out))
-    low, high = _interval(list(usable.values()), rival, resamples, Random(seed))
+    low, high = _interval(list(usable.values()), rival, resamples, Random(seed).random)
     mean = geometric_mean(ratio.ratio for ratio in ratios)
-    used = [side for both in usable.values() for side in (both[PORTFOLIO], both[rival])]
-    return PowerResult(
-        rival, ratios, mean, low, high, sum(ratio.at_least for ratio in ratios), tuple(left_out),
-        _largest_budget(usable, PORTFOLIO), _largest_budget(usable, rival), min(map(len, used)),
-    )  # fmt: skip
+    bounds = sum(ratio.at_least for ratio in ratios)
+    budget = max(trial.budget for both in usable.values() for trial in both[PORTFOLIO])
+    rival_budget = max(trial.budget for both in usable.values() for trial in both[rival])
+    fewest = min(len(side) for both in usable.values() for side in both.values())
+    return PowerResult(rival, ratios, mean, low, high, bounds, tuple(left_out), budget, rival_budget, fewest)
 
 
 def _events_to_kill(trials: Sequence[Trial]) -> float:
@@ -136,19 +133,16 @@ def _ratio(mutant: str, both: dict[str, list[Trial]], rival: str) -> Ratio:
     return Ratio(mutant, portfolio_events, rival_events, rival_events / portfolio_events, kills, len(both[rival]))
 
 
-def _interval(mutants: list[dict[str, list[Trial]]], rival: str, resamples: int, random: Random) -> tuple[float, float]:
+def _interval(mutants: list[dict[str, list[Trial]]], rival: str, resamples: int, draw: Draw) -> tuple[float, float]:
     """The 95 % bootstrap interval of the geometric mean, resampling first the bugs and then their trials."""
 
     def resampled(trials: list[Trial]) -> float:
-        return _events_to_kill([trials[int(random.random() * len(trials))] for _ in trials])
+        return _events_to_kill([choice(draw, trials) for _ in trials])
 
     means = []
     for _ in range(resamples):
-        logs = []
-        for _ in mutants:
-            both = mutants[int(random.random() * len(mutants))]
-            logs.append(math.log(resampled(both[rival]) / resampled(both[PORTFOLIO])))
-        means.append(math.exp(fmean(logs)))
+        sample = (choice(draw, mutants) for _ in mutants)
+        means.append(geometric_mean(resampled(both[rival]) / resampled(both[PORTFOLIO]) for both in sample))
     means.sort()
     return means[int(0.025 * resamples)], means[min(resamples - 1, int(0.975 * resamples))]
 
@@ -164,9 +158,8 @@ def table(result: PowerResult) -> str:
     rows = []
     for one in sorted(result.ratios, key=lambda one: -one.ratio):
         bound = "≥ " if one.at_least else ""
-        rows.append(
-            (one.mutant, f"{one.portfolio_events:,.0f}", f"{bound}{one.rival_events:,.0f}", bound + _number(one.ratio))
-        )
+        events = f"{one.portfolio_events:,.0f}", f"{bound}{one.rival_events:,.0f}"
+        rows.append((one.mutant, *events, bound + _number(one.ratio)))
     return (
         f"Geometric mean of the ratios: {at_least}{_number(result.mean)} (95 %: {at_least}{_number(result.low)} to "
         f"{_number(result.high)}) over {len(result.ratios)} bugs; {result.bounds} ratios are lower bounds (the Jepsen-style "

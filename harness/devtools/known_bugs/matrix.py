@@ -29,7 +29,7 @@ from reports.wording import count
 
 GATE_CONTROL_S = 15
 """The duration of a control's run in CI. The record uses much longer runs."""
-Tell = Callable[[str], None]
+Progress = Callable[[str], None]
 """Prints a line of progress."""
 Call = tuple[Row, Callable[..., Any], Any]
 """(row, function, its last argument)"""
@@ -62,7 +62,7 @@ def measure(
     state: State,
     file: Path,
     trials: int,
-    tell: Tell,
+    tell: Progress,
     jobs: int = 1,
     seconds: float = math.inf,
     shrink: bool = True,
@@ -77,9 +77,8 @@ def measure(
     interrupted = out_of_time = False
     with tempfile.TemporaryDirectory(prefix="torture-real-bugs-") as store:
         runnable = [row for row in rows if row.id in versions]
-        work = _Measurement(
-            runnable, versions, state, file, Path(store), tell, jobs, time.monotonic() + seconds, shrink
-        )
+        deadline = time.monotonic() + seconds
+        work = _Measurement(runnable, versions, state, file, Path(store), tell, jobs, deadline, shrink)
         try:
             with Pool[Row](partial(local_executor, jobs, worker_bytes=None)) as pool:
                 for calls in (work.trials(trials), work.shrinks()):
@@ -108,7 +107,7 @@ class _Measurement:
     state: State
     file: Path
     store: Path
-    tell: Tell
+    progress: Progress
     jobs: int
     deadline: float
     shrink: bool
@@ -152,10 +151,10 @@ class _Measurement:
         trial, run = result
         self.ran += 1
         self._record(trial)
-        self.tell(describe(row, trial))
+        self.progress(describe(row, trial))
         if trial.verdict != "PASS" and (row.kind == "control" or trial.found_s is None):
             kept = shutil.move(run, tempfile.mkdtemp(prefix="torture-alarm-"))
-            self.tell(f"  {row.id}: the run is kept in {kept}")
+            self.progress(f"  {row.id}: the run is kept in {kept}")
         elif trial.found_s is None or row.id in self.failing_runs:
             shutil.rmtree(run)
         else:
@@ -168,23 +167,22 @@ class _Measurement:
         append(self.file, line)
 
     def _shrink_progress(self, row: Row, text: str) -> None:
-        self.tell(f"  {row.id}: {text}")
+        self.progress(f"  {row.id}: {text}")
 
 
 def _silent(text: str) -> None:
     """Discard the progress of parallel workers, whose lines would interleave."""
 
 
-def gate(rows: Sequence[Row], tell: Tell) -> Outcome:
+def gate(rows: Sequence[Row], tell: Progress) -> Outcome:
     """Run one trial of each row without recording it. Every bug must be reproduced, and every control must pass."""
     versions, skipped = _installed(rows)
     alarms: list[Trial] = []
     not_found = []
     for row in (row for row in rows if row.id in versions):
         if row.kind == "control":
-            row = replace(
-                row, duration_s=min(row.duration_s, GATE_CONTROL_S), search_s=min(row.search_s, GATE_CONTROL_S)
-            )
+            duration_s, search_s = min(row.duration_s, GATE_CONTROL_S), min(row.search_s, GATE_CONTROL_S)
+            row = replace(row, duration_s=duration_s, search_s=search_s)
         with tempfile.TemporaryDirectory(prefix="torture-real-bugs-") as store:
             trial, _ = run_trial(row, 1, versions[row.id], Path(store))
         tell(describe(row, trial))

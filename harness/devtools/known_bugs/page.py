@@ -10,9 +10,9 @@ from harness.devtools.known_bugs.rows import Row
 from harness.devtools.known_bugs.state import Smallest, State, Trial
 from harness.devtools.markdown import markdown_table
 
-NUMBER = re.compile(r"^#\d+ ")
+FAULT_NUMBER = re.compile(r"^#\d+ ")
 """A fault's index in its plan, which this page does not show."""
-MANY = 5
+MAX_FAULTS_SHOWN = 5
 """If a plan is not minimal and has more faults than this, the page gives only their number."""
 NOT_MEASURED = "not measured"
 INTRODUCTION = """\
@@ -102,9 +102,8 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
     elif not row.try_defaults:
         settings = f"needs {options}"
     elif finds:
-        settings = (
-            f"needs {options}; not found in {sum(one.defaults_missed_s or 0 for one in trials):.0f} s with the defaults"
-        )
+        missed_s = sum(trial.defaults_missed_s or 0 for trial in trials)
+        settings = f"needs {options}; not found in {missed_s:.0f} s with the defaults"
     else:
         settings = f"defaults, then {options}"
     if finds:
@@ -148,9 +147,9 @@ def _details(row: Row, smallest: Smallest | None) -> Iterator[str]:
 
 
 def _shrunk_plan(smallest: Smallest) -> str:
-    if not smallest.minimal and len(smallest.faults) > MANY:
+    if not smallest.minimal and len(smallest.faults) > MAX_FAULTS_SHOWN:
         return f"{len(smallest.faults)} faults; fewer may be enough"
-    faults = [NUMBER.sub("", fault) for fault in smallest.faults]
+    faults = [FAULT_NUMBER.sub("", fault) for fault in smallest.faults]
     text = "; ".join(faults + ["the final power cut of all nodes"] * smallest.last_cut) or "no fault"
     if smallest.shown < smallest.of:
         text += f" (failed again in {smallest.shown} of {smallest.of} runs)"

@@ -41,7 +41,7 @@ TRIES = 3
 VIRTUAL_S, REPLAYS = 120, 20
 """The time limit of a shrink in virtual time, and how often its result is replayed."""
 DEFAULT_DURATION_S = 30
-ASK_S = 120
+VERSION_TIMEOUT_S = 120
 """The timeout of a version query. On a busy machine `npm list` needs a minute."""
 
 
@@ -64,7 +64,7 @@ def _version(row: Row) -> str:
         return importlib.metadata.version(system.packages[0]) if system.packages else ""
     command, version = system.version_command, None
     if shutil.which(command[0]):
-        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=ASK_S)
+        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=VERSION_TIMEOUT_S)
         version = re.search(r"\d+(?:\.\d+)+", done.stdout + done.stderr)
     if version is None:
         raise UserError(f"{system.name} is not installed: {system.missing}")

@@ -137,21 +137,13 @@ def _counted(found: Any, wrap: Callable[[Any], Any]) -> Any:
 
 
 def total(many: Iterable[tuple[MethodCalls, ...]]) -> tuple[MethodCalls, ...]:
-    by_method: dict[str, list[MethodCalls]] = {}
-    for one in (one for calls in many for one in calls):
-        by_method.setdefault(one.method, []).append(one)
-    return tuple(_sum(method, each) for method, each in by_method.items())
-
-
-def _sum(method: str, each: Sequence[MethodCalls]) -> MethodCalls:
-    compared = [one.otherwise for one in each if one.otherwise is not None]
-    return MethodCalls(
-        method,
-        sum(one.calls for one in each),
-        sum(one.schedules for one in each),
-        sum(one.of for one in each),
-        sum(compared) if len(compared) == len(each) else None,
-    )
+    sums: dict[str, MethodCalls] = {}
+    for one in (one for trial in many for one in trial):
+        old = sums.get(one.method, MethodCalls(one.method, 0, 0, 0, 0))
+        otherwise = None if old.otherwise is None or one.otherwise is None else old.otherwise + one.otherwise
+        calls, schedules = old.calls + one.calls, old.schedules + one.schedules
+        sums[one.method] = MethodCalls(one.method, calls, schedules, old.of + one.of, otherwise)
+    return tuple(sums.values())
 
 
 def sentence(calls: Sequence[MethodCalls]) -> str:

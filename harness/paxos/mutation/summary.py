@@ -90,9 +90,7 @@ def summarise(trials: Sequence[Trial], interrupted: bool = False, unfinished: Se
     clean = [(one.strategy, seed, rule) for one in (*trials, *unfinished) for seed, rule in one.clean_violations]
     clean += [(trial.strategy, trial.seed, trial.rule) for trial in trials if not trial.mutant and trial.killed]
     unfinished_counts = Counter((trial.mutant, trial.strategy) for trial in unfinished)
-    rows = tuple(
-        _row(name, strategy, group, unfinished_counts[name, strategy]) for (name, strategy), group in grouped.items()
-    )
+    rows = tuple(_row(*key, group, unfinished_counts[key]) for key, group in grouped.items())
     return MatrixResult(
         tuple(trials), rows, tuple(survivors), tuple(killed_equivalents), tuple(dict.fromkeys(clean)), interrupted,
         unfinished=tuple(so_far), unsteady=tuple(f"{one.label}: {one.unsteady}" for one in trials if one.unsteady),

@@ -106,9 +106,8 @@ class Comparisons(BaseOracle):
         view = self.views[agent, inc]
         matching = view.received.get((slot, view.own.get(slot)), 0) | 1 << agent
         if self.sees_messages and not view.lost_memory and not any(self._majorities(slot, matching)):
-            what = (
-                f"relies on its snapshot of slot {slot}, but no majority of the members has sent it the same checksum"
-            )
+            why = "no majority of the members has sent it the same checksum"
+            what = f"relies on its snapshot of slot {slot}, but {why}"
             self.sink.blame("checksum/not-heard", agent, what, time_ns, slot)
 
 

@@ -117,17 +117,16 @@ class MemberChanges(BaseOracle):
     def on_accepted(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        if not self.electorate.at(slot).has(agent):
-            self._report_non_member(agent, time_ns, ballot, slot, "votes")
+        self._check_is_member(agent, time_ns, ballot, slot, "votes")
 
-    def _report_non_member(self, agent: int, time_ns: int, ballot: Ballot, slot: int, what: str) -> None:
-        members = self._names(self.electorate.at(slot).agents)
-        sentence = f"{what} in slot {slot} at {show(ballot)}, where only {members} are members"
-        self.sink.blame("members/no-member", agent, sentence, time_ns, slot, ballot=ballot)
+    def _check_is_member(self, agent: int, time_ns: int, ballot: Ballot, slot: int, verb: str) -> None:
+        members = self.electorate.at(slot)
+        if not members.has(agent):
+            what = f"{verb} in slot {slot} at {show(ballot)}, where only {self._names(members.agents)} are members"
+            self.sink.blame("members/no-member", agent, what, time_ns, slot, ballot=ballot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        if not self.electorate.at(slot).has(agent):
-            self._report_non_member(agent, time_ns, ballot, slot, "proposes")
+        self._check_is_member(agent, time_ns, ballot, slot, "proposes")
         self.last_slot[ballot] = slot
         if self.elections is not None:
             self._check_members_known(agent, inc, time_ns, slot)
@@ -167,8 +166,8 @@ class MemberChanges(BaseOracle):
                 members.discard(one)
                 continue
             members.add(one)
-            progress = self.decisions.progress_of.get(one)
-            applied = 0 if progress is None else max(progress.slot, progress.covered)
+            progress = self.decisions.progress(one)
+            applied = max(progress.slot, progress.covered)
             before, restarted_ns = self.before_restart.get(one, (0, 0))
             if time_ns - restarted_ns < LAG_TIMEOUTS * self.timeout_ns:
                 applied = max(applied, before)  # the leader may not know of the restart yet

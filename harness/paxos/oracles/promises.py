@@ -52,10 +52,7 @@ class Promises(BaseOracle):
     def on_promised(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
-        if self.incarnation.get(agent) != inc:
-            self._restarted(agent, inc)
-            self.memory.took_part(agent, time_ns, ballot, "promises")
-        held = self.promise.get(agent, NO_BALLOT)
+        held = self._current_promise(agent, inc, time_ns, ballot, "promises")
         if ballot < held:
             what = f"promises {show(ballot)} after {show(held)}"
             self.sink.blame("promise/lowered", agent, what, time_ns, ballot=ballot, held=held)
@@ -63,10 +60,7 @@ class Promises(BaseOracle):
 
     def voted(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
         """Treat a vote as a promise. ``Votes`` calls this unless the vote's ballot is the acceptor's current promise."""
-        if self.incarnation.get(agent) != inc:
-            self._restarted(agent, inc)
-            self.memory.took_part(agent, time_ns, ballot, "votes at")
-        held = self.promise.get(agent, NO_BALLOT)
+        held = self._current_promise(agent, inc, time_ns, ballot, "votes at")
         if ballot < held:
             what = f"votes at {show(ballot)} in slot {slot} though it has promised {show(held)}"
             self.sink.blame("promise/broken", agent, what, time_ns, slot, (value,), ballot=ballot, promised=held)
@@ -113,10 +107,13 @@ class Promises(BaseOracle):
         """Whether these promises are a quorum in the first slot of phase 1. Later slots are checked by members/not-promised."""
         return self.electorate.is_quorum(self.ballots.first_slot.get(ballot, 0), promised)
 
-    def _restarted(self, agent: int, inc: int) -> None:
+    def _current_promise(self, agent: int, inc: int, time_ns: int, ballot: Ballot, action: str) -> Ballot:
         """After a restart the promise is not known until the acceptor has read its log."""
-        self.incarnation[agent] = inc
-        self.promise.pop(agent, None)
+        if self.incarnation.get(agent) != inc:
+            self.incarnation[agent] = inc
+            self.promise.pop(agent, None)
+            self.memory.took_part(agent, time_ns, ballot, action)
+        return self.promise.get(agent, NO_BALLOT)
 
     def _record(self, agent: int, ballot: Ballot) -> None:
         self.promise[agent] = ballot

@@ -78,8 +78,6 @@ class Reads(BaseOracle):
         self.sink.blame(rule, agent, what, time_ns, max(applied, last_open), ballot=ballot)
 
     def _is_confirmed(self, leader: int, ballot: Ballot, slot: int, since_ns: int) -> bool:
-        followers = 1 << leader
-        for (acceptor, first_slot), at_ns in self.confirmed.get(ballot, {}).items():
-            if at_ns >= since_ns and first_slot <= slot:
-                followers |= 1 << acceptor
-        return self.members.electorate.is_quorum(slot, followers)
+        confirmed = self.confirmed.get(ballot, {}).items()
+        followers = {acceptor for (acceptor, first), at_ns in confirmed if at_ns >= since_ns and first <= slot}
+        return self.members.electorate.is_quorum(slot, sum(1 << one for one in followers | {leader}))

@@ -102,12 +102,10 @@ class Votes(BaseOracle):
         tally.held |= bit
         latest[slot] = ballot
         self.written[agent].append(tally)
-        if len(tallies) > 1 and self._completes_quorum(slot, tally.held, bit):
-            self._check_new_quorum(agent, time_ns, ballot, slot, value)
-
-    def _completes_quorum(self, slot: int, held: int, bit: int) -> bool:
-        is_quorum = self.electorate.is_quorum
-        return is_quorum(slot, held) and not is_quorum(slot, held & ~bit)
+        if len(tallies) > 1:
+            is_quorum = self.electorate.is_quorum
+            if is_quorum(slot, tally.held) and not is_quorum(slot, tally.held & ~bit):
+                self._check_new_quorum(agent, time_ns, ballot, slot, value)
 
     def learned(self, agent: int, time_ns: int, ballot: Any, slot: int, value: Any) -> None:
         """Check that a quorum voted for a learned value. Called for a slot's first value, and for a conflicting one."""
@@ -173,13 +171,10 @@ class Votes(BaseOracle):
         choosing = [b for b, t in tallies.items() if self.electorate.is_quorum(slot, t.ever) and t.is_for(value)]
         if not choosing or now >= min(choosing):
             return
-        holders = 0
+        holders = sum(1 << other for other in self.voters if self.floor[other] >= slot)
         for ballot, tally in tallies.items():
             if ballot >= min(choosing):
                 holders |= tally.held
-        for other in self.voters:
-            if self.floor[other] >= slot:
-                holders |= 1 << other
         if not self.electorate.is_quorum(slot, holders):
             what = (
                 f"restarts without its vote in slot {slot}; of the votes that chose {brief(value)} at "

@@ -26,7 +26,10 @@ _OTHER_KINDS = ("kill", "pause", "partition", "power", "drop", "delay")
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "replace-live-leader", frame)
     plan = with_contended_slots(plan, draw, frame)
-    faults = [stragglers(plan, draw), *_losses(draw)]
+    faults = [stragglers(plan, draw)]
+    lossy, probability = draw() < 0.6, round(0.1 + 0.5 * draw(), 2)
+    if lossy:  # slots then stay undecided for long, and their values reach few nodes
+        faults.append(inject("drop", "all", 0, -1, probability=probability))
     pace, share = choice(draw, (0.25, 0.5, 1.0, 2.0)), choice(draw, (0.1, 0.3, 0.5))
     for at_ns in random_times(plan, draw, first=(1.0, 3.0), gap=(0.5 * pace, 1.5 * pace)):
         if draw() < share:
@@ -36,12 +39,6 @@ def generate(seed: int, frame: Frame) -> Plan:
         else:
             faults.append(_clock_jump(plan, draw, at_ns))
     return with_faults(plan, draw, faults)
-
-
-def _losses(draw: Draw) -> list[Fault]:
-    """Drop many messages at random, so that slots stay undecided for long and their values reach few nodes."""
-    lossy, probability = draw() < 0.6, round(0.1 + 0.5 * draw(), 2)
-    return [inject("drop", "all", 0, -1, probability=probability)] if lossy else []
 
 
 def _clock_jump(plan: Plan, draw: Draw, at_ns: int) -> Fault:
