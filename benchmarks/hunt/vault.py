@@ -15,7 +15,7 @@ class OperatedVault(vault.Vault):
     exclude_code = r"^(?!.*(raft|bolt|/vault/(ha|core|barrier\w*|keyring|request_forwarding\w*)\.go|/physical/cache))"
 
     @property
-    def actions(self):
+    def actions(self):  # type: ignore[override]
         return ("step_down", "rotate_key") if self.setting("rotate") == "yes" else ("step_down",)
 
     def files(self, node, cluster):

@@ -8,7 +8,8 @@ from harness import Refused, System
 
 
 class Vault(System):
-    isolated, joined = True, ()
+    isolated = True
+    joined: tuple[str, ...] = ()
     start_timeout_s, recovery_s = 120, 40
 
     def files(self, node, cluster):

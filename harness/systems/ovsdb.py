@@ -14,7 +14,8 @@ class Ovsdb(System):
     agreement = {"leader of term": r"term (?P<key>\d+): elected leader"}  # noqa: RUF012
 
     @property
-    def excluded_faults(self):  # either can damage its log; see docs/hunt.md
+    def excluded_faults(self):  # type: ignore[override]
+        """Either fault can damage its log; see docs/hunt.md."""
         return ("sync_error", "disk_full") if self.setting("disk_errors") == "no" else ()
 
     def files(self, node, cluster):
