@@ -16,6 +16,7 @@ from harness.runs.system_plan import PlanOptions
 from nemesis.plan import SECOND
 
 FILE = Path(__file__).with_name("rows.toml")
+DEFAULTS_S = 150
 SEEDS_PER_TRIAL = 1000
 """A trial in virtual time is a search through its own range of seeds."""
 
@@ -38,7 +39,7 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     search_s: int = 0
     """If not 0, a trial is a search in virtual time, limited to this many seconds of processor time."""
     try_defaults: bool = False
-    """The row's options may only speed up the search, so each trial first searches without them."""
+    """The row's options may only speed up the search, so each trial first searches without them, for ``DEFAULTS_S``."""
     seen_in: str = ""
     """The version in which the failure was first reproduced."""
     versions: str = ""
@@ -85,7 +86,8 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
         return self.system.split()[0]
 
     def with_defaults(self) -> Row:
-        return msgspec.structs.replace(self, system=self.system_name, settings={}, nodes=None, clients=None, rate=None)
+        plain = msgspec.structs.replace(self, system=self.system_name, settings={}, nodes=None, clients=None, rate=None)
+        return msgspec.structs.replace(plain, search_s=min(self.search_s, DEFAULTS_S))
 
     def asked(self, seed: int) -> PlanOptions:
         return PlanOptions(
