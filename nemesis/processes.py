@@ -99,6 +99,11 @@ class Tree(Victim):
         alive = [state for process in self.members() if (state := _state(process)) != GONE]
         return next((state for state in alive if state not in _STOPPED), alive[0] if alive else psutil.STATUS_IDLE)
 
+    def kill(self) -> None:
+        """The kernel kills the others only once init has run. Until then they could finish the step that a trigger holds."""
+        for process in [self.process, *self.members()]:
+            self._send(process, psutil.Process.kill)
+
     def signal(self, send: Callable[[psutil.Process], None]) -> None:
         """Signal all processes, and repeat for any forked meanwhile. This ends, because a stopping process cannot fork."""
         reached: set[psutil.Process] = set()

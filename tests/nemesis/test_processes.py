@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 import psutil
 import pytest
 
-from nemesis.processes import ProcessFaults, Victim
+from nemesis.processes import ProcessFaults, Tree, Victim
 
 BUSY = "while True: pass"
 IDLE = "import time\nwhile True: time.sleep(0.01)"
@@ -142,7 +142,7 @@ def test_harness_death_during_a_stutter_leaves_no_process_paused(spawn: Spawn, h
     victim = spawn()
     harness_code = f"""
 import sys, time
-from nemesis.processes import ProcessFaults, Victim
+from nemesis.processes import ProcessFaults, Tree, Victim
 faults, victim = ProcessFaults(), Victim("r0", {victim.process.pid})
 faults.hog(1, [victim], 1)
 print(faults.stutter(0, [victim], 0.05, 100_000_000)["r0"]["stutterer_pid"], flush=True)
@@ -193,3 +193,15 @@ def test_hog_reports_the_cpu_time_it_used(spawn: Spawn, faults: ProcessFaults) -
     evidence = faults.end_hog(0)
     assert evidence["hog_cpu_ms"] > 0
     assert evidence["r0"]["preempted"] > 0
+
+
+def test_kill_of_a_tree_does_not_rely_on_its_root_to_end_the_others(spawn: Spawn) -> None:
+    tree = Tree("n1", spawn(code="import os, time\nos.fork()\ntime.sleep(60)").process.pid)
+    while not (members := tree.members()):
+        time.sleep(0.01)
+    child = Victim("child", members[0].pid)
+    tree.kill()
+    deadline = time.monotonic() + 30
+    while child.state() != "gone" and time.monotonic() < deadline:
+        time.sleep(0.01)
+    assert child.state() == "gone"
