@@ -6,6 +6,7 @@ import errno
 import os
 import resource
 import signal
+import threading
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -14,7 +15,6 @@ import pytest
 
 from harness.errors import HarnessFault
 from harness.search.pool import WORKER_BYTES, LocalExecutor, Pool, WorkerDied, call_in_new_worker, local_executor
-from nemesis.plan import Plan, validate
 
 
 def twice_or_death(number: int) -> int:
@@ -45,9 +45,13 @@ def test_pool_reports_how_a_worker_died(end: Callable[[], Any], told: str) -> No
         call_in_new_worker(partial(local_executor, 1), end)
 
 
+def raise_with_a_lock() -> None:
+    raise ValueError("the cause", threading.Lock())
+
+
 def test_exception_that_cannot_be_unpickled_keeps_its_message() -> None:
-    with pytest.raises(HarnessFault, match=r"(?s)PlanError.*version"):
-        call_in_new_worker(partial(local_executor, 1), validate, Plan(version=99))
+    with pytest.raises(HarnessFault, match=r"ValueError.*the cause"):
+        call_in_new_worker(partial(local_executor, 1), raise_with_a_lock)
 
 
 def test_a_worker_takes_no_more_memory_than_the_user_allows() -> None:

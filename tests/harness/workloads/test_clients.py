@@ -188,7 +188,7 @@ def test_surge_sends_writes_to_one_node_until_it_ends() -> None:
         clients.surge("0", 2, clients=20, rate=2000)
         until(clients, lambda: clients.progress()["surges"]["0"] > 100)
         assert sum(row.node == 2 and row.f == "write" for row in rows) > 20
-        assert {client.turn for client in clients._clients if client.role == "surge"} == {2}
+        assert {client.node_index for client in clients._clients if client.role == "surge"} == {2}
         clients.end_surge("0")
         until(clients, lambda: all(client.role != "surge" for client in clients._clients))
 

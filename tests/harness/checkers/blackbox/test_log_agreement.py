@@ -95,7 +95,7 @@ def test_lagging_node_gets_time_to_converge_and_digest_order_is_ignored() -> Non
         def digest(self, node: Node, cluster: Cluster) -> object:
             return next(answers[node.name])
 
-    comparison = digests.Comparison(Lagging(), Cluster(tuple(Node(name, 0, "", Path()) for name in answers)))
+    comparison = digests.DigestComparison(Lagging(), Cluster(tuple(Node(name, 0, "", Path()) for name in answers)))
     found = next(evidence for agreed, evidence in comparison.rounds([0]) if agreed)
     assert found["digests"]["n1"] == found["digests"]["n2"]
     assert not found["errors"]

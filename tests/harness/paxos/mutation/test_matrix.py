@@ -367,7 +367,7 @@ class Dying(Executor):
     """The process that runs schedule 23 dies."""
 
     def submit(self, function: Any, /, *args: Any, **options: Any) -> Future[Any]:
-        (task,) = args
+        task = args[-1]
         future: Future[Any] = Future()
         if isinstance(task, Task) and task.skip <= 23 < task.skip + task.budget:
             future.set_exception(BrokenExecutor())
@@ -492,7 +492,7 @@ class OneRaises(Executor):
     """What comes first raises, and is the first to end."""
 
     def submit(self, function: Any, /, *args: Any, **options: Any) -> Future[Any]:
-        (task,) = args
+        task = args[-1]
         future: Future[Any] = Future()
         if task.mutant == "P28":
             future.set_exception(OSError("no memory"))
