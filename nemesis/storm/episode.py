@@ -28,6 +28,7 @@ SHORTEST_UNIT_NS = 250 * MILLISECOND
 LONGEST_SPAN_NS = 4 * SECOND
 """Upper limit on a random duration from ``span``. The limit is twice the failover time if that is longer."""
 LONGEST_SURGE_NS = SECOND
+LEAD_NS = 40 * MILLISECOND
 CRASHES = ("kill", "power", "terminate")
 OUTAGES = ("partition", "pause", *CRASHES)
 """Fault kinds that make a node unavailable to the other nodes."""
@@ -253,12 +254,16 @@ class Episode:
         """Give a node that is being cut off many uncommitted writes, possibly more than fit into one batch.
 
         With ``early``, the writes start just before the cut while replies are delayed, so peers hold uncommitted ones too."""
-        clients, at_ns = self.pick((16, 24, 24, 32, 80)), -40 * MILLISECOND * early
+        clients, at_ns = self.pick((16, 24, 24, 32, 80)), -LEAD_NS * early
         self.add(
             "surge", target, 100 * MILLISECOND, at_ns=at_ns, params={"clients": clients, "per_second": 25 * clients}
         )
         if early:
-            self.add("delay", target, -at_ns, at_ns=at_ns, params={"delay_ns": -at_ns, "jitter_ns": 0, "way": "in"})
+            self.delay_replies(target)
+
+    def delay_replies(self, target: str) -> None:
+        """Keep the last messages to a node in flight until the stimulus begins."""
+        self.add("delay", target, LEAD_NS, at_ns=-LEAD_NS, params={"delay_ns": LEAD_NS, "jitter_ns": 0, "way": "in"})
 
     def probe_all(self, length_ns: int, **when: Any) -> None:
         """Send reads and writes to every node, so that a short window contains some even though the usual load is light. A

@@ -48,16 +48,20 @@ def election(episode: Episode) -> None:
         episode.grace_ns = 3 * episode.unit_ns // 2
         return
     kind, linger_ns = episode.kind(*OUTAGES), episode.short_span(0.25, 1.2)
-    if episode.chance(0.2) and episode.has("pause"):  # it resumes still partitioned, with stale timers and requests
-        episode.depose(LEADER, linger_ns, "pause")
-        kind, linger_ns = episode.kind("partition"), linger_ns + episode.short_span(0.2, 0.5)
+    if episode.chance(0.35) and episode.has(
+        "pause"
+    ):  # it resumes with stale timers and requests, perhaps still cut off
+        kind = "pause"
+        if episode.chance(0.6) and episode.has("partition"):
+            episode.depose(LEADER, linger_ns, kind)
+            kind, linger_ns = "partition", linger_ns + episode.short_span(0.2, 0.5)
     episode.depose(LEADER, linger_ns, kind)
-    if episode.chance(0.3):
+    if kind != "pause" and episode.chance(0.35):
         episode.add_uncommitted(LEADER, early=kind != "partition" or episode.chance(0.4))
-    elif episode.chance(
-        0.7
-    ):  # the followers have the last acknowledged writes, but do not know that they are committed
-        episode.light_writes(LEADER, episode.short_ns // 4, at_ns=-episode.short_ns // 4)
+    elif episode.chance(0.8):  # every node has requests in flight, and the last commits are known only to the leader
+        episode.probe_all(episode.short_ns // 4, at_ns=-episode.short_ns // 4)
+        if kind == "pause" or episode.chance(0.4):
+            episode.delay_replies(LEADER)
     if episode.chance(0.7) and (event := episode.election()):
         episode.probe_all(linger_ns + episode.short_ns // 4, on=event)
 
