@@ -40,15 +40,16 @@ class ZooKeeper(System):
     }
     version_command = ("java", "-cp", JARS, "org.apache.zookeeper.version.VersionInfoMain")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
-        "sync": ("yes", "no"),
+        "sync": ("yes", "no", "write"),
         "snapshot": ("needed", "spared"),
         "files": OneOf("usual", "tiny"),
         "catch_up": OneOf("usual", "snapshot"),
     }
-    """``sync=yes`` calls ``sync()`` before each read, so that the read is up to date. ``snapshot=spared`` lets a server start
-    without a snapshot, which is necessary after an early power cut. ``files=tiny`` starts a new log file and a snapshot after
-    20 transactions, instead of 100,000. ``catch_up=snapshot`` makes the leader always send a snapshot, which it otherwise sends
-    only to a follower that is far behind."""
+    """``sync=yes`` calls ``sync()`` before each read, which a deposed leader may still answer. ``sync=write`` writes
+    instead, which makes reads linearizable. ``snapshot=spared`` lets a server start without a snapshot, which is
+    necessary after an early power cut. ``files=tiny`` starts a new log file and a snapshot after 20 transactions,
+    instead of 100,000. ``catch_up=snapshot`` makes the leader always send a snapshot, which it otherwise sends only to
+    a follower that is far behind."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false"]
@@ -99,16 +100,16 @@ class ZooKeeper(System):
         return max(claims)[1] if claims else None
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
-        return Client(node.address, sync=self.setting("sync") == "yes")
+        return Client(node.address, sync=self.setting("sync") == "yes", write_first=self.setting("sync") == "write")
 
 
 class Client:
     """Each request is tried once: kazoo's own retries are off."""
 
-    def __init__(self, address: str, *, sync: bool) -> None:
+    def __init__(self, address: str, *, sync: bool, write_first: bool = False) -> None:
         from kazoo.client import KazooClient
 
-        self._sync = sync
+        self._sync, self._write_first = sync, write_first
         never = {"max_tries": 0}
         self._zoo = KazooClient(f"{address}:{CLIENTS}", timeout=4.0, connection_retry=never, command_retry=never)
         try:
@@ -158,6 +159,8 @@ class Client:
     def _get(self, key: str) -> tuple[str | None, Any]:
         from kazoo.exceptions import NoNodeError
 
+        if self._write_first:
+            self._zoo.set("/", b"")
         try:
             if self._sync:
                 self._zoo.sync(f"/{key}")
