@@ -90,12 +90,8 @@ def wrong_clock(episode: Episode) -> None:
 
 
 def failing_disk(episode: Episode) -> None:
-    episode.add(
-        episode.kind(*ERRORS),
-        episode.subject or episode.node(),
-        episode.short_ns,
-        at_ns=-episode.short_span(0.005, 0.5),
-    )
+    kind, node = episode.kind(*ERRORS), episode.subject or episode.node()
+    episode.add(kind, node, episode.short_ns, at_ns=-episode.short_span(0.005, 0.5))
 
 
 def degraded(episode: Episode) -> None:

@@ -158,9 +158,8 @@ def _choose_follow_up(episode: Episode) -> str:
         for name, one in FOLLOW_UPS.items()
         if _possible(episode, one.needs, one.nodes)
     }
-    return episode.choose(
-        f"follow-up of {strike_class} in {episode.stimulus}{', enumerating' * episode.enumerating}", weights
-    )
+    decision = f"follow-up of {strike_class} in {episode.stimulus}{', enumerating' * episode.enumerating}"
+    return episode.choose(decision, weights)
 
 
 def _choose_backgrounds(episode: Episode, stimulus: Stimulus, follow_up: str, interrupts: bool) -> list[str]:
@@ -200,6 +199,5 @@ def _choose_subject(episode: Episode, backgrounds: list[str]) -> str:
     """Choose the node on which an action is called. Prefer the last follower if the background makes it lag."""
     nodes = dict.fromkeys([LEADER, *episode.followers[:1], *episode.followers[-1:]], 1.0)
     nodes |= dict.fromkeys(episode.followers[-1:] if episode.lagging else (), 2.0)
-    return episode.choose(
-        f"subject of {episode.stimulus} with {backgrounds[:1]}{' and a strike' * bool(episode.strike)}", nodes
-    )
+    decision = f"subject of {episode.stimulus} with {backgrounds[:1]}{' and a strike' * bool(episode.strike)}"
+    return episode.choose(decision, nodes)

@@ -110,11 +110,9 @@ class StormScheduler(LivePlan):
         self._requested = [kind for kind in self._storm.kinds if kind in offer.kinds and kind != "upgrade"]
         rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
         self._to_upgrade = list(self._names) if rolling else []
-        self._kinds = {
-            kind: WEIGHTS.get(kind, OTHER_WEIGHT) for kind in (self._requested if self._storm.kinds else usual)
-        }
-        if self._storm.kinds:  # the user asked for each of these kinds, so none may be rare
-            self._kinds = {kind: max(1.0, weight) for kind, weight in self._kinds.items()}
+        least = 1.0 if self._storm.kinds else 0.0  # if the user has named the kinds, none may be rare
+        kinds = self._requested if self._storm.kinds else usual
+        self._kinds = {kind: max(least, WEIGHTS.get(kind, OTHER_WEIGHT)) for kind in kinds}
         self._operator = Operator(offer, self._names, self._knowledge, stream(f"{plan.seed}/storm/operator"))
         self._took_effect: set[str] = set()
         self._running: _Running | None = None
@@ -165,9 +163,8 @@ class StormScheduler(LivePlan):
         elif fault.name == FOLLOW_UP and fault.kind in CRASHES and trigger_node is not None:
             # Cancel the pending stalls on the crashed node, which would only delay its recovery.
             stalls = (one for one in self.waiting() if self.plan.faults[one].name == STRIKE)
-            self.cut_off(
-                one for one in sorted(stalls) if f"agent {self._names[trigger_node]} " in str(self._fault(one).trigger)
-            )
+            on_node = f"agent {self._names[trigger_node]} "
+            self.cut_off(one for one in sorted(stalls) if on_node in str(self._fault(one).trigger))
 
     def _end(self, index: int) -> None:
         active = self._active.get(index)
@@ -337,9 +334,8 @@ class StormScheduler(LivePlan):
     def _settled(self, running: _Running) -> bool:
         """Whether only the episode's background faults are still active, and its triggers have had enough time to fire."""
         faults, busy = self.plan.faults, self.busy()
-        if any(
-            index in busy and (faults[index].duration_ns >= 0 or index not in self._active) for index in running.indexes
-        ):
+        backgrounds = {index for index in self._active if faults[index].duration_ns < 0}
+        if not (busy - backgrounds).isdisjoint(running.indexes):
             running.active_ns = max(running.active_ns, self._now_ns)
             return False
         patient = not self.waiting().isdisjoint(running.indexes) or (running.struck is None and running.episode.context)

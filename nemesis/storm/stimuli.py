@@ -48,9 +48,7 @@ def election(episode: Episode) -> None:
         episode.grace_ns = 3 * episode.unit_ns // 2
         return
     kind, linger_ns = episode.kind(*OUTAGES), episode.short_span(0.25, 1.2)
-    if episode.chance(0.35) and episode.has(
-        "pause"
-    ):  # it resumes with stale timers and requests, perhaps still cut off
+    if episode.chance(0.35) and episode.has("pause"):  # it resumes with stale timers and requests
         kind = "pause"
         if episode.chance(0.6) and episode.has("partition"):
             episode.depose(LEADER, linger_ns, kind)
@@ -123,9 +121,8 @@ def split(episode: Episode) -> None:
     """The network has a partition of any shape, for long enough that each side may choose a leader."""
     length_ns, side = episode.span(1.2, 2), sample(episode.draw, episode.nodes, len(episode.minority))
     side += episode.former_members()
-    episode.add(
-        "partition", group(side), length_ns, params={"shape": "isolate"} if episode.chance(0.5) and side[1:] else None
-    )
+    shape = {"shape": "isolate"} if episode.chance(0.5) and side[1:] else None
+    episode.add("partition", group(side), length_ns, params=shape)
     episode.probe_all(episode.short_ns // 2, at_ns=length_ns - episode.short_ns // 2)
     episode.window_ns = length_ns
 

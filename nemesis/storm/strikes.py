@@ -97,9 +97,8 @@ def _usual_sites(episode: Episode) -> set[str]:
 def telltale_sites(episode: Episode) -> list[str]:
     """The log sites that the stimulus reaches most reliably, and that are not reached without faults or actions."""
     knowledge, usual = episode.knowledge, _usual_sites(episode)
-    sites = [
-        site for site in knowledge.known.sites.get(episode.stimulus, ()) if site.startswith(LOG) and site not in usual
-    ]
+    reached = knowledge.known.sites.get(episode.stimulus, ())
+    sites = [site for site in reached if site.startswith(LOG) and site not in usual]
     return sorted(sites, key=lambda site: -knowledge.reach(episode.stimulus, site))[:TELLTALE_SITES]
 
 
@@ -119,10 +118,8 @@ def _weights(episode: Episode, kind: str, context: str, sites: Mapping[str, Role
         weight = reach[site] * (log_weight if is_log else file_weight) * (USUAL if site in usual else 1.0)
         weight *= FREQUENT if is_log and any(times > 5 * nodes for nodes, times in roles.values()) else 1.0
         weight *= 1.0 if kind in memory.strikes.get(site, ()) else UNTRIED
-        tries = knowledge.count(f"{kind} in {context}: {site}") + knowledge.count(
-            f"missed in {episode.stimulus}: {site}"
-        )
-        weights[site] = weight / (1 + tries)
+        misses = knowledge.count(f"missed in {episode.stimulus}: {site}")
+        weights[site] = weight / (1 + misses + knowledge.count(f"{kind} in {context}: {site}"))
     return weights
 
 
@@ -165,9 +162,8 @@ def _lines(episode: Episode, count: int, role: str) -> list[str]:
     have much the same effect, so each line is chosen far from those already tried."""
     memory, count_of = episode.knowledge.known, episode.knowledge.count
     for context in (episode.stimulus if episode.chance(0.7) else STEADY, STEADY):
-        lines = [
-            site for site, roles in memory.sites.get(context, {}).items() if role in roles and site.startswith(CODE)
-        ]
+        sites = memory.sites.get(context, {})
+        lines = [site for site, roles in sites.items() if role in roles and site.startswith(CODE)]
         if lines:
             break
     tried = [

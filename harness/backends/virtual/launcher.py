@@ -104,9 +104,8 @@ class Tracer:
 
     def begin(self, setup: Setup) -> None:
         """Wait for the tracer to start, and send it the setup. Like all calls, this may raise CannotRun or BackendError."""
-        while (
-            not wait([self._socket], 1) and self.heartbeats < LAUNCH_S
-        ):  # a new launcher first imports the clients' packages
+        # A new launcher first imports the clients' packages, which can take long.
+        while not wait([self._socket], 1) and self.heartbeats < LAUNCH_S:
             self.heartbeats += 1
         if self._socket.recv(1, socket.MSG_PEEK) != b"!":
             self._receive()
