@@ -160,7 +160,7 @@ class Client:
         from kazoo.exceptions import NoNodeError
 
         if self._write_first:
-            self._zoo.set("/", b"")
+            self.write("before-read", "")
         try:
             if self._sync:
                 self._zoo.sync(f"/{key}")
