@@ -119,8 +119,10 @@ def _call(function: Callable[..., Any], *arguments: Any) -> Any:
         try:
             pickle.loads(pickle.dumps(error))
         except Exception:
-            raise HarnessFault(f"{type(error).__name__}: {error}") from error
-        raise
+            message = f"{type(error).__name__}: {error}"
+        else:
+            raise
+    raise HarnessFault(message)  # outside the handlers, because Dask makes pickle follow an exception's context
 
 
 class WorkerDied(Exception):
