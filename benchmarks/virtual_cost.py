@@ -24,11 +24,11 @@ RELEASE = "0bcf380"
 PEERS = Path(__file__).with_name("peers")
 SMALL_SERVER = str(PEERS / "primary_backup.py")
 SEEDS = int(os.environ.get("SEEDS", "4"))
-COLUMNS = ("system", f"{RELEASE}, s per run", "now, s per run", "times as fast", "servers' share", "operations")
+COLUMNS = ("system", f"{RELEASE}, s per run", "this tree, s per run", "times as fast", "servers' share", "operations")
 NOTE = (
     "A fixed plan with one processor: 10 s at 50 operations a second, a partition, a kill and two power cuts. The time is that "
     "of all processes, with start-up and checking, after one run to warm up. Both releases take turns."
-    " Today's runs also measure line coverage and verify recovery, which adds operations."
+    " This tree's runs also measure line coverage and verify recovery, which adds operations."
 )
 
 
