@@ -14,8 +14,6 @@ Invariant: for every slot, the ballot of the vote is not above the promise, and 
 even after a restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 

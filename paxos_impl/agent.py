@@ -9,8 +9,6 @@ The proposer and the learner are made of parts, which share the context of their
 Rules that all roles share live here: the order of ballots, what counts as a quorum, and which messages are outdated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 

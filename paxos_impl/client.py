@@ -12,8 +12,6 @@ A session is opened by a separate command before the first operation, which cost
 session has expired the next operation opens another one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Literal
 

@@ -3,8 +3,6 @@
 Only a leader proposes them, and they have no reply.
 """
 
-from __future__ import annotations
-
 from paxos_impl.messages import Command
 
 MEMBER = "member"

@@ -10,8 +10,6 @@ Rules (Paxos Made Live, section 5.3)
   execution, and an old epoch never returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import MutableMapping
 from typing import Any
 
@@ -41,7 +39,6 @@ def needs_epoch(command: Command) -> bool:
 
 
 def bound_to(command: Command, epoch: int | None) -> Command:
-    """A copy of the command, bound to ``epoch``."""
     places = {place for place, _ in _tests(command)}
     guard = [[IN_EPOCH, "", epoch] if place in places else test for place, test in enumerate(command.expected)]
     return msgspec.structs.replace(command, expected=guard)

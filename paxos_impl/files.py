@@ -13,8 +13,6 @@ all started flushes have finished. On real files both methods block, so the flus
 raise OSError. After a failed sync nothing may be assumed about the bytes it covered.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

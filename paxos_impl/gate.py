@@ -8,8 +8,6 @@ sender's disk: the ballot was durable before the Prepare was sent, and the leade
 itself, which waits like any other message. (Paxos Made Simple, section 2.3; Paxos Made Live, section 4.1.)
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from paxos_impl.log import Log

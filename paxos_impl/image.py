@@ -8,8 +8,6 @@ Rules
 Source: Paxos Made Live, section 5.5 (snapshots are taken while the replica keeps running).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from io import BytesIO
 from itertools import islice

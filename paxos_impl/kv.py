@@ -15,8 +15,6 @@ A read returns None for a key never written, ``{"tombstone": id}`` for a deleted
 result of every read identifies the write that it saw.
 """
 
-from __future__ import annotations
-
 import reprlib
 from collections import ChainMap
 from collections.abc import MutableMapping

@@ -10,8 +10,6 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
 * Installing a **snapshot** replaces the whole state. The log is compacted only when a snapshot is durable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from paxos_impl.agent import Agent, Context

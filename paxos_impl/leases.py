@@ -14,8 +14,6 @@ leader may choose values while the old one still serves reads, which are then st
 and promises do not depend on clocks. Real processes use the monotonic clock. Read-index reads need no clock assumptions.
 """
 
-from __future__ import annotations
-
 from paxos_impl.agent import Agent, Context
 from paxos_impl.messages import Ballot
 

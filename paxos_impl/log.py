@@ -21,8 +21,6 @@ Source: Paxos Made Live, section 5.1 (disk corruption) and 5.5 (snapshots); The 
 (ledger).
 """
 
-from __future__ import annotations
-
 import functools
 import re
 import struct

@@ -18,8 +18,6 @@ Facts that must survive a power cut are stored in the file's name. ``marker-0`` 
 votes again, from slot 90 on.
 """
 
-from __future__ import annotations
-
 import re
 
 from paxos_impl.files import Files

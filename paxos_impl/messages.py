@@ -10,8 +10,6 @@ Messages stay below 128 kB, except for lists that a client reads: promises, chos
 pages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -17,8 +17,6 @@ The command has the guard as ``expected``, ``[[test, key, operand], …]``, and 
 characters, the client gets an error instead of the result.
 """
 
-from __future__ import annotations
-
 import reprlib
 from collections.abc import MutableMapping
 from typing import Any

@@ -14,8 +14,6 @@ For lower latency, a host can call ``flush``, ``settle`` and ``rest`` instead of
 Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent cannot continue, and its process must exit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from paxos_impl.agent import Config, Trace
@@ -176,7 +174,6 @@ class Node:
         self.settle()
 
     def fail_sync(self, error: OSError) -> None:
-        """Report that the running sync has failed."""
         self.log.on_failed_sync(error)
 
     def stop(self, now_ns: int) -> None:

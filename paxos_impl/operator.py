@@ -5,8 +5,6 @@ leader. This class does no I/O: the host sends what is in ``outbox``, delivers t
 ``deadline_ns``.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The classes that an agent is made of. A planted (deliberate) bug replaces one class, so no other code knows of it."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 

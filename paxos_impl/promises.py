@@ -7,8 +7,6 @@ Rules (Paxos Made Simple, section 2.2)
   phase 1 that outlasts its ballot can therefore finish under a later one.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

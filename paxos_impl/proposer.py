@@ -9,8 +9,6 @@ Rules (Paxos Made Simple, section 3; Paxos Made Live, section 5.5)
   its remaining slots chosen, then steps down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from paxos_impl.agent import Agent, Context

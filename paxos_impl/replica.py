@@ -11,8 +11,6 @@ A replica that is not a member also learns, and announces itself to the leader (
 candidates: it may have been added without knowing it yet, and its vote counts in slots where it was a member.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from paxos_impl.acceptor import Acceptor

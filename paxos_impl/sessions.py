@@ -13,8 +13,6 @@ Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parlia
 * Sessions are part of the state: every snapshot has them.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, MutableMapping
 from typing import Any

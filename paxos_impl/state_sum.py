@@ -8,8 +8,6 @@ Rules
 Source: Paxos Made Live, section 6.2 (checksums of the replicas' databases).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

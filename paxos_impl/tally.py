@@ -4,8 +4,6 @@ Votes are counted by sender, so a duplicate counts once, and by slot and ballot:
 added up, not even for the same value. Paxos Made Simple, section 2.3: learning a chosen value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from paxos_impl.messages import Ballot, Value

@@ -3,8 +3,6 @@
 One pair of runs cannot tell a slower program from a busy machine or from chance. For that, ``torture compare`` uses many runs.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -107,11 +107,9 @@ class RunModel:
 
     @cached_property
     def succeeded(self) -> pd.DataFrame:
-        """The operations whose outcome is ok."""
         return self.operations[self.operations["outcome"] == "ok"]
 
     def completions_ns(self, outcome: str) -> npt.NDArray[np.int64]:
-        """When the answered operations with this outcome ended."""
         table = self.operations
         return table.loc[(table["outcome"] == outcome) & table["answered"], "end_ns"].to_numpy(np.int64)
 

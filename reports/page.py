@@ -9,8 +9,6 @@ Rules
 * A section that cannot be built becomes a warning on the page. The verdict stays what ``results.json`` says.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json
@@ -198,7 +196,6 @@ def _data_uri(png: Path) -> str:
 
 
 def violations(results: Results) -> Iterable[tuple[str, Violation]]:
-    """(check, violation) in the order of the checks."""
     return ((check.name, violation) for check in results.checks for violation in check.violations)
 
 

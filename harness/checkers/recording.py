@@ -162,7 +162,6 @@ class Recording:
     def __init__(self, case: Case) -> None:
         self._case = case
         self.nodes: tuple[str, ...] = case.roster.names
-        """The names of the nodes."""
         self.directory: Path = case.run.directory
         """The run directory."""
         self.splits_messages: bool = case.plan.virtual.split_share > 0

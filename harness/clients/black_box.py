@@ -158,7 +158,6 @@ class BlackBoxClients:
         """The number of operations so far, by surge key."""
         self._surging: dict[tuple[str, int], Surge] = {}
         self.paused = 0
-        """How often a client was paused."""
         self.service = Service(len(self.numbers))
         self.methods: dict[str, str] = {}
         """Kind of operation -> the method of the client."""

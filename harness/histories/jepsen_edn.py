@@ -367,5 +367,4 @@ def _numbers(tokens: tuple[str, ...] | None) -> Iterable[int | None]:
 
 
 def client_events(file: BinaryIO, path: Path | str, notes: list[str], key_field: str | None = None) -> Iterator[Event]:
-    """The client events of an EDN history. ``key_field``: the field that holds the key, if any."""
     return client_events_of(read_blocks(file, path, notes, key_field=key_field))

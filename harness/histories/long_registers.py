@@ -4,8 +4,6 @@ It either passes the history or names a key that violates linearizability, which
 unusual (faults, mismatched replies, contradictory orders) it returns None, and the general path reads the file again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 

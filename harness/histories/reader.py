@@ -1,7 +1,5 @@
 """Read a history of any format: detect the format, pair the events, and read again if their order is in doubt."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Build the line table of an ELF file, and cache it on disk by the file's hash."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

@@ -4,8 +4,6 @@ pyelftools parses the sections, units and headers. Line-table rows are decoded h
 a large server has millions.
 """
 
-from __future__ import annotations
-
 import os
 import posixpath
 from bisect import bisect_right

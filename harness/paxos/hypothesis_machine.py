@@ -83,7 +83,6 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @rule(agent=st.integers(0, 6), back=st.booleans())
     def kill(self, agent: int, back: bool) -> None:
-        """Kill an agent. With ``back``, restart it at once."""
         self.simulation.nemesis.kill([self._agent(agent).id])
         if back:
             self.restart({agent})

@@ -1,7 +1,5 @@
 """Plans for the built-in Paxos, from the normalized options of the public API."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable

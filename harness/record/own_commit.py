@@ -22,7 +22,6 @@ _REPOSITORY_VARIABLES = re.compile(
 
 
 def git_environment() -> dict[str, str]:
-    """The environment without the variables that tie git to one repository."""
     return {name: value for name, value in os.environ.items() if not _REPOSITORY_VARIABLES.fullmatch(name)}
 
 

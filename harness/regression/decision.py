@@ -103,7 +103,6 @@ class GateResult(msgspec.Struct, frozen=True):
         return 3 if self.unknown or self._undecided else 0
 
     def _names(self, decision: Decision, *, hard: bool) -> list[str]:
-        """The metrics with this decision, in the hard or the advisory comparisons."""
         return [name for one in self.comparisons if one.hard is hard for name in one.having(decision)]
 
     @property

@@ -42,7 +42,6 @@ FAMILIES = (("takeover", 140), ("jepsen", 60), ("portfolio", 40))
 FIRST_SEED = 500_000
 """The stored plans use seeds from here on, which no campaign in CI uses."""
 MAX_KEPT_RUNS = 5
-"""How many run directories with a violation are kept."""
 
 Progress = Callable[[int, int], None]
 """Called with the number of finished runs and the total."""
@@ -102,7 +101,6 @@ def hash_of_plans(path: Path) -> str:
 
 
 def salted(plan: Plan, salt: int) -> Plan:
-    """Return the same plan with a different seed."""
     return msgspec.structs.replace(plan, seed=plan.seed + salt * SALT_SEED_STEP)
 
 

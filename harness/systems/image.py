@@ -1,7 +1,5 @@
 """``Image``: a container image with the options that ``docker run`` would get."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """System settings that vary between runs. As in a plain tuple of choices, the first element is the default."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Self

@@ -18,8 +18,6 @@ A subclass must define how a node starts (``command``) and how a client connects
 Every other method has a default. ``docs/your-system.md`` is the manual.
 """
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
@@ -318,10 +316,8 @@ def has_cluster_client(system: System) -> bool:
 
 
 def replaces_nodes(system: System) -> bool:
-    """Whether the system defines ``replace``."""
     return type(system).replace is not System.replace
 
 
 def defines_leader(system: System) -> bool:
-    """Whether the system defines ``leader``."""
     return type(system).leader is not System.leader

@@ -171,5 +171,4 @@ def ask(client: object, request: Request) -> Any:
 
 
 def missing_methods(client: object, workload: type[Workload]) -> list[str]:
-    """The methods that the workload needs and the client lacks."""
     return [name for name in workload.needs if not callable(getattr(client, name.replace("-", "_"), None))]

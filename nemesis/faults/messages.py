@@ -89,7 +89,6 @@ class OnMessages:
         """Read the kind's other parameters, in which defaults are filled in. ``key`` names a random stream."""
 
     def limit_reached(self) -> bool:
-        """Whether the fault has affected as many messages as its limit allows."""
         return 0 < self.limit <= self.tally.affected
 
     def count_effect(self) -> None:

@@ -173,7 +173,6 @@ def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
 
 
 def random_fault(plan: Plan, draw: Draw, kind: str, at_ns: int, longest: float = 3.0) -> Fault:
-    """A fault with a random target, duration and parameters."""
     target = random_target(plan, draw)
     length_ns = random_length(plan, draw, kind, longest)
     return Fault(kind, target, at_ns=at_ns, duration_ns=length_ns, params=random_params(plan, draw, kind))

@@ -3,8 +3,6 @@
 Source: Paxos Made Simple, section 3.
 """
 
-from __future__ import annotations
-
 import zlib
 
 import msgspec

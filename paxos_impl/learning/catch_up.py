@@ -5,8 +5,6 @@ Rules (Paxos Made Live, section 4.2)
 * It requests missing values at a limited rate, from one peer after the other.
 """
 
-from __future__ import annotations
-
 from paxos_impl.agent import Component, Context
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher

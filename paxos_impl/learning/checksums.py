@@ -19,8 +19,6 @@ Rules (Paxos Made Live, section 6.2)
 With ``checksum_every`` 0, nothing is compared and snapshots are used immediately.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 

@@ -5,8 +5,6 @@ Rules (Paxos Made Live, section 5.5)
 * An older snapshot is never installed over newer state.
 """
 
-from __future__ import annotations
-
 from itertools import filterfalse, islice
 
 from paxos_impl.agent import Component, Context

@@ -4,8 +4,6 @@ Both run in pieces between other events, on entries that are frozen at one slot.
 the last scan has ended.
 """
 
-from __future__ import annotations
-
 from paxos_impl.agent import Component, Context
 from paxos_impl.image import ImageInPieces
 from paxos_impl.learning.applier import Applier

@@ -7,8 +7,6 @@ Rules (Paxos Made Live, section 5.5)
 * With checksums, snapshots are taken only at checksum slots, so that the peers can confirm them.
 """
 
-from __future__ import annotations
-
 from paxos_impl.agent import Component, Context
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.checksums import Checksums

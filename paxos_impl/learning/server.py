@@ -6,8 +6,6 @@ Rules (Paxos Made Live, sections 4.2 and 5.5)
   that is only slightly faster than the clients would need one snapshot after another.
 """
 
-from __future__ import annotations
-
 from paxos_impl.agent import Component, Context
 from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.chosen import ChosenValues

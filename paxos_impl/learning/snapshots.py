@@ -6,8 +6,6 @@ Rules (Paxos Made Live, section 5.5)
 * With checksums, a snapshot is written or sent only after a majority has **confirmed** the state at its slot.
 """
 
-from __future__ import annotations
-
 from paxos_impl.agent import Component, Context
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.checksums import Checksums

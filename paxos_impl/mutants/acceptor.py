@@ -1,7 +1,5 @@
 """Planted bugs of the Paxos acceptor: its promises and votes, and how it logs and reports them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

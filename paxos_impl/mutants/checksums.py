@@ -1,7 +1,5 @@
 """Planted bugs in detecting corrupted memory, for which replicas compare checksums of their states."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Planted bugs of client sessions: executing each command once, and reporting its outcome correctly."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

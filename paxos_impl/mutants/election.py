@@ -1,7 +1,5 @@
 """Planted bugs of the election: ballots, timeouts, backoff, stepping down."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from paxos_impl.acceptor import Acceptor

@@ -1,7 +1,5 @@
 """Planted bugs of epochs. Each leader begins a new one, and an operation that is bound to an older one must be refused."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from paxos_impl.client import ClientSession

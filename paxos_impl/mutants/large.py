@@ -1,7 +1,5 @@
 """Planted bugs that show only with large data: long promises, large states or oversized requests."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

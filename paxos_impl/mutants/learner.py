@@ -1,7 +1,5 @@
 """Planted bugs of the learner, of the log of chosen values and of the counting of votes."""
 
-from __future__ import annotations
-
 import zlib
 from functools import partial
 

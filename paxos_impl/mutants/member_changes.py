@@ -1,7 +1,5 @@
 """Planted bugs of adding, removing and replacing members."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Planted bugs in readmitting a node that lost its disk. That takes a decree: an internal command in the log."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from paxos_impl.acceptor import Acceptor

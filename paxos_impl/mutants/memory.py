@@ -1,7 +1,5 @@
 """Planted bugs in handling the loss of a disk. A node detects it with a marker file, and must then stop voting."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from paxos_impl.acceptor import Acceptor

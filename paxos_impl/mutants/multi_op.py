@@ -1,7 +1,5 @@
 """Planted bugs of multi-key commands, which test a guard and then run either a then-list or an else-list of operations."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

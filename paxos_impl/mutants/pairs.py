@@ -1,7 +1,5 @@
 """Pairs of planted bugs that fail only together."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Planted bugs of the proposer: quorums, value choice, slots, ballots counted, retransmission."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable
 from functools import partial

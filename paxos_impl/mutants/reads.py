@@ -1,7 +1,5 @@
 """Planted bugs of reads that bypass the log, using either a read index or a leader lease."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

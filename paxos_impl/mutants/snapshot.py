@@ -1,7 +1,5 @@
 """Planted bugs of snapshots and checkpoints: their content, durability and transfer."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import msgspec

@@ -4,8 +4,6 @@ For a bundled bug this is the text of its classes. A user's bug also includes wh
 constants, base classes and statements with side effects. Imports are not followed.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import linecache

@@ -1,7 +1,5 @@
 """Planted bugs of the log, of recovery, and of the send barrier (``Gate``), which holds messages until the log is synced."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from paxos_impl.gate import Gate

@@ -1,7 +1,5 @@
 """Planted bugs in passing messages between nodes: stale messages, shared objects and messages that wait too long."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from paxos_impl.gate import Gate

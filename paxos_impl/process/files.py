@@ -12,8 +12,6 @@ Rules
 Faults injected through the panel: a full disk (an append writes half its bytes), a failing sync (its data is lost), slow syncs.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

@@ -11,8 +11,6 @@ Rules
 * The process ends when its supervisor dies or its mailbox is closed.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

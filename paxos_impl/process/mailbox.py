@@ -6,8 +6,6 @@ Rules
   share a frame, and so do targets that get the same messages (a leader's Accepts are written once).
 """
 
-from __future__ import annotations
-
 import select
 import time
 from collections import deque

@@ -8,8 +8,6 @@ Each word is a signed 64-bit number, accessed atomically. The disk record altern
 killed while writing leaves the previous one intact.
 """
 
-from __future__ import annotations
-
 import struct
 import time
 

@@ -10,8 +10,6 @@ Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
 * A node that has lost its disk asks to be readmitted without an operator (``marker.py``).
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from paxos_impl.agent import Component, Context

@@ -5,8 +5,6 @@ Rules (Paxos Made Simple, section 2.2)
 * Pages from an earlier ballot count only if the acceptor confirms that it has not voted since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from paxos_impl.acceptor import promise_pages_at_once

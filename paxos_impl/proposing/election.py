@@ -14,8 +14,6 @@ Rules
 * A node whose state is damaged or in doubt (``checksums.py``) steps down, and does not campaign until its state is verified.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from paxos_impl.agent import Component, Context

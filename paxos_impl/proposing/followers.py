@@ -6,8 +6,6 @@ Rules (Ongaro's thesis, sections 6.2 and 6.4)
   heartbeat or proposal. Reads, leases and membership changes rely on these proofs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from paxos_impl.agent import Component, Context

@@ -7,8 +7,6 @@ Rules (The Part-Time Parliament, section 2.3)
 States: following -> polling (pre-vote) -> preparing (phase 1) -> leading -> following.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

@@ -11,8 +11,6 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
   again, for all slots that are not stable.
 """
 
-from __future__ import annotations
-
 from paxos_impl.agent import Component, Context
 from paxos_impl.messages import Applied, Ballot, Learn, Value, page_of_values
 from paxos_impl.promises import AFTER_ALL_SLOTS

@@ -8,8 +8,6 @@ Rules
 * The first new value that a leader proposes contains the decree that begins its **epoch** (Paxos Made Live, section 5.3).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from paxos_impl.agent import Component, Context

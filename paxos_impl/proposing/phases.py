@@ -12,8 +12,6 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
   resent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from paxos_impl.agent import Component, Context

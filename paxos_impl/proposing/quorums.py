@@ -11,8 +11,6 @@ Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
 * A leader must hear from a quorum of the members of its first open slot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from paxos_impl.agent import Component, Context

@@ -16,8 +16,6 @@ These reads need no session, and do not keep one alive. Reads inside a MultiOp g
 to read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

@@ -7,8 +7,6 @@ Rules (Paxos Made Simple, section 3)
 * Waiting commands are proposed in batches, in their order of arrival.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Any
 

@@ -3,8 +3,6 @@
 Source: Paxos Made Simple, section 3.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from paxos_impl.agent import Component, Context

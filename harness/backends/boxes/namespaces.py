@@ -144,7 +144,6 @@ def _names(spaces: Space) -> str:
 
 
 def _identity_map(existing: str) -> str:
-    """Return an id map that maps every existing id to itself."""
     rows = [line.split() for line in existing.splitlines()]
     return "\n".join(f"{inside} {inside} {count}" for inside, _, count in rows)
 

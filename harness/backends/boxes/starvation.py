@@ -13,7 +13,6 @@ ThreadTimes = Mapping[str, tuple[int, int]]
 
 class StarvationMeter:
     def __init__(self, sample: Callable[[], list[ThreadTimes]]) -> None:
-        """``sample`` returns the threads of each node."""
         self._sample, self._sampled_ns, self._total_ns = sample, 0, 0
         self._before: ThreadTimes = {}
 

@@ -8,8 +8,6 @@
 The *witness* engine needs a decided log and has its own entry point, ``witness.check_witness``.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from msgspec.structs import replace

@@ -11,8 +11,6 @@ The search gets the rest: values written twice, a failed compare-and-set that do
 registers, and lists longer than the store keeps.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection, Iterable
 from typing import Any

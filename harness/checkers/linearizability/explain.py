@@ -1,7 +1,5 @@
 """Explain why a history is not linearizable: the rule, at most six operations, and why each precedes the next."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 

@@ -31,9 +31,7 @@ class _Level(msgspec.Struct):
     """The operations that bound the interval before a level's reads."""
 
     returned_first: Op | None
-    """The read of this level that returned first."""
     called_last: Op | None
-    """The read of this level that was called last."""
     added_first: Op | None
     """The add of a new element that returned first."""
     needed_last: Op | None

@@ -4,8 +4,6 @@ Each step becomes an operation with the interval of its transaction. A legal ord
 for each register, so if one register has none, the transactions have none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op

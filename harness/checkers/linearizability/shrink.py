@@ -12,8 +12,6 @@ Dropping arbitrary operations would fabricate violations, such as a read without
 Each step keeps a legal history legal, so a history that stays illegal still contains a real violation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

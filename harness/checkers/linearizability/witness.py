@@ -11,8 +11,6 @@ A pass proves linearizability. A failure shows only that the log is not a witnes
 notice.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import defaultdict
 

@@ -16,8 +16,6 @@ The method is by Gibbons and Korach (SIAM J. Comput. 26(4), 1997), extended here
 All keys are checked in one pass over columns. Times are non-negative integers; ``a`` precedes ``b`` iff ``a.ret < b.call``.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 from numpy.typing import NDArray

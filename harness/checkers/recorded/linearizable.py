@@ -11,8 +11,6 @@ Rules
   (docs/histories.md). In the list of rules (docs/reference/rules.md), the first one that applies is reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

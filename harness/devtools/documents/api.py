@@ -65,7 +65,6 @@ def _signature(function: Callable[..., Any]) -> str:
 
 
 def _members(kind: type) -> Iterator[tuple[str, str]]:
-    """The fields, properties and methods that have a description."""
     for name, about in field_descriptions(kind).items():
         yield f"`{name}`", about
     yield from _methods(kind)

@@ -1,7 +1,5 @@
 """Generates ``docs/reference/protocol.md`` from docstrings: each method of the Paxos that a planted bug may override."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import re

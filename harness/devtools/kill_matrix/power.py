@@ -6,8 +6,6 @@ The result is the geometric mean of the ratios, with a bootstrap interval. If an
 its interval.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Sequence

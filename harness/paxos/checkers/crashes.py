@@ -76,7 +76,6 @@ def without_memory(case: Case) -> set[str]:
 
 
 def hit_by(case: Case, *kinds: str) -> set[str]:
-    """The agents that a fault of these kinds targeted."""
     return {name for event in case.faults if event.kind in kinds for name in event.targets}
 
 

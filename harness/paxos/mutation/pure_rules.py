@@ -10,7 +10,7 @@ import inspect
 import textwrap
 from collections.abc import Callable
 from types import FunctionType
-from typing import Any
+from typing import Any, get_type_hints
 
 from paxos_impl.parts import CORRECT
 
@@ -23,7 +23,7 @@ PURE_NODES = (
 BUILTINS = set("len max min sum any all sorted reversed abs range isinstance bool int set tuple".split())  # noqa: SIM905
 MAPPING_READERS = {"get", "items", "keys", "values"}
 """Read-only methods of mappings. A test checks that no protocol class has a method with one of these names."""
-COMPARABLE_RETURN_TYPES = {"bool", "int", "int | None"}
+COMPARABLE_RETURN_TYPES = {bool, int, int | None}
 _CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
 
 
@@ -37,7 +37,7 @@ def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None
     rule: Any = inspect.getattr_static(base, name, None)
     if not _is_pure(override, class_, base) or not _is_pure(rule, base, base):
         return None
-    return (name, rule) if rule.__annotations__.get("return") in COMPARABLE_RETURN_TYPES else None
+    return (name, rule) if get_type_hints(rule).get("return") in COMPARABLE_RETURN_TYPES else None
 
 
 def _is_pure(found: Any, class_: type, base: type, callers: tuple[Any, ...] = ()) -> bool:

@@ -25,7 +25,6 @@ class SimulatedClock:
         return self._since_ns + int((reading_ns - self._read_ns) / self.rate) + 1
 
     def set(self, now_ns: int, *, jump_ns: int = 0, rate: float | None = None) -> None:
-        """From ``now_ns`` on: jump by ``jump_ns`` and run at ``rate``."""
         self._read_ns = self.read_ns(now_ns) + jump_ns
         self._since_ns = now_ns
         if rate is not None:

@@ -62,7 +62,6 @@ class SimulatedDisk:
         self.on_append: Callable[[], None] | None = None
         """Called after bytes were appended, before anything else happens, so that a trigger can fire there."""
         self.appended_bytes = 0
-        """The total number of bytes appended to all files."""
         self.syncs = 0
         self.name_syncs = 0
         """The number of syncs that made a directory change durable, and so changed which files a power cut would leave."""

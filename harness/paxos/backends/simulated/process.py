@@ -79,7 +79,6 @@ class SimulatedProcess:
         self.commit_source = -1
         """The peer that last reported the commit index to this agent."""
         self.commit_source_changes = 0
-        """How often ``commit_source`` has changed."""
         self.last_sent: AnyMessage | None = None
         """The last ``Heartbeat`` or ``Vote`` that the agent sent. It is kept so that a broadcast is reported only once."""
         self.held_until_ns = 0

@@ -7,8 +7,6 @@ Injects: time for messages, commands, logged bytes, snapshots and checksums; a s
 Does not inject: the clients' work, or a core shared by agents.
 """
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
