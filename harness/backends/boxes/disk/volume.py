@@ -1,7 +1,8 @@
 """The files, directories and names of one disk, and which of their changes a power cut can still undo.
 
 A change becomes durable as on ext4 and xfs; POSIX promises less:
-* *Contents and size of a file*: when that file is synced. A sync covers only the changes made before it began.
+* *Contents and size of a file*: when that file is synced. A sync covers only the changes made before it began. As on btrfs,
+  a sync of another file does not commit a truncation, although it may on ext4 and xfs.
 * *Names* (create, link, rename, unlink, mkdir, …): in order, as with a single journal. Syncing a file or directory commits all
   name changes on the disk that precede its last modification. A new file that was synced therefore keeps its name and its
   parent directories. A rename is committed by a sync of its directory, or of any file that was written later. A rename does not

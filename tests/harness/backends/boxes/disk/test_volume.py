@@ -96,6 +96,19 @@ def test_the_truncation_of_a_preallocated_log_can_be_undone_whatever_its_size(vo
     assert (log.size, volume.read(log, 0, 8)) == (2 * module.OLD_BYTES_MAX, b"entries\0")
 
 
+@pytest.mark.parametrize(("synced", "left"), [(b"log.1", b"kept"), (b"log.2", b"kept, discarded")])
+def test_truncation_becomes_durable_only_with_its_own_file_as_on_btrfs(volume, synced, left):
+    log = make(volume, b"log.1")
+    volume.write(log, 0, b"kept, discarded")
+    volume.sync(log)
+    volume.resize(log, 4)
+    volume.write(make(volume, b"log.2"), 0, b"next")
+    volume.sync(volume.find(volume.top, synced))
+    volume.sync(volume.top)
+    volume.cut_power("lost", stream(""))
+    assert content(volume, b"log.1") == left
+
+
 def test_sync_persists_only_changes_made_before_it_began(volume):
     log = make(volume, b"log")
     volume.write(log, 0, b"early")
