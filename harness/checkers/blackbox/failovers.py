@@ -9,7 +9,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import pairwise
 
-from harness.checkers.blackbox.facts import note, notes
+from harness.checkers.blackbox.facts import final_fault, note, notes, restarts
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.record.availability import READS, kind_of
@@ -39,7 +39,7 @@ def check(case: Case) -> CheckResult | None:
     times_ns = [took_ns for old, new in changes if (took_ns := _failover_ns(case, old, new)) is not None]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     took = "" if median_ns is None else f", a median of {median_ns / 1e9:.2g} s after the fault"
-    summary = f"{_counted(len(changes))}{took}" if changes else f"{NO_FAILOVER}: {_advice(case, leaders[-1])}"
+    summary = f"{_counted(len(changes))}{took}" if changes else _why_no_failover(case, leaders[-1])
     return _result(case, summary, len(changes), median_ns)
 
 
@@ -113,20 +113,39 @@ def _failover_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:
     return None if cause is None else new.time_ns - cause.time_ns
 
 
-def _advice(case: Case, leader: FaultEvent) -> str:
-    name = ", ".join(leader.targets)
+def _why_no_failover(case: Case, leader: FaultEvent) -> str:
+    """Say what the record shows. ``leader()`` is polled, so the record cannot show that a node was leader all the time."""
+    name, interruption = ", ".join(leader.targets), _interruption(case, leader)
+    seen = f"no failover was seen during the faults: {interruption or f'leader() named only {name}'}"
     if note(case, "workload").get("failover_s") == 0:
-        return f"{name} stayed leader throughout, as the system file expects (failover_s = 0)"
+        return f"{seen}; the system file expects none (failover_s = 0)"
     waited_ns = max((fault.duration_ns for fault in case.plan.faults if fault.until == "failover"), default=0)
     if waited_ns:
         return (
-            f"{name} was still leader after a fault of up to {waited_ns / 1e9:g} s; if the system needs "
-            "longer, raise failover_s in its file, and if it never fails over, set failover_s = 0"
+            f"{seen}; if the system needs longer than {waited_ns / 1e9:g} s, raise failover_s in its file, and if it "
+            "never fails over, set failover_s = 0"
         )
+    if interruption:
+        return f'{seen}; to wait for a new leader, lengthen the faults on the leader or give one "until": "failover"'
     return (
-        f"{name} stayed leader throughout; to force a failover, use the default strategy with partition, kill or "
-        'pause among the faults, or give a fault on the leader "until": "failover"'
+        f"{seen}; to force a failover, use the default strategy with partition, kill or pause among the faults, or "
+        'give a fault on the leader "until": "failover"'
     )
+
+
+def _interruption(case: Case, leader: FaultEvent) -> str:
+    """Describe how the leader lost its role between the start of the load and the final fault, or return ""."""
+    name, final = ", ".join(leader.targets), final_fault(case)
+    end_ns = final[0].time_ns if final else case.ended_ns + 1
+    # A node is noted whenever leader() starts to name it, so a second note of the same node follows a gap.
+    named = [row for row in notes(case, "leader")[1:] if case.started_ns < row.time_ns < end_ns]
+    if successor := next((row for row in named if row.targets != leader.targets), None):
+        return f"{', '.join(successor.targets)} took over from {name} only after the final heal"
+    if any(case.started_ns < down_ns < end_ns for node in leader.targets for down_ns, _ in restarts(case, node)):
+        return f"the leader {name} went down, but leader() named no other node"
+    if named:
+        return f"leader() stopped naming {name} for a while, but named no other node"
+    return ""
 
 
 def _crashes_before_serving(case: Case) -> int:

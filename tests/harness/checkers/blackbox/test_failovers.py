@@ -8,7 +8,8 @@ import pytest
 
 from harness.checkers.blackbox import failovers
 from harness.record.results import CheckResult, Verdict
-from tests.harness.checkers.blackbox.recordings import Run
+from harness.record.rows import FaultEvent
+from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
 
 def checked(run: Run) -> CheckResult:
@@ -32,8 +33,33 @@ def test_pass_without_a_failover_explains_how_to_cause_one(tmp_path: Path) -> No
     run.note(-1, "leader", "n1")
     result = checked(run)
     assert result.stats["reached"]["failover"] == 0
-    assert failovers.NO_FAILOVER in failovers.mention([result])
+    assert "no failover was seen" in failovers.mention([result])
     assert "until" in failovers.mention([result])
+
+
+@pytest.mark.parametrize(
+    ("kind", "target", "leaders", "words"),
+    [
+        ("partition", "n1", {-1: "n1", 22: "n2"}, "n2 took over from n1"),
+        ("partition", "n1", {-1: "n1", 22: "n1", 23: "n2"}, "n2 took over from n1"),
+        ("partition", "n1", {-1: "n1", 4: "n1"}, "stopped naming n1"),
+        ("power", "n1", {-1: "n1"}, "n1 went down"),
+        ("power", "n2", {-2: "n2", -1: "n1"}, "named only n1"),
+        ("power", "n2", {1: "n1"}, "named only n1"),
+        ("power", "n2", {-1: "n1", 32: "n2"}, "named only n1"),
+    ],
+)
+def test_run_without_a_failover_reports_lost_leadership_until_the_final_power_cut(
+    tmp_path, kind, target, leaders, words
+):
+    run = Run(tmp_path)
+    run.fault(kind, 2, 3, target)
+    run.rows += [FaultEvent(ns(30), "begin", -1, "power", NODES, {}), FaultEvent(ns(31), "end", -1, "power", NODES, {})]
+    for at, name in leaders.items():
+        run.note(at, "leader", name)
+    result = checked(run)
+    assert result.stats["failovers"] == 0
+    assert words in result.summary
 
 
 @pytest.mark.parametrize(
