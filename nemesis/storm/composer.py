@@ -14,8 +14,9 @@ from nemesis.storm.memory import LINES_KNOWN, PLAYED, QUIET, STEADY, SURGE
 from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STIMULI, Stimulus
 from nemesis.storm.strikes import STALL, STALL_AND_CRASH, class_of, interrupt, stall_at_lines, strike, telltale_sites
 
-ENUMERATING = 0.3
-"""The maximum share of episodes that cut the power right after a file operation that has not been tested yet."""
+LEAST_ENUMERATING, MOST_ENUMERATING = 0.12, 0.3
+"""The share of episodes that cut the power right after one of the least tested file operations. It never falls to zero,
+because one test of a site often fails to expose its bug: that also depends on which node wins the next election."""
 AT_LINES = 0.14
 """The maximum share of episodes that stall threads at untested source lines, and then crash their nodes."""
 USUAL_COST = 100
@@ -42,14 +43,13 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     at_lines = not action and _crashes_at_lines(episode)
     name = episode.stimulus = f"{ACTION} {action[0]}" if action else STEADY if at_lines else _choose_stimulus(episode)
     stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.6)
-    surveyed = name in episode.knowledge.known.observed
-    alone = stimulus.alone if surveyed else 0.6
+    surveyed = name in episode.knowledge.known.observed  # the first episode has no strike, which would hide later sites
     interrupts = name.startswith(ACTION) and not episode.enumerating and _interrupts(episode)
     if interrupts:
         episode.strike = episode.choose(f"interruption of {name}", _interruptions(episode))
     elif episode.enumerating or at_lines:
         episode.strike = STALL if at_lines else "power"
-    elif episode.choose(f"strike in {name}", {"no": alone, "yes": 1 - alone}) == "yes":
+    elif surveyed and episode.choose(f"strike in {name}", {"no": stimulus.alone, "yes": 1 - stimulus.alone}) == "yes":
         episode.strike = _choose_strike(episode)
     follow_up = RESTART if at_lines else _choose_follow_up(episode)
     backgrounds = _choose_backgrounds(episode, stimulus, follow_up, interrupts) if surveyed or episode.strike else []
@@ -99,7 +99,8 @@ def _choose_stimulus(episode: Episode) -> str:
     weights = {name: weight * _cheapness(episode, name) for name, weight in weights.items()}
     # Cutting the power after each file operation is the most productive test, so untested file sites get priority.
     gains = {name: sum(episode.knowledge.crash_points(name).values()) for name in weights if episode.has("power")}
-    if episode.chance(min(ENUMERATING, max(gains.values(), default=0) / 6)):
+    best = max(gains.values(), default=0)
+    if best and episode.chance(max(LEAST_ENUMERATING, min(MOST_ENUMERATING, best / 6))):
         name = weighted(episode.draw, {name: gain * _cheapness(episode, name) ** 4 for name, gain in gains.items()})
         episode.enumerating = True
         return name

@@ -76,7 +76,7 @@ class FollowUp(msgspec.Struct, frozen=True):
 
 
 FOLLOW_UPS = {
-    NOTHING: FollowUp(None, {CRASH: 2.0, OUTAGE: 3.0, ERROR: 1.0, STALL: 2.0, DISTURBANCE: 3.0}),
+    NOTHING: FollowUp(None, {CRASH: 1.2, OUTAGE: 3.0, ERROR: 1.0, STALL: 2.0, DISTURBANCE: 3.0}),
     RESTART: FollowUp(restart_it, {OUTAGE: 0.5, ERROR: 4.0, STALL: 5.0, DISTURBANCE: 1.0}, CRASHES),
     RELY: FollowUp(
         rely_on_it, {CRASH: 4.0, OUTAGE: 0.5, ERROR: 1.5, STALL: 0.2, DISTURBANCE: 0.5}, OUTAGES, 3, 30.0, 1.0

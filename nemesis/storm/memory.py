@@ -11,6 +11,8 @@ from nemesis.draws import Draw
 from nemesis.sites import CODE, FILE
 
 WITHOUT_FAULTS = STEADY, SURGE, QUIET = "steady load", "surge", "quiet period"
+PERIODIC = (SURGE, QUIET)
+"""The stimuli that wait for periodic work. A strike ends them early, so only their episodes without one are recorded."""
 SUBJECT, LEADING, SUCCESSOR, OTHER = "subject", "leader", "successor", "other"
 """The role of a node in an episode: the one that the stimulus acts on, the leader before it or after it, or any other."""
 LINES_KNOWN = "lines known"
@@ -111,8 +113,7 @@ class Knowledge:
         return {
             site: self.reach(context, site)
             * self._relative_reach(context, site) ** 3
-            / 5.0 ** min(9, self.known.strikes.get(site, {}).get("power", 0))
-            / (1 + self.count(f"missed in {context}: {site}")) ** 2
+            / (1 + self.known.strikes.get(site, {}).get("power", 0) + self.count(f"missed in {context}: {site}")) ** 2.5
             for site in self.known.sites.get(context, ())
             if site.startswith(FILE)
         }
@@ -122,7 +123,8 @@ class Knowledge:
         happens by chance during stimuli that do not cause it."""
         known = self.known
         rates = {
-            one: min(known.observed[one], max(nodes for nodes, _ in sites[site].values())) / (known.observed[one] + 2)
+            one: min(known.observed[one], max(nodes for nodes, _ in sites[site].values()))
+            / (known.observed[one] + (0.5 if one in PERIODIC else 2))
             for one, sites in known.sites.items()
             if site in sites and (one == context or self.count(PLAYED + one))
         }

@@ -28,7 +28,7 @@ from nemesis.storm import follow_ups
 from nemesis.storm.composer import compose, single
 from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRIKE, Episode, Offer
 from nemesis.storm.live_plan import SOON_NS, LivePlan
-from nemesis.storm.memory import LEADING, PLAYED, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
+from nemesis.storm.memory import LEADING, PERIODIC, PLAYED, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.stimuli import ACTION, CHURN, ELECTION
 from nemesis.storm.strikes import aftermath
@@ -64,6 +64,8 @@ IDLE_NS = 30 * MILLISECOND
 RESTART_COST = 40
 """The cost of simulating one node restart, in client operations."""
 EXTRA_EPISODES = 8
+EPISODES_IN_SHORT_RUNS = 60
+"""After this many episodes, a campaign's runs become half as long again, so that starting and ending them costs less."""
 TRIES = 3
 """Attempts to make a requested kind take effect."""
 MEASURED, MEASUREMENTS = "failover measured", 2
@@ -213,7 +215,8 @@ class StormScheduler(LivePlan):
     def _least_episodes(self) -> int:
         """The minimum episode count. It is higher until an operation succeeds during a fault (one node: a fault has effect)."""
         conclusive = self._served() if len(self._names) > 1 else bool(self._took_effect)
-        return self._storm.scenarios + (0 if conclusive else EXTRA_EPISODES)
+        longer = self._storm.scenarios // 2 * (self._knowledge.known.episodes > EPISODES_IN_SHORT_RUNS)
+        return self._storm.scenarios + longer + (0 if conclusive else EXTRA_EPISODES)
 
     def _forced_action(self) -> tuple[str, str] | None:
         action = self._operator.next_action() if ACTION in self._kinds else None
@@ -292,7 +295,8 @@ class StormScheduler(LivePlan):
         running = self._start(episode)
         strike_ns, invoked = running.active_ns, self._client_totals().get("invoke", 0)
         yield lambda: self._wake_at(strike_ns - 1)
-        self._survey.begin(episode.context, lines=episode.context == episode.stimulus)
+        context = "" if episode.strike and episode.stimulus in PERIODIC else episode.context
+        self._survey.begin(context, lines=context == episode.stimulus)
         yield lambda: running.struck is not None or self._settled(running)
         names, failover_ns = self.names_at(running.from_ns), self._failover_ns(running)
         self._survey.end(self._roles(names, episode.subject), election=bool(failover_ns) and episode.label == ELECTION)

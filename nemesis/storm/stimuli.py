@@ -33,8 +33,9 @@ def quiet_period(episode: Episode) -> None:
 
 
 def surge(episode: Episode) -> None:
-    """Writes pile up until the nodes compact, rotate or flush their files."""
-    episode.surge(LEADER, LONGEST_SURGE_NS, until=STRUCK)
+    """Writes pile up until the nodes compact, rotate or flush their files. The surge is long enough to contain such work
+    reliably, but a strike ends it."""
+    episode.add("surge", LEADER, 5 * LONGEST_SURGE_NS // 2, until=STRUCK)
 
 
 def election(episode: Episode) -> None:
@@ -117,6 +118,25 @@ def congestion(episode: Episode) -> None:
             episode.crash(episode.pick(episode.nodes), 0, at_ns=int(episode.draw() * episode.window_ns))
 
 
+def late_replies(episode: Episode) -> None:
+    """Messages to one node take longer than an election, so it gets the replies to its requests in a later term. Each link
+    becomes slow at its own time, so replies from different peers overtake each other. A leader is replaced meanwhile."""
+    node = episode.subject = episode.pick((LEADER, episode.followers[0]))
+    late_ns, lead_ns, linger_ns = episode.span(0.9, 1.7), episode.span(0.5, 1.3), episode.short_span(0.2, 0.6)
+    hop: Parameters = {"delay_ns": min(episode.span(0.06, 0.15), 100 * MILLISECOND), "jitter_ns": 0, "way": "out"}
+    episode.add("delay", node, lead_ns, at_ns=-lead_ns, params=hop)  # keeps more requests in flight
+    for place, peer in enumerate(one for one in episode.nodes if one != node):
+        early_ns = lead_ns * (place % 2)
+        delay_ns = min(late_ns + early_ns, LONGEST_NS)
+        episode.link("delay", peer, node, delay_ns + episode.unit_ns, -early_ns, delay_ns=delay_ns, jitter_ns=0)
+    episode.window_ns = episode.grace_ns = late_ns
+    if node == LEADER:
+        episode.depose(LEADER, linger_ns, "pause" if episode.has("pause") and episode.chance(0.7) else None)
+        episode.probe_all(episode.short_ns // 2, at_ns=-episode.short_ns // 2)
+        if event := episode.election():
+            episode.probe_all(linger_ns + episode.short_ns // 4, on=event)
+
+
 def split(episode: Episode) -> None:
     """The network has a partition of any shape, for long enough that each side may choose a leader."""
     length_ns, side = episode.span(1.2, 2), sample(episode.draw, episode.nodes, len(episode.minority))
@@ -146,9 +166,12 @@ def blackout(episode: Episode) -> None:
 def catch_up(episode: Episode) -> None:
     """A follower returns after it has fallen far behind, perhaps behind a snapshot."""
     episode.subject, episode.strike_ns = episode.followers[0], max(episode.short_span(1, 5), episode.span(0.3, 2))
+    surge_ns = min(episode.strike_ns, int(log_uniform(episode.draw, 0.2, 1.2) * SECOND)) * episode.chance(0.8)
+    if episode.enumerating or episode.stimulus not in episode.knowledge.known.observed:  # try to cause a snapshot
+        episode.strike_ns = surge_ns = 3 * LONGEST_SURGE_NS // 2
     episode.take_away(episode.subject, episode.strike_ns)
-    if episode.chance(0.8):
-        episode.surge(LEADER, min(episode.strike_ns, int(log_uniform(episode.draw, 0.2, 1.2) * SECOND)))
+    if surge_ns:
+        episode.add("surge", LEADER, surge_ns)
     episode.grace_ns = episode.short_ns
 
 
@@ -202,10 +225,11 @@ class Stimulus(msgspec.Struct, frozen=True):
 STIMULI = {
     STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
     QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
-    SURGE: Stimulus(surge, 2.2, ("surge",), nodes=1, alone=0.02),
+    SURGE: Stimulus(surge, 2.2, ("surge",), nodes=1, alone=0.04),
     ELECTION: Stimulus(election, 4.5, OUTAGES, alone=0.2),
     CHURN: Stimulus(leader_churn, 3.6, OUTAGES, alone=0.8, takes_minority=True),
-    "congestion": Stimulus(congestion, 3.0, ("delay",), alone=0.6, takes_minority=True),
+    "congestion": Stimulus(congestion, 2.2, ("delay",), alone=0.6, takes_minority=True),
+    "late replies": Stimulus(late_replies, 1.8, ("delay",), nodes=3, alone=0.8, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
     "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),

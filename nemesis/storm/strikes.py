@@ -243,6 +243,8 @@ _TARGETS = {
 
 
 def _length(episode: Episode, kind: str, brief: bool) -> int:
+    if kind in CRASHES and brief and episode.lagging and episode.chance(0.6):
+        return episode.span(0.4, 0.9)  # the lagging nodes return first, and so are the first to campaign
     if kind in CRASHES:
         return episode.short_span(0.005, 0.1) if brief else episode.downtime()
     if kind in ERRORS:
