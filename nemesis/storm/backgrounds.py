@@ -69,7 +69,8 @@ def slow_links(episode: Episode) -> None:
 
 def late_links(episode: Episode) -> None:
     """The messages to or from one node take about as long as a timeout, so they arrive in a later round."""
-    node, lead_ns = episode.node(), episode.instant() if episode.chance(0.5) else episode.short_span(0.1, 1)
+    node = episode.subject if episode.subject and episode.chance(0.5) else episode.node()
+    lead_ns = episode.instant() if episode.chance(0.5) else episode.short_span(0.1, 1)
     way = episode.pick(("in", "in", "out"))
     for peer in [one for one in episode.nodes if one != node] if episode.chance(0.5) else [""]:
         late: Parameters = {"delay_ns": episode.span(0.15, 1.5), "way": way, "peer": peer}

@@ -113,7 +113,7 @@ class Knowledge:
         return {
             site: self.reach(context, site)
             * self._relative_reach(context, site) ** 3
-            / (1 + self.known.strikes.get(site, {}).get("power", 0) + self.count(f"missed in {context}: {site}")) ** 2.5
+            / (1 + self.known.strikes.get(site, {}).get("power", 0) + self.count(f"missed in {context}: {site}")) ** 3
             for site in self.known.sites.get(context, ())
             if site.startswith(FILE)
         }

@@ -82,7 +82,7 @@ def leader_churn(episode: Episode) -> None:
     episode.take_away(LEADER, 3 * unit_ns, kind, until=event)
     if episode.chance(0.8):
         episode.add_uncommitted(LEADER, early=episode.chance(0.3))
-    at_once, voters_restart = episode.chance(0.85), episode.chance(0.3)
+    at_once, voters_restart = episode.chance(0.85), episode.chance(0.35)
     repeated = episode.choose_action("action at each leader") if episode.has(ACTION) and episode.chance(0.3) else ""
     if repeated:
         episode.act(repeated)
@@ -227,7 +227,7 @@ STIMULI = {
     QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
     SURGE: Stimulus(surge, 2.2, ("surge",), nodes=1, alone=0.04),
     ELECTION: Stimulus(election, 4.5, OUTAGES, alone=0.2),
-    CHURN: Stimulus(leader_churn, 3.6, OUTAGES, alone=0.8, takes_minority=True),
+    CHURN: Stimulus(leader_churn, 4.2, OUTAGES, alone=0.8, takes_minority=True),
     "congestion": Stimulus(congestion, 2.2, ("delay",), alone=0.6, takes_minority=True),
     "late replies": Stimulus(late_replies, 1.8, ("delay",), nodes=3, alone=0.8, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
@@ -237,5 +237,5 @@ STIMULI = {
     "late delivery": Stimulus(late_delivery, 0.7, ("delay", "hold"), alone=0.6),
     LONG_OUTAGE: Stimulus(long_outage, 0.04, OUTAGES, alone=0.7, takes_minority=True),
 }
-ACTIONS_WEIGHT = 6.5
+ACTIONS_WEIGHT = 7.5
 """The total weight of a system's operator actions as stimuli, which is divided among them."""

@@ -229,7 +229,7 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
 def interrupt(episode: Episode, *, brief: bool) -> None:
     """Add a strike at the first sign of the stimulus in any node's log, so that it has begun but cannot finish."""
     kind, target = episode.strike, episode.choose(f"interrupted in {episode.stimulus}", {LEADER: 3.0, "it": 1.0})
-    length_ns = _length(episode, kind, brief)
+    length_ns = _length(episode, kind, brief and kind in CRASHES)  # a brief outage would only delay the action
     for site in telltale_sites(episode):
         episode.take_away(target, length_ns, kind, {"shape": "isolate"}, on=site, at_ns=episode.strike_ns)
 
