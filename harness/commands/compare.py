@@ -5,13 +5,9 @@ from typing import Any
 
 import click
 
-from harness.commands.gate_output import finish
 from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option, only_with
 from harness.commands.output import emit_result
 from harness.commands.progress import Terminal
-from harness.devtools.calibration import calibrate_wall, table
-from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
-from harness.regression.gate import PLANS
 
 
 @click.command()
@@ -62,6 +58,11 @@ def command(
     directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of `torture
     gate`.
     """
+    from harness.commands.gate_output import finish
+    from harness.devtools.calibration import calibrate_wall, table
+    from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
+    from harness.regression.gate import PLANS
+
     progress, duration_ns = Terminal(quiet=as_json).step, options.pop("duration")
     only_with("--calibrate", runs is not None, "runs_file", "comparisons")
     if runs is not None:

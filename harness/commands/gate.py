@@ -1,11 +1,12 @@
 """`torture gate`: compare recovery time and latency in virtual time with a stored baseline."""
 
+from __future__ import annotations
+
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from harness.commands.gate_output import finish
 from harness.commands.options import (
     FILE,
     Duration,
@@ -21,14 +22,12 @@ from harness.commands.options import (
     system_option,
 )
 from harness.commands.output import Counter, emit_result
-from harness.devtools.calibration import calibrate_virtual, table
 from harness.errors import UserError, writing_to
-from harness.record.store import ensure_writable
-from harness.regression import gate
-from harness.regression.system_plans import DURATION_NS, default_files, write_system_plans
-from harness.runs.system_plan import PlanOptions, base_plan, system_used
-from harness.systems.find import DEFAULT_SYSTEM
-from nemesis.plan import Plan
+
+if TYPE_CHECKING:
+    from harness.regression import gate
+    from harness.runs.system_plan import PlanOptions
+    from nemesis.plan import Plan
 
 
 @click.command()
@@ -67,6 +66,10 @@ def command(
     the baseline that comes with it. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive. Reports are
     written to STORE/gate.
     """
+    from harness.commands.gate_output import finish
+    from harness.record.store import ensure_writable
+    from harness.regression import gate
+
     mutant, salts = options["mutant"], options["salts"] or gate.SALTS
     if sum((write_baseline, draw_plans, calibrate)) > 1:
         raise click.UsageError("use only one of --write-baseline, --draw-plans and --calibrate")
@@ -96,6 +99,11 @@ def command(
 
 def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path, Path]:
     """Returns the system to measure (None for the built-in Paxos), the plans file and the baseline file."""
+    from harness.regression import gate
+    from harness.regression.system_plans import default_files
+    from harness.runs.system_plan import PlanOptions, system_used
+    from harness.systems.find import DEFAULT_SYSTEM
+
     own = options["system"] not in (None, DEFAULT_SYSTEM)
     only_with("--system", own, "settings", "workload", "nodes", "duration")
     if not own:
@@ -114,6 +122,9 @@ def _prepare_plans(
     asked: PlanOptions, path: Path, duration_ns: int | None, *, draw: bool, write_baseline: bool
 ) -> None:
     """Generate a system's plans if that was requested, or if its first baseline is being written."""
+    from harness.regression.system_plans import DURATION_NS, write_system_plans
+    from harness.runs.system_plan import base_plan
+
     if draw or (write_baseline and not path.exists()):
         write_system_plans(path, base_plan(asked).cluster.nodes, duration_ns or DURATION_NS)
     elif not path.exists():
@@ -125,6 +136,8 @@ def _prepare_plans(
 
 
 def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int:
+    from harness.regression import gate
+
     if asked is None:
         gate.write_plans(gate.generate_plans(), path)
     plans = gate.read_plans(path, asked)
@@ -137,6 +150,8 @@ def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int
 def _write_baseline(
     plans: list[Plan], measured: gate.Measurement, plans_path: Path, path: Path, salts: int, store: Path, as_json: bool
 ) -> int:
+    from harness.regression import gate
+
     broken = gate.broken_runs(plans, measured, store)
     exit_code = 130 if measured.interrupted else 1 if broken else 0
     if exit_code == 0:
@@ -156,6 +171,9 @@ def _write_baseline(
 
 
 def _calibrate(plans_path: Path, comparisons: int, jobs: int, as_json: bool) -> int:
+    from harness.devtools.calibration import calibrate_virtual, table
+    from harness.regression import gate
+
     progress = None if as_json else Counter("runs").show
     found = calibrate_virtual(gate.read_plans(plans_path), comparisons=comparisons, jobs=jobs, progress=progress)
     exit_code = 130 if found.interrupted else 0

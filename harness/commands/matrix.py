@@ -1,13 +1,14 @@
 """`torture matrix`: measure which planted bugs are found and how fast, and check that this does not get worse."""
 
+from __future__ import annotations
+
 import math
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
-from harness.commands.matrix_output import ProgressPrinter, print_gate, print_matrix, print_power, state_line, summary
 from harness.commands.options import (
     FILE,
     Duration,
@@ -19,19 +20,12 @@ from harness.commands.options import (
     only_with,
 )
 from harness.commands.output import emit, emit_result
-from harness.devtools.kill_matrix import confirmation, power
-from harness.devtools.kill_matrix.document import document
-from harness.devtools.kill_matrix.gate import gate
-from harness.devtools.kill_matrix.record import read_recorded, write_recorded
-from harness.paxos.mutation import matrix
-from harness.paxos.mutation.aim import PORTFOLIO
-from harness.paxos.mutation.summary import MatrixResult, versions
-from harness.paxos.mutation.trial import short_code
 from harness.record import state_file
 from harness.record.results import EXIT_INTERRUPTED
-from harness.search.pool import local_executor
-from harness.search.time_limit import loading
-from paxos_impl.mutants.registry import held, load_file
+
+if TYPE_CHECKING:
+    from harness.commands.matrix_output import ProgressPrinter
+    from harness.paxos.mutation.summary import MatrixResult
 
 RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/reference/kill-matrix.md")
@@ -151,6 +145,9 @@ def command(**given: Any) -> int:
     After an interrupt, or with a larger --budget, the same command resumes where it stopped. Bugs that you have edited are
     measured again.
     """
+    from harness.commands.matrix_output import ProgressPrinter
+    from paxos_impl.mutants.registry import held
+
     if given.pop("systems"):
         return _systems(**given)
     only_with("--systems", False, "time_limit", "again", "no_shrink")
@@ -194,6 +191,10 @@ def _systems(
 
 
 def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> int:
+    from harness.commands.matrix_output import print_gate
+    from harness.devtools.kill_matrix.gate import gate
+    from harness.devtools.kill_matrix.record import read_recorded
+
     result = gate(
         read_recorded(RECORDED),
         ids=names,
@@ -209,6 +210,13 @@ def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter |
 
 def _measure(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> MatrixResult:
     """Run the trials whose results are not yet in the state file."""
+    from harness.devtools.kill_matrix import power
+    from harness.paxos.mutation import matrix
+    from harness.paxos.mutation.aim import PORTFOLIO
+    from harness.paxos.mutation.summary import versions
+    from harness.paxos.mutation.trial import short_code
+    from harness.search.pool import local_executor
+
     state = options.state
     state_file.create(state)
     one_each = options.trials is None and options.mutants is not None and not options.power
@@ -233,7 +241,10 @@ def _measure(options: Options, names: list[str] | None, progress: ProgressPrinte
 
 
 def _report(result: MatrixResult, options: Options) -> int:
+    from harness.commands.matrix_output import print_matrix, state_line, summary
+    from harness.devtools.kill_matrix.document import document
     from harness.devtools.kill_matrix.page import write_page
+    from harness.devtools.kill_matrix.record import read_recorded, write_recorded
 
     mutants, state = options.mutants, options.state
     page = None
@@ -256,6 +267,9 @@ def _report(result: MatrixResult, options: Options) -> int:
 
 def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
     """The full names of the bugs to measure, or None for all built-in bugs."""
+    from harness.search.time_limit import loading
+    from paxos_impl.mutants.registry import load_file
+
     wanted = None if ids is None else [[part.strip() for part in one.split("+")] for one in ids.split(",")]
     if mutants is not None:
         with loading(str(mutants)):
@@ -273,6 +287,7 @@ def _in_file(name: str, mutants: Path, known: list[str]) -> str:
 
 def _confirm(result: MatrixResult, options: Options) -> int:
     """Rerun each detection on real processes in lockstep. Returns 0 if all reproduce, 1 if not, and 3 if there are none."""
+    from harness.devtools.kill_matrix import confirmation
 
     def show(done: confirmation.Confirmation, number: int, total: int) -> None:
         in_real_time = (
@@ -300,6 +315,9 @@ def _confirm(result: MatrixResult, options: Options) -> int:
 
 
 def _compare(result: MatrixResult, options: Options) -> int:
+    from harness.commands.matrix_output import print_power
+    from harness.devtools.kill_matrix import power
+
     compared = power.compare_all(result.trials)
     code = power.exit_code(compared)
     if options.as_json:

@@ -810,11 +810,12 @@ def _started(command: list[str], directory: Path) -> subprocess.Popen[str]:
     return started
 
 
-def test_help_imports_nothing_heavy() -> None:
+@pytest.mark.parametrize("command", [[], ["gate"], ["compare"], ["matrix"]])
+def test_help_imports_nothing_heavy(command: list[str]) -> None:
     script = (
         "import sys\n"
         "from harness.cli import main\n"
-        "try:\n    main(['--help'])\nexcept SystemExit:\n    pass\n"
+        f"try:\n    main({[*command, '--help']})\nexcept SystemExit:\n    pass\n"
         "heavy = {'numpy', 'pandas', 'matplotlib', 'hypothesis', 'rich', 'distributed', 'psutil'} & set(sys.modules)\n"
         "sys.exit(', '.join(sorted(heavy)) or None)\n"
     )
