@@ -4,20 +4,15 @@ A fault with ``from_ns`` may use them wherever a node's name is allowed. They ke
 later, so several faults can hit the same node without naming it in the plan.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, sample
 from nemesis.faults import Fault
+from nemesis.port import AgentView
 from nemesis.triggers import split_site
-
-if TYPE_CHECKING:
-    from nemesis.port import AgentView
 
 LEADER, FOLLOWERS = "@leader", "@followers"
 _ALIAS = re.compile(r"@\w+")

@@ -10,15 +10,10 @@ Rules
   agents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from nemesis.draws import Draw, choice, sample
-
-if TYPE_CHECKING:
-    from nemesis.port import AgentView
+from nemesis.port import AgentView
 
 VOTING_ROLES = frozenset({"replica", "acceptor"})
 LEADING_ROLES = frozenset({"replica", "proposer"})

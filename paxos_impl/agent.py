@@ -69,7 +69,6 @@ class Config(msgspec.Struct, frozen=True):
 
     @property
     def quorum(self) -> int:
-        """Size of a majority of the acceptors."""
         return len(self.acceptors) // 2 + 1
 
 

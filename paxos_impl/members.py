@@ -12,10 +12,8 @@ Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
   the membership that it changes, so a duplicate is ignored too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
 from paxos_impl.decrees import CHANGE, MEMBER
 from paxos_impl.messages import Command
@@ -40,7 +38,7 @@ class Change(NamedTuple):
         return Command(client, seq, 0, CHANGE, " ".join(words), str(self.since), str(self.of))
 
     @classmethod
-    def read(cls, decree: Command) -> Change:
+    def read(cls, decree: Command) -> Self:
         nodes = {word[0]: int(word[1:]) for word in decree.key.split()}
         return cls(nodes.get("+", -1), int(decree.value), nodes.get("-", -1), int(decree.expected))
 

@@ -19,7 +19,6 @@ CLIENTS = "clients"
 
 
 def write_messages_page(directory: Path, results: Results) -> Path:
-    """Write ``messages.html`` into the run's directory."""
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
     times_ns = [one.time_ns for check in results.checks for one in check.violations if one.time_ns]
     data = page_data(case, min(times_ns) // 1000 if times_ns else None)

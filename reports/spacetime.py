@@ -251,7 +251,6 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
 
 
 def first_diagram(model: RunModel) -> Diagram | None:
-    """The diagram of the run's first violation that can be drawn."""
     diagrams = (diagram(model, violation) for check in model.checks for violation in check.violations[:3])
     return next(filter(None, diagrams), None)
 

@@ -5,6 +5,7 @@ The *load* process runs the workload. The *probe* process calls the system's ``s
 
 import queue
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -41,11 +42,9 @@ class Helper:
 
 def pending_reports(helper: Helper | None) -> Iterator[Any]:
     """Yield the messages that the helper has sent, without waiting."""
-    try:
+    with suppress(queue.Empty, EOFError):
         while helper is not None:
             yield msgspec.msgpack.decode(helper.queue.get(block=False))
-    except (queue.Empty, EOFError):
-        return
 
 
 class ClientProcesses:

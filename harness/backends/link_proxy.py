@@ -9,6 +9,7 @@ import queue
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 import msgspec
@@ -88,11 +89,9 @@ class ProxyConnection:
 
     def listen(self) -> None:
         """Move all pending reports to ``pending``. Raises EOFError if the proxy is gone."""
-        try:
+        with suppress(queue.Empty):
             while True:
                 self._decode(self.queue.get_nowait())
-        except queue.Empty:
-            return
 
     def _decode(self, frame: bytes) -> tuple[int, list[Any]]:
         source, incarnation, *_ = HEAD.unpack_from(frame)

@@ -71,7 +71,6 @@ def find_backend(plan: Plan, name: str | None = None) -> BackendEntry:
 
 
 def recorded_backend(plan: Plan, environment: Mapping[str, Any]) -> BackendEntry:
-    """The backend that recorded a run, given its env.json."""
     name = environment.get("backend") or environment.get("world")
     fitting = backends_for(plan)
     return next((entry for entry in fitting if name in (entry.name, entry.world)), fitting[0])

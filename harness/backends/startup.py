@@ -68,7 +68,6 @@ class SetUp:
         return UserError(f"{self.name}: {error}{self._install_advice(str(error))}")
 
     def _install_advice(self, output: str) -> str:
-        """Return installation advice, if the error shows that a program is missing."""
         return f"; install it: {self.system.missing}" if self.system.missing and NOT_FOUND.search(output) else ""
 
     def all_listen(self) -> bool:

@@ -349,7 +349,6 @@ class Case:
 
     @cached_property
     def ended_ns(self) -> int:
-        """Last instant of the record."""
         return max(self._times(-1), default=0)
 
     def _times(self, at: int) -> Iterable[int]:

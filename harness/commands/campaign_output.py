@@ -20,21 +20,9 @@ MAX_POINTS_SHOWN = 5
 
 
 def campaign_summary(result: CampaignResult) -> dict[str, Any]:
-    copied = (
-        *("verdict", "exit_code", "sentence", "runs", "events", "commands", "failures", "digest", "wall_s"),
-        *(
-            "interrupted",
-            "trouble",
-            "strategies",
-            "situations",
-            "system",
-            "backend",
-            "mismatches",
-            "untested",
-            "processor_s",
-        ),
-    )
-    return {name: getattr(result, name) for name in copied} | {
+    totals = ("runs", "events", "commands", "failures", "digest", "wall_s", "interrupted", "trouble", "strategies")
+    details = ("situations", "system", "backend", "mismatches", "untested", "processor_s")
+    return {name: getattr(result, name) for name in ("verdict", "exit_code", "sentence", *totals, *details)} | {
         "run_directory": result.directory,
         "reruns_equal": result.reruns - len(result.mismatches),
         "clusters": [

@@ -20,6 +20,7 @@ from harness.maelstrom.command_line import ProgramError, maelstrom_words
 from harness.maelstrom.setting import LATENCIES, MESSAGES_LOG
 from harness.maelstrom.topology import TOPOLOGIES
 from harness.record.results import Results
+from harness.record.rows import RecordedRun
 from harness.runs.progress import Status
 from nemesis.plan import Plan, members
 from nemesis.validation import MAX_NODES
@@ -295,7 +296,6 @@ class _Progress:
     def _print_early_verdict(self, directory: Path) -> None:
         from harness.checkers.blackbox.consistency import check
         from harness.checkers.case import Case
-        from harness.record.rows import RecordedRun
 
         found = check(Case(RecordedRun(directory), self._plan))
         assert found is not None, "every Maelstrom workload has a model"

@@ -150,7 +150,6 @@ settings_option = click.option(
 
 
 def option_group(*options: Callable[[Any], Any]) -> Callable[[Function], Function]:
-    """One decorator that adds all these options, in this order."""
     return lambda function: reduce(lambda decorated, option: option(decorated), reversed(options), function)
 
 

@@ -22,6 +22,7 @@ from pathlib import Path
 import msgspec
 
 from harness.backends.boxes.machine import abilities
+from harness.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
 
 MIN_PYTHON = (3, 11)
 SYNCS = 20
@@ -105,8 +106,6 @@ def _parent_death_signal() -> str:
 
 
 def _mailboxes() -> str:
-    from harness.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
-
     sender, receiver = SeqQueue.pair()
     with closing(sender), closing(receiver):
         frame = bytes(MAX_FRAME_BYTES)

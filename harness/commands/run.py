@@ -46,8 +46,6 @@ class FaultKinds(click.ParamType[tuple[str, ...]]):
 
 
 class DirectoryName(click.ParamType[str]):
-    """A name that is safe to use for a directory in the store."""
-
     name = "text"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:

@@ -64,7 +64,6 @@ class Calibration(msgspec.Struct, frozen=True):
 
 
 def _slower(metric: str, factor: float) -> Slowdown:
-    """A function that makes one metric worse by ``factor``."""
     if metric == LOST:
         return lambda one: replace(one, succeeded=one.wanted - round((one.wanted - one.succeeded) * factor))
     name = {RECOVERY: "recovery_ns", P99: "p99_ns", MESSAGES: "messages"}[metric]

@@ -33,7 +33,6 @@ from paxos_impl.process.panel import PANEL_BYTES
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 IN_FLIGHT = 32
-"""The number of concurrent requests."""
 TIMEOUT_S = 30.0
 SMALL_BYTES, LARGE_BYTES = 16, 16_000
 KEYS = 100

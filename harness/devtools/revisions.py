@@ -84,7 +84,6 @@ def _check_import_path(revision: Revision) -> None:
 
 
 def _python(tree: Path, arguments: Sequence[str], timeout_s: float) -> subprocess.CompletedProcess[str]:
-    """Run this interpreter on that tree's code."""
     return subprocess.run(
         [sys.executable, *arguments],
         cwd=tree,

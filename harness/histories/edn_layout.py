@@ -4,10 +4,8 @@
 holds anything but integers, ``nil``, vectors and transaction steps, JSON decoding fails and a slower parser takes over.
 """
 
-from __future__ import annotations
-
 import re
-from typing import Any, Literal, cast
+from typing import Any, Literal, Self, cast
 
 import msgspec
 
@@ -46,7 +44,7 @@ class Layout:
         """Whether a line may have this layout."""
 
     @classmethod
-    def of(cls, line: str, key_field: str | None) -> Layout | None:
+    def of(cls, line: str, key_field: str | None) -> Self | None:
         """Infer the layout from a line that holds one event. Returns None if text substitution cannot convert the line."""
         if line[:1] != "{" or line[-1:] != "}" or '"' in line:
             return None

@@ -5,14 +5,12 @@ one regular expression per chunk, and all others by the full parser (``edn``). M
 treated as records of a custom format (``records``).
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from codecs import BOM_UTF8
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, Self
 
 import msgspec
 
@@ -252,7 +250,7 @@ class _LineReader:
         self.layout = Layout.of(first, task.key_field)
 
     @classmethod
-    def of(cls, text: bytes, task: ReadTask) -> _LineReader | None:
+    def of(cls, text: bytes, task: ReadTask) -> Self | None:
         """Build a reader for the field order of the text's first map. Returns None if that map needs the full parser."""
         first = next((line for line in text.splitlines() if line.strip() and line.lstrip()[:1] != b";"), b"")
         opened = re.match(_OPENING, line := first.decode(errors="replace"))

@@ -4,8 +4,6 @@ The result is always UTF-8 with ``\n`` line endings and no byte-order mark. The 
 line endings, and be packed with gzip, bzip2, xz, zip or tar. A code page cannot be detected, so it needs ``encoding``.
 """
 
-from __future__ import annotations
-
 import bz2
 import codecs
 import gzip
@@ -20,7 +18,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path, PurePosixPath
-from typing import IO, Any, BinaryIO, cast
+from typing import IO, Any, BinaryIO, Self, cast
 
 from harness.histories.events import FormatError
 from harness.histories.limits import MAX_LINE_BYTES, expect_unpacked_size, expect_within_limits
@@ -211,7 +209,7 @@ class HistorySource:
             self.parts = self._parts()
             on_error.pop_all()
 
-    def __enter__(self) -> HistorySource:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:

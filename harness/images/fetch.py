@@ -15,7 +15,6 @@ INSPECT_S, FETCH_S = 30, 1800
 
 
 def tools_for(name: str) -> list[str]:
-    """The installed tools that may be able to fetch the image ``name``."""
     return [tool for tool in (("skopeo",) if name.startswith(TRANSPORTS) else TOOLS) if shutil.which(tool)]
 
 

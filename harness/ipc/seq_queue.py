@@ -7,8 +7,6 @@ Rules
 * If the peer died with unread input, recv fails once with ECONNRESET *before* returning the peer's last packets, so we retry.
 """
 
-from __future__ import annotations
-
 import queue
 import select
 import socket
@@ -16,7 +14,7 @@ import struct
 import time
 from itertools import pairwise
 from multiprocessing import context, reduction
-from typing import Any
+from typing import Any, Self
 
 SOCKET_BUFFER_BYTES = 4 << 20
 """The requested size. The kernel limits it to ``net.core.wmem_max``, which commonly gives 425,984."""
@@ -51,14 +49,14 @@ class SeqQueue:
         self._pieces: list[bytes] = []
 
     @classmethod
-    def pair(cls) -> tuple[SeqQueue, SeqQueue]:
+    def pair(cls) -> tuple[Self, Self]:
         ends = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         for end in ends:
             end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SOCKET_BUFFER_BYTES)
         return cls(ends[0]), cls(ends[1])
 
     @classmethod
-    def from_fd(cls, fd: int) -> SeqQueue:
+    def from_fd(cls, fd: int) -> Self:
         """Takes over the descriptor of one end."""
         return cls(socket.socket(fileno=fd))
 

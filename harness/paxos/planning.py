@@ -12,6 +12,7 @@ from harness.api.planning import SET_BY_PLAN, TaskMaker, refuse
 from harness.errors import UserError
 from harness.search.tasks import Task
 from harness.search.time_limit import loading
+from harness.workloads.catalogue import find_workload
 from nemesis.plan import SECOND, Cluster, Deployment, Plan, Plant, Workload, validate
 from nemesis.strategies import WITH_OWN_LOAD, generate
 from nemesis.strategies.frame import Frame, settle_share
@@ -128,7 +129,6 @@ def _load(given: Given) -> Workload | None:
 
 def _mix_of(workload: str) -> dict[str, float]:
     from harness.paxos.workload import MIXES
-    from harness.workloads.catalogue import find_workload
 
     if workload not in MIXES:
         find_workload(workload)

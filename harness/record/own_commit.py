@@ -7,6 +7,7 @@ creating a worktree would damage the commit in progress.
 import os
 import re
 import subprocess
+from contextlib import suppress
 from importlib import metadata
 from pathlib import Path
 
@@ -27,12 +28,10 @@ def git_environment() -> dict[str, str]:
 
 def own_commit() -> str:
     """The commit that this code runs or was installed from, never that of a user's enclosing repository; empty if none."""
-    try:
+    with suppress(OSError, subprocess.TimeoutExpired):
         top = _git("rev-parse", "--show-toplevel")
         if top and Path(top).resolve() == PACKAGE_ROOT:
             return _git("describe", "--always", "--dirty")
-    except (OSError, subprocess.TimeoutExpired):
-        pass
     try:
         source = metadata.distribution("paxos-torture").read_text("direct_url.json")
         return str(msgspec.json.decode(source or "{}").get("vcs_info", {}).get("commit_id", ""))[:12]

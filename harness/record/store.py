@@ -140,7 +140,6 @@ def write_rows(
 
 
 def add_faults(directory: Path, faults: list[FaultEvent]) -> None:
-    """Append fault events to a record that has already been written."""
     _write_file(directory / "faults" / "nemesis.rows", faults)
 
 

@@ -241,7 +241,6 @@ def _never_recovered(base: Sequence[Figures], head: Sequence[Figures]) -> Findin
 
 
 def _never_recovered_p_value(base: Sequence[Figures], head: Sequence[Figures]) -> float:
-    """The p-value of a paired test on how many runs of each plan never recover."""
     more = sum(after.never_recovered > before.never_recovered for before, after in zip(base, head, strict=True))
     less = sum(after.never_recovered < before.never_recovered for before, after in zip(base, head, strict=True))
     return sign_test(less, more) if more - less >= MIN_NEVER_RECOVERED else 1.0

@@ -26,7 +26,6 @@ def default_files(system: str) -> tuple[Path, Path]:
 
 
 def write_system_plans(path: Path, nodes: int, duration_ns: int = DURATION_NS) -> None:
-    """Write the gate's plans to ``path``, one per line."""
     kinds = [kind for kind in KINDS if nodes > 1 or kind != "partition"]
     lines = [msgspec.json.encode(_plan(seed, kinds[seed % len(kinds)], duration_ns)) for seed in range(PLANS)]
     path.parent.mkdir(parents=True, exist_ok=True)

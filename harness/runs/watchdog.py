@@ -9,8 +9,6 @@ The watchdog is the only part of a run that reads the wall clock. It has no effe
 * Ctrl-Z is not a stall. In real time, the remaining faults are postponed by the time for which the harness was suspended.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 import threading
@@ -20,7 +18,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from types import FrameType
-from typing import Any
+from typing import Any, Self
 
 from harness.backends.contract import Backend
 
@@ -61,7 +59,7 @@ class Watchdog:
         self._done = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="watchdog", daemon=True)
 
-    def __enter__(self) -> Watchdog:
+    def __enter__(self) -> Self:
         if threading.current_thread() is threading.main_thread():
             for number in (signal.SIGINT, signal.SIGTERM):
                 self._handlers[number] = signal.signal(number, self._on_signal)

@@ -49,7 +49,6 @@ INSTEAD_OF = {"processes": "command", "client_command": "connect"}
 
 
 def has_hook(system: System | type[System], name: str) -> bool:
-    """Whether the class defines this hook from ``PARAMETERS``."""
     class_ = system if isinstance(system, type) else type(system)
     if name not in _own_members(class_) or (name in CALLED_ONCE and name in _referenced_names(class_)):
         return False

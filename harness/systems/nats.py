@@ -5,11 +5,11 @@ from __future__ import annotations
 import base64
 import json
 import secrets
-import socket
 from contextlib import closing
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, Refused, System
+from harness.systems.tcp_client import TcpClient
 
 CLIENTS, PEERS = 4222, 6222
 STREAM = "registers"
@@ -64,11 +64,10 @@ class Nats(System):
             client._request(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", {})
 
 
-class Client:
+class Client(TcpClient):
     def __init__(self, address: str, replicas: int, *, confirm_reads: bool = False) -> None:
+        super().__init__(address, CLIENTS)
         self._confirm_reads = confirm_reads
-        self._socket = socket.create_connection((address, CLIENTS), timeout=5)
-        self._file = self._socket.makefile("rb")
         self._inbox = f"answers.{secrets.token_hex(8)}"
         self._requests = 0
         self._file.readline()  # the server's INFO line
@@ -76,10 +75,6 @@ class Client:
         self._send(f"SUB {self._inbox}.* 1")
         config = {"name": STREAM, "subjects": [f"{STREAM}.*"], "max_msgs_per_subject": 1, "num_replicas": replicas}
         self._request(f"$JS.API.STREAM.CREATE.{STREAM}", config)  # no effect if the stream exists
-
-    def close(self) -> None:
-        self._file.close()
-        self._socket.close()
 
     def write(self, key: str, value: str) -> None:
         """Return once the stream has acknowledged the write."""
@@ -114,18 +109,13 @@ class Client:
 
     def _answer(self, inbox: str) -> bytes:
         while True:
-            line = self._file.readline()
-            if not line.endswith(b"\r\n"):
-                raise ConnectionError("the server closed the connection")
-            kind, *words = line.decode().split()
+            kind, *words = self._read_line().split()
             if kind == "PING":
                 self._send("PONG")
             elif kind == "-ERR":
                 raise OSError(" ".join(words))
             elif kind in ("MSG", "HMSG"):
-                body = self._file.read(int(words[-1]) + 2)
-                if len(body) < int(words[-1]) + 2:
-                    raise ConnectionError("the server closed the connection")
+                body = self._read_bytes(int(words[-1]) + 2)
                 if words[0] == inbox and body.startswith(NO_RESPONDERS):
                     raise Refused("nobody serves that stream now")
                 if words[0] == inbox:

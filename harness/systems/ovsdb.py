@@ -45,9 +45,8 @@ class Client:
         put = [{"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}}]
         params = ["db", *({"table": "kv"} | step for step in (*steps, *(put if key else ())))]
         self._connection.sendall(json.dumps({"id": 1, "method": "transact", "params": params}).encode())
-        results = json.loads(self._connection.recv(65536))[
-            "result"
-        ]  # a partial answer raises, so the outcome is unknown
+        answer = self._connection.recv(65536)
+        results = json.loads(answer)["result"]  # a partial answer raises, so the outcome is unknown
         if any("error" in result for result in results):
             raise OSError(results)
         return next((row["v"] for row in results[0].get("rows", ())), None)

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
-import socket
 import sys
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, ClassVar
 
 from harness.systems.system import Cluster, Node, Refused, System
+from harness.systems.tcp_client import TcpClient
 
 SERVER, PORT = Path(__file__).parents[1] / "examples" / "raft_kv.py", 7000
 
@@ -41,10 +40,9 @@ class RaftKv(System):
         return max(claims)[1] if claims else None
 
 
-class Client:
+class Client(TcpClient):
     def __init__(self, address: str, timeout_s: float = 6.0) -> None:
-        self._socket = socket.create_connection((address, PORT), timeout=timeout_s)
-        self._lines = self._socket.makefile("rb")
+        super().__init__(address, PORT, timeout_s)
 
     def read(self, key: str) -> Any:
         return self._request(op="read", key=key)
@@ -56,13 +54,8 @@ class Client:
         done, found = self._request(op="cas", key=key, expected=expected, value=new)
         return done, found
 
-    def close(self) -> None:
-        self._lines.close()
-        self._socket.close()
-
     def _request(self, **request: Any) -> Any:
-        self._socket.sendall(json.dumps(request).encode() + b"\n")
-        answer = json.loads(self._lines.readline())
+        answer = self._exchange_json(request)
         if "refused" in answer:
             raise Refused(answer["refused"])
         if "unknown" in answer:

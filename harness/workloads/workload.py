@@ -160,7 +160,6 @@ class Workload:
         return f"{self.writer}{self._count}"
 
     def choose(self, *options: Any) -> Any:
-        """A uniformly random option."""
         return options[min(int(self.draw() * len(options)), len(options) - 1)]
 
 

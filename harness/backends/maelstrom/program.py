@@ -19,7 +19,6 @@ from harness.backends.output import NodeOutput
 from harness.record.log_lines import last_lines
 
 FAR_BEHIND = 1000
-"""The backlog, in lines, at which a program counts as far behind."""
 MAX_BACKLOG = 100_000
 """The maximum number of lines buffered for a program that does not read its input. Further lines are dropped."""
 FIRST_POLL_NS, LONGEST_POLL_NS = 200_000, 5_000_000

@@ -130,7 +130,6 @@ def _type_mismatch_hint(cluster: int, encoded: Encoded) -> list[str]:
 
 
 def describe_assumptions(ops: Iterable[Op], in_ns: bool) -> tuple[str, ...]:
-    """The assumptions made about pending operations."""
     return tuple(
         f"{show(op)}: it may have taken effect at any time after {format_time(op.call, in_ns)}, or never"
         for op in ops

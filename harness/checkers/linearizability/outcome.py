@@ -71,7 +71,6 @@ def op_dict(op: Op) -> dict[str, Any]:
 
 
 def to_json_value(value: Any) -> Any:
-    """Convert a frozen value to one that JSON can hold."""
     if isinstance(value, (tuple, frozenset)):
         return [to_json_value(item) for item in (sorted(value, key=repr) if isinstance(value, frozenset) else value)]
     if value is UNKNOWN:

@@ -19,13 +19,13 @@ from typing import Any
 from harness.paxos.clients.malformed import malformed_request
 from harness.paxos.workload import Intent, MixedWorkload
 from harness.record.rows import Operation
+from nemesis.draws import Draw
 from nemesis.plan import Workload
 from paxos_impl.client import LOCAL_READ, ClientConfig, ClientSession, Finished
 from paxos_impl.messages import CLIENT_SERIAL_BITS, AnyMessage, LocalValue, Reply
 
 BACKLOG_PER_CLIENT = 10
 _ANSWERS = (Reply, LocalValue)
-Draw = Callable[[], float]
 
 
 @dataclass(slots=True, eq=False)

@@ -140,7 +140,6 @@ def short_code() -> str:
 
 
 def common_deployments(mutants: Sequence[Mutant]) -> tuple[str, ...]:
-    """Deployments in which all of these bugs can be planted."""
     common = tuple(name for name in DEPLOYMENTS if all(name in one.deployments for one in mutants))
     if not common:
         raise MutantError(f"{'+'.join(one.id for one in mutants)}: no deployment supports all of these bugs together")

@@ -83,7 +83,6 @@ def ignore(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: An
 
 
 def in_turn(handlers: Sequence[Handler]) -> Handler:
-    """Combine handlers into one that calls them in order."""
     if len(handlers) == 1:
         return handlers[0]
     first, then, *_ = every = tuple(handlers)

@@ -49,7 +49,6 @@ CLIENTS_PER_PROCESS = 64
 
 
 def client_processes(plan: Plan) -> int:
-    """How many processes share the plan's logical clients."""
     return min(CLIENT_PROCESSES_MAX, -(-plan.workload.clients // CLIENTS_PER_PROCESS))
 
 
@@ -107,6 +106,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         launcher = self._launcher
         return None if launcher is None else launcher.process.pid
 
+    def _error(self, what: object) -> BackendError:
+        return BackendError(f"{what}; see {self.directory / 'logs'}")
+
     # -- lifecycle -----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
@@ -156,7 +158,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         try:
             self._launcher.listen()
         except EOFError as error:
-            raise BackendError(f"{error}; see {self.directory / 'logs'}") from error
+            raise self._error(error) from error
         while self._launcher.pending:
             notice = self._launcher.pending.popleft()
             if isinstance(notice, Started):
@@ -166,7 +168,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
             elif isinstance(notice, Failed):
                 raise BackendError(notice.text)
         if lost is not None:
-            raise BackendError(f"{lost}; see {self.directory / 'logs'}") from lost
+            raise self._error(lost) from lost
         while self._proxy.pending:
             source, incarnation, content = self._proxy.pending.popleft()
             self._on_report(source, incarnation, content)
@@ -184,9 +186,7 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
     def _on_exited(self, notice: Exited) -> None:
         if notice.role == "switchboard":
-            raise BackendError(
-                f"the message proxy (switchboard) died ({_meaning(notice.code)}); see {self.directory / 'logs'}"
-            )
+            raise self._error(f"the message proxy (switchboard) died ({_meaning(notice.code)})")
         if notice.role == "client":
             self._clients_alive.discard(notice.address)
             if notice.code != EXIT_STOPPED:
@@ -230,6 +230,13 @@ class ProcessesBackend(RealTimeBackend[_Member]):
             self._send_command(address, word, self._commands)
         if word == "finish":
             self._wait(lambda: not self._clients_alive, DEATH_S)
+
+    def _send_command(self, address: int, *content: Any) -> None:
+        assert self._proxy is not None
+        try:
+            self._proxy.order(address, *content)
+        except (queue.Full, EOFError):
+            raise self._error("the message proxy (switchboard) has exited or is stuck") from None
 
     def client_totals(self) -> dict[str, int] | None:
         """Return the sums over the client processes; None until each has reported since the last command."""
@@ -337,19 +344,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         self._operator_reports.pop(fault, None)
         self._send_command(self.client_addresses[0], word, self._commands, fault, *rest)
         if not self._wait(lambda: fault in self._operator_reports, OPERATOR_S):
-            raise BackendError(f"the operator has not answered within {OPERATOR_S:g} s; see {self.directory / 'logs'}")
+            raise self._error(f"the operator has not answered within {OPERATOR_S:g} s")
         return self._operator_reports.pop(fault)
-
-    # -- links --------------------------------------------------------------------------------------------------------
-
-    def _send_command(self, address: int, *content: Any) -> None:
-        assert self._proxy is not None
-        try:
-            self._proxy.order(address, *content)
-        except (queue.Full, EOFError):
-            raise BackendError(
-                f"the message proxy (switchboard) has exited or is stuck; see {self.directory / 'logs'}"
-            ) from None
 
     # -- disks --------------------------------------------------------------------------------------------------------
 

@@ -62,7 +62,6 @@ class SimulatedDisk:
         self.on_append: Callable[[], None] | None = None
         """Called after bytes were appended, before anything else happens, so that a trigger can fire there."""
         self.appended_bytes = 0
-        self.syncs = 0
         self.name_syncs = 0
         """The number of syncs that made a directory change durable, and so changed which files a power cut would leave."""
         self._durable_names: dict[str, _File] = {}
@@ -129,7 +128,6 @@ class SimulatedDisk:
         """Finish the running sync. If a fault makes it fail, its bytes are lost and OSError is raised."""
         syncing, self._syncing = self._syncing, []
         changes, self._syncing_changes = self._syncing_changes, 0
-        self.syncs += 1
         if self.fail_next_sync:
             self.fail_next_sync = False
             for file, _ in syncing:
@@ -147,7 +145,6 @@ class SimulatedDisk:
             self.name_syncs += 1
 
     def _persist_names(self, count: int) -> None:
-        """Make the oldest ``count`` directory changes durable."""
         for old, new, file in self._directory_changes[:count]:
             self._durable_names.pop(old, None)
             if new:

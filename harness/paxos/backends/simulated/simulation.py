@@ -168,7 +168,6 @@ class Simulation:
             previous = reached if converged else set()
 
     def _applied(self) -> dict[str, int]:
-        """Return the applied slot of each learner that is up."""
         return {
             process.name: process.node.agent.applied_slot()
             for process in self.processes
