@@ -53,7 +53,6 @@ class AdaptiveScheduler(ChainedScheduler):
         self._planned_ns = plan.duration_ns
         self._tries = [1] * len(plan.faults)
         self._unsupported_kinds: set[str] = set()
-        """Kinds that this machine cannot inject."""
         self._adapting = True
 
     def needs_more_time(self) -> bool:

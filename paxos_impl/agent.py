@@ -10,6 +10,7 @@ Rules that all roles share live here: the order of ballots, what counts as a quo
 """
 
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 import msgspec
@@ -187,15 +188,17 @@ class LocalRoles:
         return True
 
 
+@dataclass(eq=False, repr=False)
 class Component:
     """Base of the roles and their parts: access to the context."""
 
-    def __init__(self, context: Context) -> None:
-        self.context = context
-        self.config = context.config
-        self.node = context.config.node
-        self.send = context.gate.send
-        self.trace = context.trace
+    context: Context
+
+    def __post_init__(self) -> None:
+        self.config = self.context.config
+        self.node = self.config.node
+        self.send = self.context.gate.send
+        self.trace = self.context.trace
 
     @property
     def local(self) -> LocalRoles:

@@ -25,7 +25,6 @@ from reports.wording import count, shown, span
 FILE = "trace/wire.jsonl"
 CLIENTS = "clients"
 RIGHT_MARGIN = 260
-"""Room to the right of the last lane."""
 NEAR_NS = 50_000_000
 """Anything within this time before an event counts as near it."""
 

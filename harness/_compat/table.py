@@ -211,6 +211,7 @@ harness.commands.matrix_output: FEW=FEW_TRIALS SLIPS=TYPO_ERRORS Watch=ProgressP
     short=short_name slips_in=suspected_typos
     from harness.devtools.kill_matrix.power: power_document=document
     from harness.commands.output: verdict=verdict_of
+harness.commands.options from harness.paxos.planning: plant_of
 harness.commands.options: asked_for=given_flags
     from harness._compat.retired: deployment_for note_changes
     from harness.commands.output: emit

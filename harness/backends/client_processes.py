@@ -89,7 +89,6 @@ class ClientProcesses:
             yield from new
 
     def describe(self, views: list[AgentView]) -> list[AgentView]:
-        """Add each node's system-defined role, and whether it is a leader, to the views."""
         return [
             replace(view, system_role=self._cluster.nodes[view.id].role, leads=view.up and view.id in self.leaders)
             for view in views

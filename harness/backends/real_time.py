@@ -50,7 +50,6 @@ class Member:
 
     @property
     def up(self) -> bool:
-        """Whether its process is alive, and has reported that it started."""
         return self.alive and self.victim is not None
 
     def begin_incarnation(self) -> None:

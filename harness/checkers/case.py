@@ -26,7 +26,6 @@ Part = Literal["end", "history", "decided", "trace", "faults"]
 NOT_APPLIED = "past it"
 """The skip reason in a slot that no learner applied: the client's session has already executed this command or a later one."""
 _LAST_NOTES = ("network", "simulated")
-"""The kinds of the last notes that a run writes."""
 SEEN = "violation"
 """The kind of the note that records a violation which the simulator detected, but which the recorded rows do not show."""
 Value = tuple[Command, ...]
@@ -132,7 +131,7 @@ class Case:
         )
         return rows
 
-    def _notes(self, kind: str) -> list[FaultEvent]:
+    def notes(self, kind: str) -> list[FaultEvent]:
         """The rows of this kind that belong to no fault of the plan."""
         return [row for row in self.faults if row.fault == -1 and row.kind == kind]
 
@@ -141,7 +140,7 @@ class Case:
     @cached_property
     def deterministic(self) -> bool:
         """Whether the record comes intact from the simulator, so that any inconsistency is a bug in the tested system."""
-        if not self._notes("simulated"):
+        if not self.notes("simulated"):
             return False
         assert self.operations is not None  # reading them reveals whether their files are intact
         return not self.run.torn
@@ -149,7 +148,7 @@ class Case:
     @cached_property
     def clients(self) -> Mapping[int, int]:
         """Process number -> client, if that is known; otherwise ``roster.client_of`` derives it."""
-        return next((dict(row.evidence["clients"]) for row in self._notes("simulated")), {})
+        return next((dict(row.evidence["clients"]) for row in self.notes("simulated")), {})
 
     # The history.
 
@@ -340,7 +339,7 @@ class Case:
 
     @cached_property
     def _load_began_ns(self) -> int | None:
-        return next((int(row.evidence["began_ns"]) for row in self._notes("load")), None)
+        return next((int(row.evidence["began_ns"]) for row in self.notes("load")), None)
 
     @cached_property
     def logs(self) -> Logs:
@@ -359,7 +358,7 @@ class Case:
     @cached_property
     def healed_ns(self) -> int | None:
         """When the final heal was done (the event of fault -1 and kind ``heal``); None if it is not recorded."""
-        return next((row.time_ns for row in reversed(self._notes("heal"))), None)
+        return next((row.time_ns for row in reversed(self.notes("heal"))), None)
 
     @cached_property
     def positions_before_cut(self) -> dict[str, int]:
@@ -398,7 +397,7 @@ class Case:
     @cached_property
     def final_cut(self) -> tuple[int, int] | None:
         """When the final power loss on all nodes began and ended."""
-        begins, ends = ([row.time_ns for row in self._notes("power") if row.edge == edge] for edge in ("begin", "end"))
+        begins, ends = ([row.time_ns for row in self.notes("power") if row.edge == edge] for edge in ("begin", "end"))
         return (begins[0], ends[-1]) if begins and ends else None
 
 

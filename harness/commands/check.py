@@ -28,8 +28,6 @@ def _models() -> list[str]:
 
 
 class ModelName(Name):
-    """The name of a built-in model, or a user's own file."""
-
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         return str(value) if is_own_file(str(value)) else super().convert(value, param, ctx)
 

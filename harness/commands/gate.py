@@ -16,7 +16,6 @@ from harness.commands.options import (
     json_option,
     mutant_option,
     only_with,
-    plant_of,
     settings_option,
     store_option,
     system_option,
@@ -67,6 +66,7 @@ def command(
     written to STORE/gate.
     """
     from harness.commands.gate_output import finish
+    from harness.paxos.planning import plant_of
     from harness.record.store import ensure_writable
     from harness.regression import gate
 

@@ -211,10 +211,3 @@ def api_options(options: dict[str, Any]) -> dict[str, Any]:
         for name, value in options.items()
         if value is not None and (value != () or name == "faults")
     }
-
-
-def plant_of(mutant: str | None) -> Any:
-    """Convert the value of --mutant to the form that a plan stores."""
-    from harness.paxos import planning
-
-    return planning.plant_of(mutant)

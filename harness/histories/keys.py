@@ -8,7 +8,6 @@ from harness.histories.events import Event
 SAMPLE_EVENTS = 200
 """How many events are inspected to detect keyed values; see ``first_events``."""
 _WITHOUT_ARGUMENT = frozenset({"read", "dequeue", "acquire", "release"})
-"""Functions that are invoked without a value."""
 _CONCLUSIVE = _WITHOUT_ARGUMENT | {"cas", "txn"}
 """Functions whose invocations reveal whether values are keyed."""
 _NO_VALUE = (None, (None, None))

@@ -343,7 +343,6 @@ def _suggests_role(names: Iterable[str], *roles: str) -> bool:
 
 
 _HISTORY_FIELDS = ("history", "operations", "ops", "events")
-"""Names of fields that hold a whole history."""
 
 
 def _is_record_list(name: str, value: list[Any]) -> bool:

@@ -27,7 +27,6 @@ INLINED_CALLS_BYTES = 3 << 20
 
 
 def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], bool]) -> None:
-    """Add to each routine the lines that it contains from files for which ``is_own`` is true."""
     starts = [routine.address for routine in routines]
 
     def routine_at(address: int) -> Routine | None:

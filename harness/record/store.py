@@ -111,7 +111,6 @@ def find_run(path: Path) -> Path:
 
 
 def load_plan_or_run(path: Path) -> tuple[Plan, Path | None]:
-    """A plan file, or the plan of a run directory (returned too)."""
     if path.is_dir():
         run = find_run(path)
         return load_plan(run / "plan.json"), run

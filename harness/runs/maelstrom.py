@@ -11,7 +11,6 @@ from harness.record.rows import FaultEvent, RecordedRun
 NOTE = -1
 """The fault index of rows that are notes of the harness."""
 MISTAKES_SHOWN = 10
-"""How many of the nodes' protocol mistakes are printed."""
 
 
 class Figures(msgspec.Struct, frozen=True):

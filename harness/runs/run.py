@@ -203,7 +203,6 @@ class Run:
 
     @property
     def on_track(self) -> bool:
-        """Whether the run has had no error and no interrupt so far."""
         return not self.errors and not self.interrupted
 
     def execute(self) -> None:

@@ -130,7 +130,6 @@ def invalid_members(system: System) -> Iterator[str]:
 
 
 def misspelt_hooks(system: System) -> Iterator[str]:
-    """Yield a warning for each unused name that resembles a hook."""
     class_ = type(system)
     own = _own_members(class_)
     known = [name for name in vars(System) if not name.startswith("_")]

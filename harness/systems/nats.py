@@ -59,7 +59,6 @@ class Nats(System):
                 client.write("scratch", "x" * LARGE_VALUE_BYTES)
 
     def step_down(self, node: Node, cluster: Cluster) -> None:
-        """Make the stream elect another leader."""
         with closing(self.connect(node, cluster)) as client:
             client._request(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", {})
 

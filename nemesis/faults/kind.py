@@ -10,8 +10,6 @@ from nemesis.faults.steps import Steps
 
 
 class Kind(msgspec.Struct, frozen=True):
-    """A kind of fault, such as ``kill`` or ``partition``."""
-
     name: str
     device: Device
     about: str

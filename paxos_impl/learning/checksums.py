@@ -21,8 +21,9 @@ With ``checksum_every`` 0, nothing is compared and snapshots are used immediatel
 
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.agent import Component
 from paxos_impl.decrees import CHECKSUM
 from paxos_impl.image import PIECE_BYTES
 from paxos_impl.learning.applier import Applier
@@ -36,24 +37,18 @@ SLOTS_KEPT = 1024
 """Checksums are kept for this many decrees. A learner that lags further compares nothing."""
 
 
+@dataclass(eq=False, repr=False)
 class Checksums(Component):
     """Calls ``use_snapshot`` with each slot that a majority confirms, and ``discard_state`` when it finds damage."""
 
-    def __init__(
-        self,
-        context: Context,
-        chosen: ChosenValues,
-        applier: Applier,
-        scans: Scans,
-        use_snapshot: Callable[[int], None],
-        discard_state: Callable[[], None],
-    ) -> None:
-        super().__init__(context)
-        self.chosen = chosen
-        self.applier = applier
-        self.scans = scans
-        self.use_snapshot = use_snapshot
-        self.discard_state = discard_state
+    chosen: ChosenValues
+    applier: Applier
+    scans: Scans
+    use_snapshot: Callable[[int], None]
+    discard_state: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
         self.decree_slot = 0
         self.summed_at = 0
         """The applied slot when the last checksum was finished."""

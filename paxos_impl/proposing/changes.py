@@ -11,8 +11,9 @@ Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
 """
 
 from collections import deque
+from dataclasses import dataclass
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.agent import Component
 from paxos_impl.decrees import MEMBER
 from paxos_impl.members import Change, Membership
 from paxos_impl.messages import (
@@ -40,22 +41,16 @@ ANSWER_TIMEOUTS = 5
 """A live operator is assumed to learn that its change is done within this many election timeouts."""
 
 
+@dataclass(eq=False, repr=False)
 class Changes(Component):
-    def __init__(
-        self,
-        context: Context,
-        leadership: Leadership,
-        slots: Slots,
-        quorums: Quorums,
-        followers: Followers,
-        requests: Requests,
-    ) -> None:
-        super().__init__(context)
-        self.leadership = leadership
-        self.slots = slots
-        self.quorums = quorums
-        self.followers = followers
-        self.requests = requests
+    leadership: Leadership
+    slots: Slots
+    quorums: Quorums
+    followers: Followers
+    requests: Requests
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
         self.proposed: Command | None = None
         """The decree of the last change that this leader proposed."""
         self.newcomers: dict[int, int] = {}

@@ -15,8 +15,9 @@ Rules
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.agent import Component
 from paxos_impl.leases import BY_LEASE
 from paxos_impl.messages import NO_BALLOT, Ballot, Nack, PreVote, PreVoteReply
 from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARING, Leadership
@@ -26,22 +27,17 @@ MAX_BACKOFF = 4
 """The largest backoff factor. A wait lasts under twice this many election timeouts, so ten fault-free ones elect a leader."""
 
 
+@dataclass(eq=False, repr=False)
 class Election(Component):
     """Calls ``begin_phase_1`` when it has won the pre-vote, and ``on_stepped_down`` when it gives up a ballot."""
 
-    def __init__(
-        self,
-        context: Context,
-        leadership: Leadership,
-        quorums: Quorums,
-        begin_phase_1: Callable[[], None],
-        on_stepped_down: Callable[[], None],
-    ) -> None:
-        super().__init__(context)
-        self.leadership = leadership
-        self.quorums = quorums
-        self.begin_phase_1 = begin_phase_1
-        self.on_stepped_down = on_stepped_down
+    leadership: Leadership
+    quorums: Quorums
+    begin_phase_1: Callable[[], None]
+    on_stepped_down: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
         self.polled = NO_BALLOT
         """The ballot that the latest pre-vote asked about."""
         self.pre_votes: set[int] = set()

@@ -9,8 +9,9 @@ Rules
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.agent import Component
 from paxos_impl.decrees import CHECKSUM, CHECKSUMS, EPOCH, EPOCHS
 from paxos_impl.messages import BUSY, OK, Command, Value
 from paxos_impl.proposing.leadership import LEADING, Leadership
@@ -18,22 +19,17 @@ from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
 
 
+@dataclass(eq=False, repr=False)
 class OwnDecrees(Component):
     """``learners_busy`` says whether a learner in another process is still computing the last checksum."""
 
-    def __init__(
-        self,
-        context: Context,
-        leadership: Leadership,
-        slots: Slots,
-        requests: Requests,
-        learners_busy: Callable[[], bool],
-    ) -> None:
-        super().__init__(context)
-        self.leadership = leadership
-        self.slots = slots
-        self.requests = requests
-        self.learners_busy = learners_busy
+    leadership: Leadership
+    slots: Slots
+    requests: Requests
+    learners_busy: Callable[[], bool]
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
         self.checksum_asked = 0
         """The slot of the last checksum decree that this leader proposed."""
         self.read_intervals: set[int] = set()

@@ -13,8 +13,9 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
 """
 
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.agent import Component
 from paxos_impl.messages import NO_OP, Accept, Accepted, PastVote, Promise, Value
 from paxos_impl.proposing.collector import PromiseCollector
 from paxos_impl.proposing.leadership import LEADING, PREPARING, Leadership
@@ -31,28 +32,17 @@ REPEATED_BYTES = 1 << 16
 """The approximate number of bytes that are resent per retransmission interval."""
 
 
+@dataclass(eq=False, repr=False)
 class Phases(Component):
     """``next_batch`` removes waiting commands from ``requests``, and returns them as the value for a new slot."""
 
-    def __init__(
-        self,
-        context: Context,
-        leadership: Leadership,
-        slots: Slots,
-        collector: PromiseCollector,
-        quorums: Quorums,
-        learners: LearnerWatch,
-        requests: Requests,
-        next_batch: Callable[[], Value],
-    ) -> None:
-        super().__init__(context)
-        self.leadership = leadership
-        self.slots = slots
-        self.collector = collector
-        self.quorums = quorums
-        self.learners = learners
-        self.requests = requests
-        self.next_batch = next_batch
+    leadership: Leadership
+    slots: Slots
+    collector: PromiseCollector
+    quorums: Quorums
+    learners: LearnerWatch
+    requests: Requests
+    next_batch: Callable[[], Value]
 
     # -- phase 1 ------------------------------------------------------------------------------------------------------
 

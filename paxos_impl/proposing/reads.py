@@ -17,10 +17,11 @@ to read.
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
 
 import msgspec
 
-from paxos_impl.agent import Component, Context
+from paxos_impl.agent import Component
 from paxos_impl.leases import BY_LEASE
 from paxos_impl.messages import OK, Command
 from paxos_impl.proposing.followers import Followers
@@ -43,26 +44,16 @@ class WaitingRead(msgspec.Struct, frozen=True):
     """The first slot proposed after the read arrived."""
 
 
+@dataclass(eq=False, repr=False)
 class Reads(Component):
-    def __init__(
-        self,
-        context: Context,
-        leadership: Leadership,
-        slots: Slots,
-        followers: Followers,
-        leases: Leases,
-        requests: Requests,
-        on_answered: Callable[[], None],
-    ) -> None:
-        super().__init__(context)
-        self.leadership = leadership
-        self.slots = slots
-        self.followers = followers
-        self.leases = leases
-        self.requests = requests
-        self.on_answered = on_answered
-        self.waiting: dict[int, WaitingRead] = {}
-        """Client -> its waiting read, in order of arrival."""
+    leadership: Leadership
+    slots: Slots
+    followers: Followers
+    leases: Leases
+    requests: Requests
+    on_answered: Callable[[], None]
+    waiting: dict[int, WaitingRead] = field(default_factory=dict, init=False)
+    """Client -> its waiting read, in order of arrival."""
 
     def skips_log(self, command: Command) -> bool:
         """Only a plain read skips the log, and only if its client has nothing else in progress: it must see what that

@@ -295,7 +295,6 @@ class _Server:
         self._fork("helper", request.number, 1, {box, queue, self.control.fileno()}, run)
 
     def _fork(self, role: Role, number: int, incarnation: int, keep: set[int], run: Callable[[], int]) -> None:
-        """Fork a child that calls ``run``, with only the descriptors in ``keep``."""
         name = role if role == "switch" else f"{CLIENTS if role == 'helper' else role}-{number + 1}"
         log = "supervisor" if role == "node" else name
 

@@ -61,7 +61,6 @@ BLOCKED_NS = 20_000
 DELAY_STEP_NS = 100_000
 DELAY_STEPS = 10_000
 MESSAGES_KEPT = 200_000
-"""The maximum number of messages recorded in the trace."""
 ROWS_AT_ONCE = 1000
 LONGEST_LINE = 16 << 20
 REMARK = b"!"

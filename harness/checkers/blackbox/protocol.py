@@ -78,7 +78,6 @@ def _never_succeeded(case: Case, functions: list[str]) -> Iterable[Violation]:
 
 
 def _last_error_line(case: Case) -> str:
-    """The last line that a node printed that looks like an error."""
     for path in sorted((case.run.directory / "logs").glob("*.[0-9]*.log")):
         for line in reversed(last_lines(path, LOG_LINES_SEARCHED)):
             if ERROR_LINE.search(line):

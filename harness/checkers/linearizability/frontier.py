@@ -56,7 +56,6 @@ class _Enabled(msgspec.Struct):
     """Overwrites that would not change the state."""
     fitting_changes: int
     pending_can_change: bool
-    """Whether a pending operation could change the state."""
 
 
 class Frontier:

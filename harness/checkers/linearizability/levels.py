@@ -33,7 +33,6 @@ class _Level(msgspec.Struct):
     returned_first: Op | None
     called_last: Op | None
     added_first: Op | None
-    """The add of a new element that returned first."""
     needed_last: Op | None
     """Take the earliest add of each new element: this is the one among them that was called last."""
 

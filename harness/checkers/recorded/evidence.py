@@ -35,7 +35,6 @@ DISABLING_KINDS = frozenset(kind.name for kind in KINDS.values() if kind.leaves 
 
 
 def fault_results(case: Case) -> tuple[FaultResult, ...]:
-    """One result for each fault of the plan, in the plan's order."""
     events: dict[int, list[FaultEvent]] = {}
     for event in case.faults:
         events.setdefault(event.fault, []).append(event)

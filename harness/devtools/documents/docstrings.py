@@ -6,7 +6,6 @@ from itertools import pairwise
 
 
 def field_descriptions(record: type) -> dict[str, str]:
-    """Map each field of the class to the docstring that follows it in the source."""
     (definition,) = ast.parse(inspect.getsource(record)).body
     return {
         ast.unparse(node.target): ast.literal_eval(following.value)

@@ -81,7 +81,7 @@ def check(case: Case) -> CheckResult:
         *_reported_no_progress(case, healed, bound),
         *_writes_stuck(case, asked, excusable, healed),
         *_not_converged(case, healed),
-        *(_lagging_learners(case, healed) if case.deterministic or _noted(case, "not_converged") else ()),
+        *(_lagging_learners(case, healed) if case.deterministic or case.notes("not_converged") else ()),
     ]
     if case.deterministic:
         violations += [*_gap(case), *_late_timeouts(case, timeouts, healed)]
@@ -191,7 +191,7 @@ def _writes_stuck(case: Case, asked: CallsByClient, excusable: set[CallId], heal
         return
     bound = case.plan.settle_ns
     failed = _unexcused(case, writes, excusable, healed + bound)
-    if len(failed) >= STUCK_WRITES and (case.deterministic or _noted(case, "nothing_decided")):
+    if len(failed) >= STUCK_WRITES and (case.deterministic or case.notes("nothing_decided")):
         yield Violation(
             "liveness/writes-stuck",
             f"reads succeeded after the heal, but none of {len(writes)} writes did within {bound / 1e9:g} s; the first ended "
@@ -199,10 +199,6 @@ def _writes_stuck(case: Case, asked: CallsByClient, excusable: set[CallId], heal
             healed + bound,
             operations=tuple(call.as_dict() for call in failed[:3]),
         )
-
-
-def _noted(case: Case, kind: str) -> bool:
-    return any(event.fault == -1 and event.kind == kind for event in case.faults)
 
 
 def _unexcused(case: Case, calls: list[Call], excusable: set[CallId], deadline: int) -> list[Call]:

@@ -40,33 +40,26 @@ class LogicalClient:
     ok_count: int = 0
 
 
+@dataclass(eq=False, repr=False)
 class OpenLoop:
     """All logical clients of one address. The host sends ``outbox``, delivers replies and calls ``on_time``."""
 
-    def __init__(
-        self,
-        address: int,
-        workload: Workload,
-        intents: MixedWorkload,
-        config: ClientConfig,
-        draw: Draw,
-        record: Callable[[Operation], None],
-        make_session: Callable[[int, ClientConfig, Draw], ClientSession] = ClientSession,
-        first_serial: int = 0,
-    ) -> None:
-        self.address = address
-        self.workload = workload
-        self.intents = intents
-        self.config = config
-        self.draw = draw
-        self.record = record
-        self.make_session = make_session
+    address: int
+    workload: Workload
+    intents: MixedWorkload
+    config: ClientConfig
+    draw: Draw
+    record: Callable[[Operation], None]
+    make_session: Callable[[int, ClientConfig, Draw], ClientSession] = ClientSession
+    first_serial: int = 0
+
+    def __post_init__(self) -> None:
         self.outbox: list[tuple[int, AnyMessage]] = []
         self.shed = 0
         self.started = 0
         self.in_flight = 0
-        self._serial = first_serial
-        self._interval_ns = 1e9 / workload.rate if workload.rate > 0 else 0.0
+        self._serial = self.first_serial
+        self._interval_ns = 1e9 / self.workload.rate if self.workload.rate > 0 else 0.0
         self._next_ns: int | None = None
         self._backlog: deque[int] = deque()
         self._final_reads: deque[Intent] = deque()
@@ -74,7 +67,7 @@ class OpenLoop:
         self._by_client: dict[int, LogicalClient] = {}
         self.places: dict[int, int] = {}
         """Client id -> the logical client that uses or used it."""
-        self.clients = [LogicalClient(index, self._new_session()) for index in range(workload.clients)]
+        self.clients = [LogicalClient(index, self._new_session()) for index in range(self.workload.clients)]
         for client in self.clients:
             self._register(client)
         self._idle = deque(self.clients)

@@ -69,7 +69,6 @@ def _full_window(plan: Plan, draw: Draw) -> Faults:
 
 
 def _crashes_between_pieces(plan: Plan, draw: Draw) -> Faults:
-    """Crashes while a checkpoint is written in pieces."""
     sync_ns = plan.disk.sync_ns + plan.disk.jitter_ns
     for count in range(between(draw, 2, 5), 16):
         kind, after_ns = choice(draw, ("kill", "power")), spread(draw, sync_ns, 0, 9)

@@ -71,7 +71,6 @@ def with_changes(plan: Plan, frame: Frame) -> Plan:
 
 
 def _change_request(plan: Plan, draw: Draw, start: int | str) -> Fault:
-    """An operator asks for one change."""
     change = weighted(draw, {"add": 2.0, "remove": 2.0, "replace": 3.0})
     target = "one" if change == "add" else choice(draw, ("leader", "leader", "one", "one", "agent:r0", "agent:r1"))
     return inject("members", target, start, timeouts(plan, draw, *_RETRY_TIMEOUTS), change=change)

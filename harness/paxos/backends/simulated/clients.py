@@ -50,7 +50,6 @@ class SimulatedLoad:
             )
 
     def flush(self) -> None:
-        """Send the clients' messages, and schedule their next timer."""
         clients = self.clients
         if clients.outbox:
             outbox, clients.outbox = clients.outbox, []

@@ -313,8 +313,7 @@ class SimulatedCluster:
         """Try a restart on a copy of the disk. Fire the ``would_forget`` triggers if the agent would lose state."""
         if "would_forget" not in self.watched or not process.up or process.incarnation != incarnation:
             return
-        now_ns = self.loop.now_ns
-        if self.observer.trial_restarts.would_forget(process, process.clock.read_ns(now_ns)):
+        if self.observer.trial_restarts.would_forget(process, process.clock.read_ns(self.loop.now_ns)):
             with contextlib.suppress(Died):
                 self.trigger(process, "would_forget", 0)
 

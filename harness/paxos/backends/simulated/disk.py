@@ -152,7 +152,6 @@ class SimulatedDisk:
         del self._directory_changes[:count]
 
     def after_power_cut(self) -> SimulatedDisk:
-        """Return a copy of the disk without everything that is not synced."""
         left = SimulatedDisk()
         for name, file in self._durable_names.items():
             left.files[name] = left._durable_names[name] = copy = _File()
