@@ -21,7 +21,7 @@ _RECORDING_DELAY_NS = 250_000_000
 
 
 def notes(case: Case, kind: str) -> list[FaultEvent]:
-    return case.notes(kind)
+    return [row for row in case.faults if row.fault == -1 and row.kind == kind]
 
 
 def note(case: Case, kind: str) -> dict[str, Any]:

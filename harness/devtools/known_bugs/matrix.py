@@ -4,8 +4,6 @@ Every row gets its first trial, then its shrink, then its second trial, and so o
 rows as possible. Each result is saved immediately.
 """
 
-from __future__ import annotations
-
 import math
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Generates ``docs/reference/real-bugs.md`` from the rows and their record."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from statistics import median

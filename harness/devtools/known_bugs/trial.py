@@ -1,7 +1,5 @@
 """Runs one trial of a row, which is a search with the default strategy, and shrinks the plan that it finds."""
 
-from __future__ import annotations
-
 import importlib.metadata
 import math
 import os
