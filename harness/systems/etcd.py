@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import base64
-import http.client
 import json
 import random
 import zlib
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any, ClassVar
 
 from harness.systems.settings import Between
 from harness.systems.system import Cluster, Node, System
+from harness.systems.tcp_client import TcpClient
 
 PEERS, CLIENTS = 2380, 2379
 ACTIONS = {
@@ -85,81 +85,115 @@ class Etcd(System):
 
     def replace(self, node: Node, cluster: Cluster) -> None:
         others = [one.address for one in cluster.nodes if one.name != node.name]
-        connection = _connected(random.choice(others), timeout_s=3.0)
         url = f"http://{node.address}:{PEERS}"
-        for member in _request(connection, "cluster/member/list", {})["members"]:
-            if url in member["peerURLs"]:
-                if not member.get("name"):
-                    return  # the replacement was already added and has not started yet
-                _request(connection, "cluster/member/remove", {"ID": member["ID"]})
-        _request(connection, "cluster/member/add", {"peerURLs": [url]})
+        with closing(_Gateway(random.choice(others), timeout_s=3.0)) as connection:
+            for member in connection.request("cluster/member/list", {})["members"]:
+                if url in member["peerURLs"]:
+                    if not member.get("name"):
+                        return  # the replacement was already added and has not started yet
+                    connection.request("cluster/member/remove", {"ID": member["ID"]})
+            connection.request("cluster/member/add", {"peerURLs": [url]})
 
     def defragment(self, node: Node, cluster: Cluster) -> None:
-        with closing(_connected(node.address)) as connection:
-            _request(connection, "maintenance/defragment", {})
+        with closing(_Gateway(node.address)) as connection:
+            connection.request("maintenance/defragment", {})
 
     def compact(self, node: Node, cluster: Cluster) -> None:
         """Delete a scratch key, then compact. Compaction treats tombstones differently, and no workload creates any."""
-        with closing(_connected(node.address)) as connection:
-            _request(connection, "kv/put", {"key": _base64("scratch")})
-            revision = _request(connection, "kv/deleterange", {"key": _base64("scratch")})["header"]["revision"]
-            _request(connection, "kv/compaction", {"revision": revision})
+        with closing(_Gateway(node.address)) as connection:
+            connection.request("kv/put", {"key": _base64("scratch")})
+            revision = connection.request("kv/deleterange", {"key": _base64("scratch")})["header"]["revision"]
+            connection.request("kv/compaction", {"revision": revision})
 
     def backup(self, node: Node, cluster: Cluster) -> None:
         """Download the member's database, as ``etcdctl snapshot save`` does."""
-        with closing(_connected(node.address)) as connection:
-            _post(connection, "maintenance/snapshot", {})
+        with closing(_Gateway(node.address)) as connection:
+            connection.post("maintenance/snapshot", {})
 
     def transfer_leadership(self, node: Node, cluster: Cluster) -> None:
         """Transfer the leadership to this node, or to the next one if it already leads."""
         leader = next(one for one in cluster.nodes if one.name == self.leader(cluster))
         successor = node if node != leader else cluster.nodes[(node.number + 1) % len(cluster.nodes)]
-        with closing(_connected(successor.address)) as connection:
-            member = _request(connection, "maintenance/status", {})["header"]["member_id"]
-        with closing(_connected(leader.address)) as connection:
-            _request(connection, "maintenance/transfer-leadership", {"targetID": member})
+        with closing(_Gateway(successor.address)) as connection:
+            member = connection.request("maintenance/status", {})["header"]["member_id"]
+        with closing(_Gateway(leader.address)) as connection:
+            connection.request("maintenance/transfer-leadership", {"targetID": member})
 
     def add_learner(self, node: Node, cluster: Cluster) -> None:
-        with closing(_connected(node.address)) as connection:
-            _request(connection, "cluster/member/add", {"peerURLs": [LEARNER], "isLearner": True})
+        with closing(_Gateway(node.address)) as connection:
+            connection.request("cluster/member/add", {"peerURLs": [LEARNER], "isLearner": True})
 
     def remove_learner(self, node: Node, cluster: Cluster) -> None:
-        with closing(_connected(node.address)) as connection:
-            for member in _request(connection, "cluster/member/list", {})["members"]:
+        with closing(_Gateway(node.address)) as connection:
+            for member in connection.request("cluster/member/list", {})["members"]:
                 if LEARNER in member["peerURLs"]:
-                    _request(connection, "cluster/member/remove", {"ID": member["ID"]})
+                    connection.request("cluster/member/remove", {"ID": member["ID"]})
 
     def large_writes(self, node: Node, cluster: Cluster) -> None:
         """Write enough that each member starts a new log file. The condition always fails, so the database does not grow."""
         put = {"request_put": {"key": _base64("scratch"), "value": _base64("x" * LARGE_VALUE_BYTES)}}
         never = {"key": _base64("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
-        with closing(_connected(node.address)) as connection:
+        with closing(_Gateway(node.address)) as connection:
             for _ in range(SEGMENT_BYTES // LARGE_VALUE_BYTES):
-                _request(connection, "kv/txn", {"compare": [never], "success": [put]})
+                connection.request("kv/txn", {"compare": [never], "success": [put]})
 
     def digest(self, node: Node, cluster: Cluster) -> object:
         """Summarise the member's own revision and all of its keys, each with its revisions."""
         everything = {"key": _base64("\0"), "range_end": _base64("\0"), "serializable": True}
-        found = _request(_connected(node.address), "kv/range", everything)
+        with closing(_Gateway(node.address)) as connection:
+            found = connection.request("kv/range", everything)
         keys = json.dumps(found.get("kvs", []), sort_keys=True).encode()
         return f"revision {found['header']['revision']}, keys {zlib.crc32(keys):08x}"
 
     def leader(self, cluster: Cluster) -> str | None:
         for node in cluster.nodes:
-            try:
-                status = _request(_connected(node.address, timeout_s=0.5), "maintenance/status", {})
-            except (OSError, http.client.HTTPException):
-                continue
-            if status.get("leader") == status["header"]["member_id"]:
-                return node.name
+            with suppress(OSError), closing(_Gateway(node.address, timeout_s=0.5)) as connection:
+                status = connection.request("maintenance/status", {})
+                if status.get("leader") == status["header"]["member_id"]:
+                    return node.name
         return None
+
+
+class _Gateway(TcpClient):
+    """A connection to etcd's HTTP gateway. With ``http.client``, a simulated run would cost a tenth more."""
+
+    def __init__(self, address: str, timeout_s: float = 10.0) -> None:
+        super().__init__(address, CLIENTS, timeout_s)
+        self._host = f"{address}:{CLIENTS}"
+
+    def request(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+        found: dict[str, Any] = json.loads(self.post(path, body))
+        return found
+
+    def post(self, path: str, body: dict[str, Any]) -> bytes:
+        text = json.dumps(body)
+        headers = f"Host: {self._host}\r\nContent-Type: application/json\r\nContent-Length: {len(text)}"
+        try:
+            self._socket.sendall(f"POST /v3/{path} HTTP/1.1\r\n{headers}\r\n\r\n{text}".encode())
+            status, answer = self._read_line(), self._read_body()
+        except OSError:
+            self.close()  # the next request must not get this one's late answer
+            raise
+        if not status.startswith("HTTP/1.1 200"):
+            raise OSError(answer.decode(errors="replace")[:200] or status)
+        return answer
+
+    def _read_body(self) -> bytes:
+        for header in list(iter(self._read_line, "")):
+            if header.startswith("Content-Length:"):
+                return self._read_bytes(int(header.partition(":")[2]))
+        chunks = []
+        while size := int(self._read_line(), 16):
+            chunks.append(self._read_bytes(size + 2)[:-2])
+        list(iter(self._read_line, ""))  # the trailers
+        return b"".join(chunks)
 
 
 class Client:
     """Reads are linearizable unless ``serializable`` is set. A list is stored as JSON, and changed by compare-and-set."""
 
     def __init__(self, address: str, *, serializable: bool = False, padding: int = 0) -> None:
-        self._connection = _connected(address)
+        self._connection = _Gateway(address)
         self._serializable = serializable
         self._padding = " " * padding
 
@@ -170,10 +204,10 @@ class Client:
         return self._get(key, serializable=self._serializable)[0]
 
     def write(self, key: str, value: str) -> None:
-        _request(self._connection, "kv/put", {"key": _base64(key), "value": self._stored(value)})
+        self._connection.request("kv/put", {"key": _base64(key), "value": self._stored(value)})
 
     def delete(self, key: str) -> None:
-        _request(self._connection, "kv/deleterange", {"key": _base64(key)})
+        self._connection.request("kv/deleterange", {"key": _base64(key)})
 
     def cas(self, key: str, expected: Any, new: str) -> tuple[bool, Any]:
         """Return whether the swap happened, and otherwise the value found. A missing key holds None."""
@@ -193,7 +227,7 @@ class Client:
         return _base64(json.dumps(value) + self._padding)
 
     def _get(self, key: str, *, serializable: bool = False) -> tuple[Any, str]:
-        return _value(_request(self._connection, "kv/range", {"key": _base64(key), "serializable": serializable}))
+        return _value(self._connection.request("kv/range", {"key": _base64(key), "serializable": serializable}))
 
     def _put_if(self, key: str, value: Any, condition: dict[str, str]) -> tuple[bool, Any]:
         transaction = {
@@ -201,7 +235,7 @@ class Client:
             "success": [{"request_put": {"key": _base64(key), "value": self._stored(value)}}],
             "failure": [{"request_range": {"key": _base64(key)}}],
         }
-        answer = _request(self._connection, "kv/txn", transaction)
+        answer = self._connection.request("kv/txn", transaction)
         if answer.get("succeeded"):
             return True, None
         return False, _value(answer["responses"][0]["response_range"])[0]
@@ -209,8 +243,8 @@ class Client:
 
 def text_at(address: str, key: str) -> str | None:
     """Return the text that another program has stored under a key."""
-    with closing(_connected(address, timeout_s=0.5)) as connection:
-        pairs = _request(connection, "kv/range", {"key": _base64(key)}).get("kvs", ())
+    with closing(_Gateway(address, timeout_s=0.5)) as connection:
+        pairs = connection.request("kv/range", {"key": _base64(key)}).get("kvs", ())
     return next((base64.b64decode(pair["value"]).decode() for pair in pairs), None)
 
 
@@ -219,26 +253,6 @@ def _value(found: dict[str, Any]) -> tuple[Any, str]:
     for pair in found.get("kvs", ()):
         return json.loads(base64.b64decode(pair["value"])), pair["mod_revision"]
     return None, "0"
-
-
-def _connected(address: str, timeout_s: float = 10.0) -> http.client.HTTPConnection:
-    connection = http.client.HTTPConnection(address, CLIENTS, timeout=timeout_s)
-    connection.connect()
-    return connection
-
-
-def _request(connection: http.client.HTTPConnection, path: str, body: dict[str, Any]) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(_post(connection, path, body))
-    return found
-
-
-def _post(connection: http.client.HTTPConnection, path: str, body: dict[str, Any]) -> bytes:
-    connection.request("POST", f"/v3/{path}", json.dumps(body), {"Content-Type": "application/json"})
-    answer = connection.getresponse()
-    text = answer.read()
-    if answer.status != 200:
-        raise OSError(text.decode(errors="replace")[:200])
-    return text
 
 
 def _base64(text: str) -> str:
