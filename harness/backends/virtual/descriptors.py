@@ -287,6 +287,10 @@ class Emulated(Stream):
     def prepare(self, tracer_end: RawSocket, program_end: RawSocket) -> None:
         """Set up the new pair."""
 
+    def note_nonblocking(self) -> None:
+        """The program is about to set O_NONBLOCK. All duplicates share this object, so no other cached flags become stale."""
+        self._flags |= os.O_NONBLOCK
+
     def on_events(self, events: int) -> None:
         """Called when the program has closed its last descriptor for this object."""
         self.close_end()

@@ -8,7 +8,7 @@ import termios
 
 from harness.backends.boxes.network import DEVICE
 from harness.backends.virtual.calls.table import handles
-from harness.backends.virtual.descriptors import UNLOGGED, Result, describe, total
+from harness.backends.virtual.descriptors import UNLOGGED, Emulated, Result, describe, total
 from harness.backends.virtual.disk import DiskFile, sync_flags
 from harness.backends.virtual.network import InetSocket
 from harness.backends.virtual.seccomp import When
@@ -109,10 +109,13 @@ def control(thread: Thread, fd: int, command: int, flags: int, *_: int) -> Resul
 )
 def control_device(thread: Thread, fd: int, request: int, address: int, *_: int) -> Result:
     request = signed(request)
-    if request == termios.FIONBIO:
-        thread.machine.change_flags(may_block=True)
-        return UNLOGGED
     found = describe(thread, signed(fd))
+    if request == termios.FIONBIO:
+        if isinstance(found, Emulated) and thread.read_int(address):
+            found.note_nonblocking()
+        else:
+            thread.machine.change_flags(may_block=not thread.read_int(address))
+        return UNLOGGED
     if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):
         return UNLOGGED
     if request in _UNSENT_QUERIES:
