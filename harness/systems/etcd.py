@@ -26,6 +26,8 @@ LEARNER = "http://127.0.0.1:2390"
 """The peer address of a learner that never starts."""
 SEGMENT_BYTES, LARGE_VALUE_BYTES = 64_000_000, 1_000_000
 """etcd starts a new log segment at ``SEGMENT_BYTES``."""
+_idle: dict[str, _Gateway] = {}
+"""The connections of finished status polls, by address."""
 
 
 class Etcd(System):
@@ -147,8 +149,8 @@ class Etcd(System):
 
     def leader(self, cluster: Cluster) -> str | None:
         for node in cluster.nodes:
-            with suppress(OSError), closing(_Gateway(node.address, timeout_s=0.5)) as connection:
-                status = connection.request("maintenance/status", {})
+            with suppress(OSError):
+                status = _status(node.address)
                 if status.get("leader") == status["header"]["member_id"]:
                     return node.name
         return None
@@ -246,6 +248,20 @@ def text_at(address: str, key: str) -> str | None:
     with closing(_Gateway(address, timeout_s=0.5)) as connection:
         pairs = connection.request("kv/range", {"key": _base64(key)}).get("kvs", ())
     return next((base64.b64decode(pair["value"]).decode() for pair in pairs), None)
+
+
+def _status(address: str) -> dict[str, Any]:
+    """Return a member's status. Polls reuse their connection, which costs less than half as much."""
+    reused = _idle.pop(address, None)
+    connection = reused or _Gateway(address, timeout_s=0.5)
+    try:
+        status = connection.request("maintenance/status", {})
+    except ConnectionError:
+        if reused is None:
+            raise
+        return _status(address)  # the member may have restarted
+    _idle[address] = connection
+    return status
 
 
 def _value(found: dict[str, Any]) -> tuple[Any, str]:
