@@ -114,6 +114,19 @@ def like_linux_back_pressure():
     writer.join()
 
 
+def like_linux_blocking_mode_is_shared_by_duplicates_only():
+    client, server = connected()
+    duplicate = os.dup(client.fileno())
+    for _ in range(2):
+        client.setblocking(False)
+        assert error_of(os.read, duplicate, 1) == errno.EAGAIN
+        threading.Timer(0.01, client.send, [b"?"]).start()
+        assert server.recv(1) == b"?"
+        client.setblocking(True)
+        threading.Timer(0.01, server.send, [b"!"]).start()
+        assert os.read(duplicate, 1) == b"!"
+
+
 def like_linux_connect():
     unused = socket.socket()
     unused.bind(("127.0.0.1", 0))
