@@ -226,6 +226,27 @@ def test_rare_and_frequent_trigger_sites_get_about_equally_many_faults(campaign)
     assert strikes["file:rename new -> snap-*"] > strikes["file:sync log"] / 3  # it occurs 20 times less often
 
 
+def test_first_surge_has_no_strike_so_that_it_shows_the_periodic_work(campaign):
+    first = next(fault for plan in campaign[2] for fault in plan.faults if "surge" in fault.scenario.split(" + "))
+    assert first.scenario == "surge"
+    assert "file:rename new -> snap-*" in campaign[0].sites["surge"]
+
+
+def test_rare_file_operation_keeps_being_tested_with_power_cuts(campaign):
+    late = [fault for plan in campaign[2][6:] for fault in plan.faults if fault.kind == "power"]
+    assert sum("file:rename" in (fault.trigger or "") for fault in late) > 3
+
+
+def test_late_replies_reach_a_leader_only_after_its_successor_is_elected(campaign):
+    outlasted = 0
+    for model, plan in zip(*campaign[1:], strict=True):
+        elected_ns = [row[0] for row in model.rows if row[1] == "leader"]
+        for fault in plan.faults:
+            if "late replies" in fault.scenario and fault.name == "stimulus" and fault.params.get("peer") == "@leader":
+                outlasted += any(fault.at_ns < one < fault.at_ns + fault.params["delay_ns"] for one in elected_ns)
+    assert outlasted > 5
+
+
 def test_campaign_learns_the_election_log_line_and_uses_it_to_end_faults(campaign):
     assert any(fault.until == "log:won at" for fault in campaign[2][-1].faults)
 
