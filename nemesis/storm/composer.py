@@ -2,6 +2,8 @@
 option tried least often relative to its weight, given the earlier choices, so a campaign covers the combinations evenly."""
 
 import math
+from collections import defaultdict
+from collections.abc import Iterable
 
 from nemesis.aliases import LEADER
 from nemesis.draws import weighted
@@ -97,14 +99,24 @@ def _choose_stimulus(episode: Episode) -> str:
     if QUIET in weights and SURGE not in weights:  # without surges, writes accumulate only by waiting
         weights[QUIET] *= 6
     weights = {name: weight * _cheapness(episode, name) for name, weight in weights.items()}
-    # Cutting the power after each file operation is the most productive test, so untested file sites get priority.
-    gains = {name: sum(episode.knowledge.crash_points(name).values()) for name in weights if episode.has("power")}
-    best = max(gains.values(), default=0)
-    if best and episode.chance(max(LEAST_ENUMERATING, min(MOST_ENUMERATING, best / 6))):
-        name = weighted(episode.draw, {name: gain * _cheapness(episode, name) ** 4 for name, gain in gains.items()})
-        episode.enumerating = True
-        return name
-    return episode.choose("free choice of stimulus", weights)
+    return _enumerate(episode, weights) or episode.choose("free choice of stimulus", weights)
+
+
+def _enumerate(episode: Episode, names: Iterable[str]) -> str:
+    """Sometimes choose a file site for a power cut, which is the most productive test, and return a stimulus that reaches it.
+
+    The site comes first; otherwise a site that every stimulus reaches would crowd out one that only a surge does."""
+    scores: dict[str, dict[str, float]] = defaultdict(dict)
+    for name in names if episode.has("power") else ():
+        for site, score in episode.knowledge.crash_points(name).items():
+            scores[site][name] = score
+    best = {site: max(by_stimulus.values()) for site, by_stimulus in scores.items()}
+    if not best or not episode.chance(max(LEAST_ENUMERATING, min(MOST_ENUMERATING, sum(best.values()) / 6))):
+        return ""
+    site = episode.crash_point = weighted(episode.draw, best)
+    return weighted(
+        episode.draw, {name: score * _cheapness(episode, name) ** 4 for name, score in scores[site].items()}
+    )
 
 
 def _cheapness(episode: Episode, stimulus: str) -> float:

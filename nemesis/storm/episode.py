@@ -108,14 +108,18 @@ class Episode:
         """How long triggers are still awaited after the last fault has ended."""
         self.strike = ""
         """The kind of the strike; empty if there is none."""
-        self.enumerating = False
-        """Whether the strike is a power cut right after a file operation that has rarely been tested this way."""
+        self.crash_point = ""
+        """A rarely tested file site, if the strike is to be a power cut there."""
         self.is_chore = False
         """Whether the episode only runs a forced action. It then does not count towards the run's minimum."""
         self.strike_label = ""
         """The name under which the search memory counts the strike, if that differs from its kind."""
         self.struck: list[str] = []
         """The nodes that are struck, where that is known in advance."""
+
+    @property
+    def enumerating(self) -> bool:
+        return bool(self.crash_point)
 
     # Random choices.
 

@@ -12,7 +12,7 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.storm.episode import CRASHES, LONGEST_SURGE_NS, OUTAGES, STRUCK, WHOLE_EPISODE, Episode, group
+from nemesis.storm.episode import CRASHES, LEAD_NS, LONGEST_SURGE_NS, OUTAGES, STRUCK, WHOLE_EPISODE, Episode, group
 from nemesis.storm.memory import QUIET, STEADY, SURGE
 from nemesis.storm.parameters import Parameters, log_uniform
 from nemesis.storm.strikes import STALL
@@ -34,8 +34,9 @@ def quiet_period(episode: Episode) -> None:
 
 def surge(episode: Episode) -> None:
     """Writes pile up until the nodes compact, rotate or flush their files. The surge is long enough to contain such work
-    reliably, but a strike ends it."""
-    episode.add("surge", LEADER, 5 * LONGEST_SURGE_NS // 2, until=STRUCK)
+    reliably, but a strike ends it. Some surges also read, so that the work may begin while no write is in flight."""
+    reads = 0.4 if episode.strike and episode.chance(0.4) else 0.0
+    episode.add("surge", LEADER, 5 * LONGEST_SURGE_NS // 2, until=STRUCK, params={"reads": reads})
 
 
 def election(episode: Episode) -> None:
@@ -120,7 +121,8 @@ def congestion(episode: Episode) -> None:
 
 def late_replies(episode: Episode) -> None:
     """Messages to one node take longer than an election, so it gets the replies to its requests in a later term. Each link
-    becomes slow at its own time, so replies from different peers overtake each other. A leader is replaced meanwhile."""
+    becomes slow at its own time, so replies from different peers overtake each other. Meanwhile the others elect a leader
+    without that node: a leader is deposed at once, and a follower after it has had time to ask for votes."""
     node = episode.subject = episode.pick((LEADER, episode.followers[0]))
     late_ns, lead_ns, linger_ns = episode.span(0.9, 1.7), episode.span(0.5, 1.3), episode.short_span(0.2, 0.6)
     hop: Parameters = {"delay_ns": min(episode.span(0.06, 0.15), 100 * MILLISECOND), "jitter_ns": 0, "way": "out"}
@@ -135,6 +137,12 @@ def late_replies(episode: Episode) -> None:
         episode.probe_all(episode.short_ns // 2, at_ns=-episode.short_ns // 2)
         if event := episode.election():
             episode.probe_all(linger_ns + episode.short_ns // 4, on=event)
+        return
+    campaigns_ns, mute = episode.span(1.15, 1.55), {"shape": "one_way", "direction": "mute"}
+    if episode.chance(0.8):  # without new writes, the follower stays up to date and can win votes
+        episode.add("client_partition", "all", campaigns_ns, at_ns=-LEAD_NS)
+    if episode.chance(0.8):
+        episode.depose(node, linger_ns + episode.unit_ns // 2, "partition", shape=mute, at_ns=campaigns_ns)
 
 
 def split(episode: Episode) -> None:

@@ -82,6 +82,8 @@ def _triggers(episode: Episode, kind: str, context: str, node: str = "", most: i
 
 def _trigger(episode: Episode, site: str, roles: Roles, node: str) -> str:
     role = SUBJECT if node and SUBJECT in roles else weighted(episode.draw, {role: roles[role][0] for role in roles})
+    if episode.enumerating and not node and LEADING in roles and episode.chance(0.3):  # the followers outnumber it
+        role = LEADING
     nodes, times = roles[role]
     nth = math.floor(log_uniform(episode.draw, 1, min(times / nodes, LATEST_OCCURRENCE) + 1))
     node = node or _node_in(episode, role, roles)
@@ -105,7 +107,7 @@ def telltale_sites(episode: Episode) -> list[str]:
 def _weights(episode: Episode, kind: str, context: str, sites: Mapping[str, Roles]) -> dict[str, float]:
     knowledge, memory = episode.knowledge, episode.knowledge.known
     if episode.enumerating and context == episode.stimulus and kind == "power":
-        return knowledge.crash_points(context)
+        return {episode.crash_point: 1.0}
     usual = set() if context in WITHOUT_FAULTS else _usual_sites(episode)
     reach = {site: knowledge.reach(context, site) if site in memory.sites[context] else 1.0 for site in sites}
     named = {*episode.election_events(), *(site for site in sites if site.startswith(SAID))} - usual
