@@ -49,20 +49,21 @@ def election(episode: Episode) -> None:
             episode.take_away(LEADER, episode.unit_ns)
         episode.grace_ns = 3 * episode.unit_ns // 2
         return
-    kind, linger_ns = episode.kind(*OUTAGES), episode.short_span(0.25, 1.2)
-    if episode.chance(0.35) and episode.has("pause"):  # it resumes with stale timers and requests
-        kind = "pause"
-        if episode.chance(0.6) and episode.has("partition"):
-            episode.depose(LEADER, linger_ns, kind)
-            kind, linger_ns = "partition", linger_ns + episode.short_span(0.2, 0.5)
+    kind = "pause" if episode.chance(0.35) and episode.has("pause") else episode.kind(*OUTAGES)
+    linger_ns = episode.short_span(0.4 if kind == "pause" else 0.25, 1.2)
     episode.depose(LEADER, linger_ns, kind)
+    if kind == "pause" and episode.chance(
+        0.75
+    ):  # it resumes with stale timers and requests, and hears of its successor later
+        linger_ns += episode.short_span(0.2, 0.5)
+        episode.depose(LEADER, linger_ns, "partition", shape={"shape": "isolate"})
     if kind != "pause" and episode.chance(0.35):
         episode.add_uncommitted(LEADER, early=kind != "partition" or episode.chance(0.4))
     elif episode.chance(0.8):  # every node has requests in flight, and the last commits are known only to the leader
         episode.probe_all(episode.short_ns // 4, at_ns=-episode.short_ns // 4)
         if kind == "pause" or episode.chance(0.4):
             episode.delay_replies(LEADER)
-    if episode.chance(0.7) and (event := episode.election()):
+    if (kind == "pause" or episode.chance(0.7)) and (event := episode.election()):
         episode.probe_all(linger_ns + episode.short_ns // 4, on=event)
 
 
@@ -195,8 +196,7 @@ def late_delivery(episode: Episode) -> None:
         episode.link("delay", LEADER, node, length_ns, at_ns, delay_ns=stuck_ns, jitter_ns=0)
     if episode.chance(0.9):
         episode.add("pause", node, silent_ns)
-    if not episode.lagging:
-        episode.surge(LEADER, silent_ns)
+    episode.add("surge", LEADER, min(silent_ns, 3 * LONGEST_SURGE_NS // 2))
     episode.subject, episode.strike_ns = node, at_ns + stuck_ns - episode.short_ns // 20
     episode.window_ns, episode.grace_ns = episode.short_ns // 10, silent_ns // 2
 
@@ -234,7 +234,7 @@ STIMULI = {
     STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
     QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
     SURGE: Stimulus(surge, 2.2, ("surge",), nodes=1, alone=0.04),
-    ELECTION: Stimulus(election, 4.5, OUTAGES, alone=0.2),
+    ELECTION: Stimulus(election, 4.5, OUTAGES, alone=0.3),
     CHURN: Stimulus(leader_churn, 4.2, OUTAGES, alone=0.8, takes_minority=True),
     "congestion": Stimulus(congestion, 2.2, ("delay",), alone=0.6, takes_minority=True),
     "late replies": Stimulus(late_replies, 1.8, ("delay",), nodes=3, alone=0.8, takes_minority=True),
@@ -242,7 +242,7 @@ STIMULI = {
     "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),
     "catch-up": Stimulus(catch_up, 1.0, OUTAGES, takes_minority=True),
-    "late delivery": Stimulus(late_delivery, 0.7, ("delay", "hold"), alone=0.6),
+    "late delivery": Stimulus(late_delivery, 1.3, ("delay", "hold"), alone=0.7, takes_minority=True),
     LONG_OUTAGE: Stimulus(long_outage, 0.04, OUTAGES, alone=0.7, takes_minority=True),
 }
 ACTIONS_WEIGHT = 7.5
