@@ -24,11 +24,20 @@ RELEASE = "0bcf380"
 PEERS = Path(__file__).with_name("peers")
 SMALL_SERVER = str(PEERS / "primary_backup.py")
 SEEDS = int(os.environ.get("SEEDS", "4"))
-COLUMNS = ("system", f"{RELEASE}, s per run", "this tree, s per run", "times as fast", "servers' share", "operations")
+COLUMNS = (
+    "system",
+    f"{RELEASE}, s per run",
+    "this tree, s per run",
+    "times as fast",
+    "servers' share",
+    "coverage's share",
+    "operations",
+)
 NOTE = (
     "A fixed plan with one processor: 10 s at 50 operations a second, a partition, a kill and two power cuts. The time is that "
     "of all processes, with start-up and checking, after one run to warm up. Both releases take turns."
     " This tree's runs also measure line coverage and verify recovery, which adds operations."
+    " Coverage's share is the time saved by turning it off, so noise can make it negative."
 )
 
 
@@ -63,17 +72,19 @@ def _compare(system: str, scratch: Path, seeds: int) -> tuple[str, ...]:
     command = [sys.executable, "-P", str(PEERS / "timed_runs.py"), system, str(scratch / "store")]
     with Children() as children:
         pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-        both = [
-            children.start(command, log, env=os.environ | {"PATH": path, "PYTHONPATH": str(tree)}, **pipes)
-            for tree in (scratch, ROOT)
+        runners = [
+            children.start([*command, *more], log, env=os.environ | {"PATH": path, "PYTHONPATH": str(tree)}, **pipes)
+            for tree, more in ((scratch, []), (ROOT, []), (ROOT, ["plain"]))
         ]
-        runs = [[_run(one, seed, log) for one in both] for seed in range(seeds + 1)][1:]
-    before, now = zip(*runs, strict=True)
-    before_s, now_s = (sum(run["harness_s"] + run["processor_s"] for run in some) for some in (before, now))
+        runs = [[_run(one, seed, log) for one in runners] for seed in range(seeds + 1)][1:]
+    before, now, plain = zip(*runs, strict=True)
+    before_s, now_s, plain_s = (
+        sum(run["harness_s"] + run["processor_s"] for run in some) for some in (before, now, plain)
+    )
     share = sum(run["nodes_processor_s"] for run in now) / now_s
     operations = " and ".join(f"{sum(run['counts']['ok'] for run in some) // seeds}" for some in (before, now))
     figures = f"{before_s / seeds:.2f}", f"{now_s / seeds:.2f}", f"{before_s / now_s:.2f}", f"{share:.0%}"
-    return Path(system).stem, *figures, operations
+    return Path(system).stem, *figures, f"{1 - plain_s / now_s:.0%}", operations
 
 
 def _run(process: subprocess.Popen[str], seed: int, log: Path) -> dict[str, Any]:

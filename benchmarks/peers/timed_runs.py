@@ -1,6 +1,7 @@
 """Runs a fixed plan in virtual time on whichever release is first on PYTHONPATH.
 
-Arguments: the system and a store. For each seed on standard input it prints one line of JSON.
+Arguments: the system, a store, and optionally "plain" to turn line coverage off.
+For each seed on standard input it prints one line of JSON.
 """
 
 import json
@@ -42,12 +43,12 @@ class _Campaign:
         return done
 
 
-def serve(system: str, store: Path) -> None:
+def serve(system: str, store: Path, coverage: bool) -> None:
     plan = base_plan(Asked(system, rate=50.0))
     plan = replace(plan, duration_ns=10 * SECOND, faults=FAULTS, workload=replace(plan.workload, pinned=True))
     run = (
         _Campaign().run
-        if find_spec("harness.backends.virtual.code_sites")
+        if coverage and find_spec("harness.backends.virtual.code_sites")
         else partial(execute, backend="virtual", report=False)
     )
     for seed in map(int, sys.stdin):
@@ -58,4 +59,4 @@ def serve(system: str, store: Path) -> None:
 
 
 if __name__ == "__main__":
-    serve(sys.argv[1], Path(sys.argv[2]))
+    serve(sys.argv[1], Path(sys.argv[2]), coverage="plain" not in sys.argv[3:])
