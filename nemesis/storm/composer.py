@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from nemesis.aliases import LEADER
 from nemesis.draws import weighted
-from nemesis.sites import CODE
+from nemesis.sites import CODE, FILE
 from nemesis.storm import stimuli
 from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS, DEAF, ISOLATED, LAGGING
 from nemesis.storm.episode import BACKGROUND, CRASHES, FOLLOW_UP, STIMULUS, STRIKE, Episode
@@ -17,7 +17,7 @@ from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE,
 from nemesis.storm.strikes import STALL, STALL_AND_CRASH, class_of, interrupt, stall_at_lines, strike, telltale_sites
 
 LEAST_ENUMERATING, MOST_ENUMERATING = 0.12, 0.3
-"""The share of episodes that cut the power right after one of the least tested file operations. It never falls to zero,
+"""The share of episodes that crash a node right after one of the least tested file operations. It never falls to zero,
 because one test of a site often fails to expose its bug: that also depends on which node wins the next election."""
 AT_LINES = 0.14
 """The maximum share of episodes that stall threads at untested source lines, and then crash their nodes."""
@@ -50,7 +50,7 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     if interrupts:
         episode.strike = episode.choose(f"interruption of {name}", _interruptions(episode))
     elif episode.enumerating or at_lines:
-        episode.strike = STALL if at_lines else "power"
+        episode.strike = STALL if at_lines else _choose_crash(episode)
     elif surveyed and episode.choose(f"strike in {name}", {"no": stimulus.alone, "yes": 1 - stimulus.alone}) == "yes":
         episode.strike = _choose_strike(episode)
     follow_up = RESTART if at_lines else _choose_follow_up(episode)
@@ -103,7 +103,7 @@ def _choose_stimulus(episode: Episode) -> str:
 
 
 def _enumerate(episode: Episode, names: Iterable[str]) -> str:
-    """Sometimes choose a file site for a power cut, which is the most productive test, and return a stimulus that reaches it.
+    """Sometimes choose a file site for a crash, which is the most productive test, and return a stimulus that reaches it.
 
     The site comes first; otherwise a site that every stimulus reaches would crowd out one that only a surge does."""
     scores: dict[str, dict[str, float]] = defaultdict(dict)
@@ -117,6 +117,14 @@ def _enumerate(episode: Episode, names: Iterable[str]) -> str:
     return weighted(
         episode.draw, {name: score * _cheapness(episode, name) ** 4 for name, score in scores[site].items()}
     )
+
+
+def _choose_crash(episode: Episode) -> str:
+    """A power cut usually undoes a rename or removal that has just happened, so only a kill tests the state after it."""
+    undone = episode.crash_point.startswith((f"{FILE}rename ", f"{FILE}remove ", f"{FILE}truncate ")) and episode.has(
+        "kill"
+    )
+    return episode.choose(f"crash at {episode.crash_point}", {"power": 1.0, "kill": 1.5 * undone})
 
 
 def _cheapness(episode: Episode, stimulus: str) -> float:

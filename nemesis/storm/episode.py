@@ -109,7 +109,7 @@ class Episode:
         self.strike = ""
         """The kind of the strike; empty if there is none."""
         self.crash_point = ""
-        """A rarely tested file site, if the strike is to be a power cut there."""
+        """A rarely tested file site, if the strike is to be a crash there."""
         self.is_chore = False
         """Whether the episode only runs a forced action. It then does not count towards the run's minimum."""
         self.strike_label = ""

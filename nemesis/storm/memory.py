@@ -109,14 +109,19 @@ class Knowledge:
         return min(1.0, 2 * nodes / self.known.observed[context]) ** 2
 
     def crash_points(self, context: str) -> dict[str, float]:
-        """The file sites of this context, each with a score for the expected value of testing a power cut there."""
+        """The file sites of this context, each with a score for the expected value of testing a crash there."""
         return {
             site: self.reach(context, site)
             * self._relative_reach(context, site) ** 3
-            / (1 + self.known.strikes.get(site, {}).get("power", 0) + self.count(f"missed in {context}: {site}")) ** 3
+            / (1 + self._crashes_at(site) + self.count(f"missed in {context}: {site}")) ** 3
             for site in self.known.sites.get(context, ())
             if site.startswith(FILE)
         }
+
+    def _crashes_at(self, site: str) -> float:
+        """A kill counts half, because it cannot show that a sync is missing."""
+        strikes = self.known.strikes.get(site, {})
+        return strikes.get("power", 0) + strikes.get("kill", 0) / 2
 
     def _relative_reach(self, context: str, site: str) -> float:
         """How reliably the stimulus reaches the site, as a share of the best stimulus. Periodic work, such as a snapshot, also

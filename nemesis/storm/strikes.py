@@ -106,7 +106,7 @@ def telltale_sites(episode: Episode) -> list[str]:
 
 def _weights(episode: Episode, kind: str, context: str, sites: Mapping[str, Roles]) -> dict[str, float]:
     knowledge, memory = episode.knowledge, episode.knowledge.known
-    if episode.enumerating and context == episode.stimulus and kind == "power":
+    if episode.enumerating and context == episode.stimulus:
         return {episode.crash_point: 1.0}
     usual = set() if context in WITHOUT_FAULTS else _usual_sites(episode)
     reach = {site: knowledge.reach(context, site) if site in memory.sites[context] else 1.0 for site in sites}

@@ -232,9 +232,9 @@ def test_first_surge_has_no_strike_so_that_it_shows_the_periodic_work(campaign):
     assert "file:rename new -> snap-*" in campaign[0].sites["surge"]
 
 
-def test_rare_file_operation_keeps_being_tested_with_power_cuts(campaign):
-    late = [fault for plan in campaign[2][6:] for fault in plan.faults if fault.kind == "power"]
-    assert sum("file:rename" in (fault.trigger or "") for fault in late) > 3
+def test_rare_rename_keeps_being_tested_with_both_power_cuts_and_kills(campaign):
+    late = [fault.kind for plan in campaign[2][6:] for fault in plan.faults if "file:rename" in (fault.trigger or "")]
+    assert min(late.count("power"), late.count("kill")) > 3
 
 
 def test_late_replies_reach_a_leader_only_after_its_successor_is_elected(campaign):
