@@ -24,7 +24,7 @@ AT_LINES = 0.14
 USUAL_COST = 100
 """The assumed cost of an episode before any is measured, in client operations."""
 NEVER_STRUCK = 4.0
-"""Weight multiplier for a fault kind that the campaign has not used as a strike yet."""
+"""Weight multiplier for a fault kind that the campaign has not used as a strike yet. It grows after 100 episodes."""
 UNDISTURBED = 0.6
 """The share of forced actions, such as an undo, that run without any fault."""
 INTERRUPTED = 0.33
@@ -159,8 +159,9 @@ def _interrupts(episode: Episode) -> bool:
 
 
 def _choose_strike(episode: Episode) -> str:
+    overdue = NEVER_STRUCK * max(1.0, episode.knowledge.known.episodes / 100) ** 2
     weights = {
-        kind: weight * (1.0 if episode.knowledge.count(f"strike: {kind}") else NEVER_STRUCK)
+        kind: weight * (1.0 if episode.knowledge.count(f"strike: {kind}") else overdue)
         for kind, weight in episode.kinds.items()
     }
     if STALL in weights and _knows_lines(episode):
