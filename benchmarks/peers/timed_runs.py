@@ -28,16 +28,16 @@ FAULTS = (
 class _Campaign:
     """Measures line coverage as a campaign does: a run looks only for lines that the earlier ones have not reached."""
 
-    def __init__(self) -> None:
+    def __init__(self, coverage: bool) -> None:
         from harness.lines.coverage import Coverage
 
-        self._known = Coverage()
+        self._known, self._coverage = Coverage(), coverage
 
     def run(self, plan: Plan, store: Path) -> Execution:
         from harness.backends.virtual.code_sites import known_coverage
         from harness.lines.coverage import read_coverage
 
-        with known_coverage(self._known):
+        with known_coverage(self._known if self._coverage else None):
             done = execute(plan, store, backend="virtual", report=False)
         self._known = self._known.merge(read_coverage(done.directory))
         return done
@@ -47,8 +47,8 @@ def serve(system: str, store: Path, coverage: bool) -> None:
     plan = base_plan(Asked(system, rate=50.0))
     plan = replace(plan, duration_ns=10 * SECOND, faults=FAULTS, workload=replace(plan.workload, pinned=True))
     run = (
-        _Campaign().run
-        if coverage and find_spec("harness.backends.virtual.code_sites")
+        _Campaign(coverage).run
+        if find_spec("harness.backends.virtual.code_sites")
         else partial(execute, backend="virtual", report=False)
     )
     for seed in map(int, sys.stdin):
