@@ -51,7 +51,7 @@ class OutputLog:
         self._events = {name: re.compile(pattern.encode(), re.MULTILINE) for name, pattern in log_events.items()}
         self._started_ns = started_ns
         self._now_ns = now_ns
-        self._format = f"{{:{decimals + 6}.{decimals}f}} ".format
+        self._format = f"{{:z{decimals + 6}.{decimals}f}} ".format
         self._path = path
         self.on_lines: Callable[[bytes], None] = lambda _: None
         """Called with all complete lines, without colour codes."""
@@ -74,7 +74,7 @@ class OutputLog:
         )
         os.ftruncate(self._file, 0)
         self._size = os.write(self._file, text.encode("latin-1"))
-        self._append(LOAD_BEGINS.encode() + b"\n")
+        self._append(LOAD_BEGINS.encode() + b"\n", at_ns=value)
 
     def take(self, data: bytes, stream: int = 0) -> list[str]:
         """Append output of the program. Returns the events that its complete lines match, in order."""
@@ -101,8 +101,8 @@ class OutputLog:
     def close(self) -> None:
         os.close(self._file)
 
-    def _append(self, lines: bytes) -> None:
-        stamp = self._format(max(0, self._now_ns() - self._started_ns) / 1e9).encode()
+    def _append(self, lines: bytes, at_ns: int | None = None) -> None:
+        stamp = self._format(max(0, (self._now_ns() if at_ns is None else at_ns) - self._started_ns) / 1e9).encode()
         stamped = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
         if self._size > FIRST_BYTES + LAST_BYTES:
             os.ftruncate(self._file, FIRST_BYTES)

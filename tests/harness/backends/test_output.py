@@ -1,20 +1,21 @@
 """What a program prints is kept with its times, and cannot fill the disk."""
 
 import os
-import time
 from pathlib import Path
+from types import SimpleNamespace
 
 from harness.backends import output
-from harness.backends.output import NodeOutput
+from harness.backends.output import NodeOutput, OutputLog
 from harness.record.log_lines import last_lines
 
 
 def opened(path: Path, **log_events: str) -> tuple[int, NodeOutput]:
     read, write = os.pipe()
-    return write, NodeOutput(read, path, log_events, time.monotonic_ns() - 12_000_000_000)
+    return write, NodeOutput(read, path, log_events, started_ns=0)
 
 
-def test_each_line_is_timestamped_and_matched_against_log_events(tmp_path: Path) -> None:
+def test_each_line_is_timestamped_and_matched_against_log_events(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(output, "time", SimpleNamespace(monotonic_ns=lambda: 12_345_000_000))
     write, kept = opened(tmp_path / "n1.log", elected=r"^became leader", ready="ready$")
     os.write(write, b"hello\nbecame lea")
     assert kept.read() == []
@@ -24,7 +25,7 @@ def test_each_line_is_timestamped_and_matched_against_log_events(tmp_path: Path)
     assert kept.read() is None
     kept.close()
     assert last_lines(tmp_path / "n1.log", 3) == ["ready", "not ready yet", "last words"]
-    assert (tmp_path / "n1.log").read_text().startswith("   12.")
+    assert (tmp_path / "n1.log").read_text().startswith("   12.345 hello\n")
 
 
 def test_oversized_log_keeps_its_first_and_newest_lines(tmp_path: Path, monkeypatch) -> None:
@@ -53,9 +54,17 @@ def test_overlong_line_is_split(tmp_path: Path) -> None:
 
 
 def test_load_start_marker_is_logged_but_excluded_from_the_last_output(tmp_path: Path) -> None:
-    write, kept = opened(tmp_path / "n1.log")
-    os.write(write, b"starting\n")
-    kept.read()
-    kept.started_ns = time.monotonic_ns()
-    assert "    0.000 -- here the load begins --" in (tmp_path / "n1.log").read_text()
-    assert last_lines(tmp_path / "n1.log", 1) == ["starting"]
+    now_ns = 5_000_000_000
+    kept = OutputLog(tmp_path / "n1.log", {}, started_ns=0, now_ns=lambda: now_ns)
+    kept.take(b"starting\n")
+    now_ns = 12_000_000_000
+    kept.take(b"ready\n")
+    now_ns = 12_250_000_000  # the log learns of the start a quarter of a second late
+    kept.started_ns = 12_000_100_000
+    kept.close()
+    assert (tmp_path / "n1.log").read_text().splitlines() == [
+        "   -7.000 starting",
+        "    0.000 ready",
+        "    0.000 -- here the load begins --",
+    ]
+    assert last_lines(tmp_path / "n1.log", 2) == ["starting", "ready"]
