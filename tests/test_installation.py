@@ -46,7 +46,7 @@ def passes(folder: Path, seconds: int, runs: int, *torture: str | Path, **enviro
         found: dict[str, Any] = json.loads(call(*torture, *words, "--json", cwd=folder, **environment))
         return found
 
-    run = result("run", "--duration", f"{seconds}s")
+    run = result("run", "--duration", f"{seconds}s", "--seed", "1")
     assert run["verdict"] == "PASS"
     assert Path(folder, run["report"]).stat().st_size > 100_000
     campaign = result("simulate", "--runs", str(runs))

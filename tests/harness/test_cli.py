@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -804,10 +805,16 @@ def _started(command: list[str], directory: Path) -> subprocess.Popen[str]:
     environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
     started = subprocess.Popen(command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True)
     deadline = time.monotonic() + 60
-    while time.monotonic() < deadline and not psutil.Process(started.pid).children():
+    while time.monotonic() < deadline and not _has_busy_worker(psutil.Process(started.pid)):
         time.sleep(0.05)
-    time.sleep(1.0)
     return started
+
+
+def _has_busy_worker(parent: psutil.Process) -> bool:
+    """Whether a forked child has used more processor time than it needs to start."""
+    with suppress(psutil.NoSuchProcess):
+        return any(one.cmdline() == parent.cmdline() and one.cpu_times().user > 0.2 for one in parent.children())
+    return False
 
 
 @pytest.mark.parametrize("command", [[], ["gate"], ["compare"], ["matrix"]])

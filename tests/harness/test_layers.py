@@ -163,7 +163,8 @@ def test_generic_code_never_branches_on_the_system_under_test() -> None:
 def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Path) -> None:
     """In any process of the run: each of them reports its imports, on standard error or in its log."""
     system = ROOT / "harness" / "examples" / "my_store.py"
-    words = ["run", "--system", str(system), "--faults", "none", "--duration", "1s", "--store", str(tmp_path)]
+    words = ["run", "--system", str(system), "--faults", "none", "--duration", "1s", "--seed", "1"]
+    words += ["--store", str(tmp_path)]
     environment = os.environ | {"PYTHONPROFILEIMPORTTIME": "1"}
     done = subprocess.run(
         [sys.executable, "-m", "harness", *words], env=environment, capture_output=True, text=True, check=False

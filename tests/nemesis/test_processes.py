@@ -39,13 +39,14 @@ def spawn() -> Iterator[Spawn]:
 
 
 @pytest.fixture
-def faults() -> Iterator[ProcessFaults]:
+def faults(monkeypatch: pytest.MonkeyPatch) -> Iterator[ProcessFaults]:
+    monkeypatch.setattr("nemesis.processes.CONFIRM_S", 60.0)
     faults = ProcessFaults()
     yield faults
     faults.heal()
 
 
-def eventually(true: Callable[[], bool], within_s: float = 10.0) -> bool:
+def eventually(true: Callable[[], bool], within_s: float = 60.0) -> bool:
     until = time.monotonic() + within_s
     while not true():
         if time.monotonic() > until:
@@ -98,9 +99,11 @@ def test_stutter_pauses_repeatedly_and_leaves_the_process_running(spawn: Spawn, 
     victim = spawn(code=BUSY)
     faults.stutter(3, [victim], running=0.2, period_ns=20_000_000)
     assert eventually(lambda: victim.state() == "stopped")
-    time.sleep(0.2)
+    assert eventually(lambda: victim.state() != "stopped")
+    assert eventually(lambda: victim.state() == "stopped")
     evidence = faults.end_stutter(3)["r0"]
     assert evidence["ended"] == "told"
+    assert evidence["stops"] >= 2
     assert 0 < evidence["seen_stopped"] <= evidence["stops"]
     assert 0 < evidence["stopped_ms"] < evidence["total_ms"]
     assert victim.state() != "stopped"

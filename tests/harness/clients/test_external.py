@@ -2,6 +2,7 @@
 
 import os
 import random
+import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -24,12 +25,12 @@ OK = """echo '{"type": "ok", "value": '$$'}'"""
 def programs(tmp_path):
     made = []
 
-    def make(reply, workload="register", timeout_s=30.0, command=None):
+    def make(reply, workload="register", command=None):
         class Scripted(System):
             def client_command(self, node, cluster):
                 return command or ["sh", "-c", f"while read -r request; do {reply}; done"]
 
-        made.append(ClientPrograms(Scripted(), find_workload(workload), timeout_s, str(tmp_path), dict(os.environ)))
+        made.append(ClientPrograms(Scripted(), find_workload(workload), 30.0, str(tmp_path), dict(os.environ)))
         return made[-1]
 
     yield make
@@ -88,13 +89,17 @@ def test_protocol_error_is_an_unknown_outcome_and_is_reported_if_it_repeats(prog
     assert "restarted 3 times" in next(pool.remarks())
 
 
-def test_a_client_that_hangs_is_killed_with_its_children(programs, tmp_path):
+def test_a_client_that_hangs_is_killed_with_its_children(programs):
+    pool = programs("""case $request in *write*) wait;; *) sleep 1000 & echo '{"type": "ok", "value": '$!'}';; esac""")
+    child = psutil.Process(ask(pool))
+    pool.timeout_s = 0.05
     with pytest.raises(ClientError, match="did not answer in time"):
-        ask(programs("sleep 1000 & echo $! > child; wait", timeout_s=0.5))
-    with suppress(psutil.NoSuchProcess, FileNotFoundError):
-        child = psutil.Process(int((tmp_path / "child").read_text()))
+        ask(pool, "write")
+    deadline = time.monotonic() + 60
+    with suppress(psutil.NoSuchProcess):
         while child.status() != psutil.STATUS_ZOMBIE:
-            assert child.status() != psutil.STATUS_SLEEPING
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
 
 
 @pytest.mark.parametrize(

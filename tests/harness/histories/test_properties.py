@@ -17,7 +17,10 @@ from harness.histories.events import FormatError
 from harness.histories.reader import read_history
 
 quick = settings(
-    derandomize=True, max_examples=15, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+    derandomize=True,
+    max_examples=15,
+    deadline=None,
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 
 

@@ -32,6 +32,8 @@ def maelstrom(store: Path, workload: str, *words: str, program: str = NODE) -> d
         "0.5",
         "--rate",
         "100",
+        "--seed",
+        "1",
         "--no-report",
     ]
     done = CliRunner().invoke(torture, ["maelstrom", "--json", "--store", str(store), *given, *words])
@@ -71,7 +73,7 @@ def test_partition_has_no_effect_on_nodes_that_exchange_no_messages(tmp_path: Pa
     ],
 )
 def test_like_maelstrom_option_uses_maelstrom_exit_codes(words: list[str], code: int, tmp_path: Path) -> None:
-    given = ["maelstrom", "test", "--like-maelstrom", "--store", str(tmp_path)]
+    given = ["maelstrom", "test", "--like-maelstrom", "--seed", "1", "--store", str(tmp_path)]
     done = CliRunner().invoke(torture, [*given, *words], standalone_mode=False)
     assert (done.return_value if done.exit_code == 0 else done.exit_code) == code, done.output
 

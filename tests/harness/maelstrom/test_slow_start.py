@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import time
@@ -18,14 +19,15 @@ from harness.backends.maelstrom.silence import is_busy
 from harness.systems.maelstrom import Maelstrom
 from nemesis.plan import Cluster, Plan, SystemUsed
 
-SLEEPS = "input()"
-WORKS = "while True: pass"
+SLEEPS = "print('here', flush=True); input()"
+WORKS = "print('here', flush=True)\nwhile True: pass"
 ANOTHER_THREAD_WORKS = f"""
-import threading
-def work():
-    {WORKS}
-threading.Thread(target=work, daemon=True).start()
-threading.Event().wait()
+import _thread, sys
+sys.setswitchinterval(1000)  # the second thread starts only when the first one blocks, and keeps the interpreter lock
+lock = _thread.allocate_lock()
+lock.acquire()
+_thread.start_new_thread(exec, ({WORKS!r}, {{}}))
+lock.acquire()
 """
 
 SLOW_NODE = """
@@ -41,12 +43,14 @@ for line in sys.stdin:
 @pytest.mark.parametrize(("program", "works"), [(SLEEPS, False), (WORKS, True), (ANOTHER_THREAD_WORKS, True)])
 def test_starting_node_is_detected_as_busy_if_any_of_its_threads_is_running(program: str, works: bool) -> None:
     """As in a JVM, whose first thread only waits for another."""
-    command = [sys.executable, "-c", f"print('here', flush=True)\n{program}"]
+    command = [sys.executable, "-c", program]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as running:
         assert running.stdout is not None
         running.stdout.readline()
         try:
-            assert any(is_busy(running.pid) == works for _ in range(100_000))
+            deadline = time.monotonic() + 60
+            while is_busy(running.pid) != works and time.monotonic() < deadline:
+                time.sleep(0.01)
             assert is_busy(running.pid) == works
         finally:
             running.kill()
@@ -84,12 +88,17 @@ def test_fault_ends_when_the_node_is_ready_again(tmp_path: Path) -> None:
         world.close()
 
 
-def test_program_that_flushes_gets_no_advice_to_flush(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_program_that_flushes_gets_no_advice_to_flush(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Not even if the harness is so slow that it finds the program idle before it has seen the reply."""
+    monkeypatch.chdir(tmp_path)
+    os.mkfifo("polled")
+    os.mkfifo("replied")
 
     def late_poll(*_: object) -> bool:
-        time.sleep(1)
+        Path("polled").write_text("\n")
+        Path("replied").read_text()
         return True
 
     monkeypatch.setattr(silence.IdleDetector, "poll", late_poll)
-    assert silence.why_silent(["sh", "-c", "read line; sleep 0.15; echo init_ok; read line"], b"init\n") == ""
+    script = "read line; read line < polled; echo init_ok; echo > replied; read line"
+    assert silence.why_silent(["sh", "-c", script], b"init\n") == ""

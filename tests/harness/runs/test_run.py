@@ -14,6 +14,7 @@ import msgspec
 import psutil
 import pytest
 
+from harness.backends.real_time import RealTimeBackend
 from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.record.rows import FaultEvent, RecordedRun
@@ -123,7 +124,9 @@ def test_processes_links_disks_and_clocks_are_faulted_at_once_and_healed(tmp_pat
     (slowed,) = events(outcome, 5, "end")
     assert slowed.evidence["r0"]["syncs_slowed"] > 0
     (drifted,) = events(outcome, 7, "end")
-    assert drifted.evidence["r1"] == {"ahead_ms": pytest.approx(200, abs=200), "rate": 1.0}
+    earlier, later = events(outcome, 5, "begin")[0], events(outcome, -1, "end")[-1]
+    assert drifted.evidence["r1"]["rate"] == 1.0
+    assert 0 <= drifted.evidence["r1"]["ahead_ms"] <= 0.2 * (later.time_ns - earlier.time_ns) / MS, "it ran 20% fast"
 
 
 def test_a_full_disk_and_a_failing_sync_stop_an_agent_until_they_are_healed(tmp_path: Path) -> None:
@@ -404,18 +407,21 @@ def test_plan_without_settle_time_raises_no_false_alarm(tmp_path: Path, power_cu
     assert not outcome.errors
 
 
-def test_suspending_the_harness_is_recorded_and_does_not_fail_the_run(tmp_path: Path) -> None:
+def test_suspending_the_harness_is_recorded_and_does_not_fail_the_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """As by Ctrl-Z: the agents go on, and what is planned comes when the harness does."""
-    helpers: list[subprocess.Popen[bytes]] = []
+    step, statuses, stops = RealTimeBackend.step, [], []
 
-    def stop_once(status: Status) -> None:
-        if status.phase == "torture" and not helpers:
+    def stop_once(backend: RealTimeBackend, longest_ns: int) -> None:
+        if statuses and statuses[-1].phase == "torture" and not stops:
             script = f"kill -STOP {os.getpid()}; sleep 3; kill -CONT {os.getpid()}"
-            helpers.append(subprocess.Popen(["sh", "-c", script]))
+            stops.append(subprocess.run(["sh", "-c", script], check=True))
+        step(backend, longest_ns)
 
+    monkeypatch.setattr(RealTimeBackend, "step", stop_once)
     fault = Fault("kill", "agent:r1", at_ns=900 * MS, duration_ns=PAST_A_FAILOVER_NS)
-    outcome = record_run(plan_of(fault, seconds=2.5), tmp_path, progress=stop_once)
-    helpers[0].wait()
+    outcome = record_run(plan_of(fault, seconds=2.5), tmp_path, progress=statuses.append)
     results = check_run(outcome.directory)
     assert results.verdict is Verdict.PASS, told(results)
     (stopped,) = (event for event in RecordedRun(outcome.directory).faults() if event.kind == "stopped")

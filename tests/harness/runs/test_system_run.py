@@ -1,11 +1,13 @@
 """A program that is not ours is tortured as its author describes it, and he is told what is wrong with the description."""
 
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from harness.backends.boxes import backend as served
 from harness.backends.boxes.machine import why_no_boxes
+from harness.backends.startup import SetUp
 from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.runs.checking import check_run
@@ -37,7 +39,7 @@ import json, socket, sys
 from harness.systems.system import System
 
 class Mine(System):
-    start_timeout_s = 2.0
+    start_timeout_s = 60.0
     recovery_s = 5.0
     operation_timeout_s = 0.3
     def command(self, node, cluster):
@@ -92,6 +94,22 @@ def mistake(tmp_path: Path, program: str = FINE, file: str = FILE) -> str:
     with pytest.raises(UserError) as caught:
         run(tmp_path, program, file)
     return str(caught.value)
+
+
+@pytest.fixture
+def not_ready(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str]:
+    """Returns the error after a start timeout, which cannot expire until the probe has reported and ``seen(set_up)`` holds."""
+    settled = SetUp.settled
+
+    def error(program: str = FINE, file: str = FILE, seen: Callable[[SetUp], object] = lambda _: True) -> str:
+        def wait_then_check(set_up: SetUp) -> bool:
+            assert set_up.backend._wait(lambda: set_up.backend.clients.nodes and seen(set_up), 60)
+            return settled(set_up)
+
+        monkeypatch.setattr(SetUp, "settled", wait_then_check)
+        return mistake(tmp_path, program, file.replace("start_timeout_s = 60.0", "start_timeout_s = 2.0"))
+
+    return error
 
 
 def said(results: Results, name: str) -> str:
@@ -192,14 +210,14 @@ def test_script_whose_program_is_missing_gets_install_advice(tmp_path: Path) -> 
     assert "install it: apt install it" in told
 
 
-def test_program_that_never_listens_is_reported(tmp_path: Path) -> None:
-    told = mistake(tmp_path, "import time; time.sleep(60)")
+def test_program_that_never_listens_is_reported(not_ready: Callable[..., str]) -> None:
+    told = not_ready("import time; time.sleep(600)")
     assert "not ready within 2 s" in told
     assert "listens on no TCP port" in told
 
 
-def test_listening_on_localhost_is_reported_with_the_right_address(tmp_path: Path) -> None:
-    told = mistake(tmp_path, f"{SERVER}\nserve('127.0.0.1')")
+def test_listening_on_localhost_is_reported_with_the_right_address(not_ready: Callable[..., str]) -> None:
+    told = not_ready(f"{SERVER}\nserve('127.0.0.1')", seen=lambda set_up: set_up.backend.listening("n1"))
     assert "listens on 127.0.0.1:7000, where no client can reach it" in told
     assert "node.address" in told
 
@@ -210,8 +228,9 @@ def test_daemonized_program_runs_with_a_warning(tmp_path: Path) -> None:
     assert "went into the background" in said(results, "set-up")
 
 
-def test_daemonizing_is_named_as_the_cause_if_the_program_is_not_ready(tmp_path: Path) -> None:
-    assert "went into the background" in mistake(tmp_path, "import os, time\nif os.fork(): os._exit(0)\ntime.sleep(60)")
+def test_daemonizing_is_named_as_the_cause_if_the_program_is_not_ready(not_ready: Callable[..., str]) -> None:
+    program = "import os, time\nif os.fork(): os._exit(0)\ntime.sleep(600)"
+    assert "went into the background" in not_ready(program, seen=lambda set_up: set_up.background)
 
 
 def test_writing_outside_the_data_folder_is_reported_as_evading_power_cuts(tmp_path: Path) -> None:
@@ -221,8 +240,7 @@ def test_writing_outside_the_data_folder_is_reported_as_evading_power_cuts(tmp_p
 
 
 def test_excessive_output_is_truncated_and_reported(tmp_path: Path) -> None:
-    prints = "lambda: [print('x' * 1000) for _ in range(40_000)]"
-    flood = f"import threading, sys\nthreading.Thread(target={prints}).start()\n{FINE}"
+    flood = f"for _ in range(40_000): print('x' * 1000)\n{FINE}"
     results = run(tmp_path, flood)
     assert "printed more than 8 MB" in said(results, "set-up")
 
@@ -237,9 +255,9 @@ def test_hung_client_times_out_and_is_replaced(tmp_path: Path) -> None:
     assert "did not return" in results.sentence
 
 
-def test_client_that_hangs_at_startup_is_reported_with_its_source_line(tmp_path: Path) -> None:
+def test_client_that_hangs_at_startup_is_reported_with_its_source_line(not_ready: Callable[..., str]) -> None:
     file = FILE.replace("return Client(", "import time; time.sleep(60)\n        return Client(")
-    told = mistake(tmp_path, file=file.replace("start_timeout_s = 2.0", "start_timeout_s = 6.0"))
+    told = not_ready(file=file, seen=lambda set_up: "blocked" in set_up.backend.clients.nodes["n1"])
     assert "blocked for" in told
     assert "it waits in connect, " in told
     assert "mine.py, line 12" in told
@@ -285,7 +303,7 @@ with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "w") as file:
 
 @pytest.mark.slow
 def test_logs_digests_assertions_and_own_checkers_are_part_of_a_run(tmp_path: Path) -> None:
-    file = FILE.replace("\nclass Client:", INSPECTED).replace("= 2.0", "= 30.0")
+    file = FILE.replace("\nclass Client:", INSPECTED)
     checks = {check.name: check for check in run(tmp_path, ASSERTS + FINE, file).checks}
     assert checks["agreement"].verdict is Verdict.PASS
     assert checks["agreement"].stats["matched_lines"]["epoch"] >= 1

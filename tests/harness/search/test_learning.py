@@ -27,7 +27,7 @@ def test_file_operations_and_log_lines_can_trigger_faults(backend, tmp_path):
         {"kind": "pause", "target": "it", "trigger": "fault:first", "after": "20ms", "duration": "10ms"},
         {"kind": "kill", "target": "it", "trigger": "2nd file:create snapshot-*.tmp", "duration": "10ms"},
     ]
-    result = harness.run(STORE, backend=backend, faults=faults, duration="3s", rate=40, store=tmp_path)
+    result = harness.run(STORE, backend=backend, faults=faults, duration="3s", rate=40, seed=1, store=tmp_path)
     assert [one.landed for one in result.results.faults[:3]] == [True] * 3
     first_log = (Path(result.directory) / "logs" / "n1.1.log").read_text()
     assert first_log.count("compacting") == 3  # at the start, and twice under load

@@ -62,10 +62,10 @@ def test_a_worker_takes_no_more_memory_than_the_user_allows() -> None:
 
     assert call_in_new_worker(partial(local_executor, 1), resource.getrlimit, resource.RLIMIT_AS)[0] == WORKER_BYTES
     read, write = os.pipe()
-    if os.fork() == 0:  # a limit that was lowered stays so
+    if (child := os.fork()) == 0:  # a limit that was lowered stays so
         os.write(write, repr(limits()).encode())
         os._exit(0)
-    os.wait()
+    os.waitpid(child, 0)
     assert os.read(read, 100).decode() == repr((WORKER_BYTES // 2, WORKER_BYTES // 2))
     os.close(read)
     os.close(write)

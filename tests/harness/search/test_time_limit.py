@@ -61,9 +61,7 @@ from harness.search.time_limit import Hang, time_limit
 def work():
     with time_limit(1.0):
         os.kill(os.getpid(), signal.SIGSTOP)
-        begin = time.process_time()
-        while time.process_time() - begin < 0.05:
-            pass
+        time.sleep(0.05)  # an overdue limit would strike here
 
 if {in_a_thread}:
     thread = threading.Thread(target=work)

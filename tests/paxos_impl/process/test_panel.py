@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import time
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,28 +16,33 @@ def panel() -> Panel:
     return Panel(memoryview(bytearray(PANEL_BYTES)))
 
 
-def test_untouched_clock_is_monotonic_time(panel: Panel) -> None:
-    before = time.monotonic_ns()
-    now = panel.now_ns()
-    assert before <= now <= time.monotonic_ns()
+@pytest.fixture
+def real(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    """The machine's monotonic clock, which moves only when a test sets ``ns``."""
+    clock = SimpleNamespace(ns=100 * SECOND, monotonic_ns=lambda: clock.ns)
+    monkeypatch.setattr("paxos_impl.process.panel.time", clock)
+    return clock
+
+
+def test_untouched_clock_is_monotonic_time(panel: Panel, real: SimpleNamespace) -> None:
+    assert panel.now_ns() == real.ns
     assert panel.real_ns(SECOND) == SECOND
 
 
-def test_clock_can_jump_forward_and_back(panel: Panel) -> None:
+def test_clock_can_jump_forward_and_back(panel: Panel, real: SimpleNamespace) -> None:
     panel.set_clock(jump_ns=-5 * SECOND, rate=1.0)
-    assert panel.now_ns() < time.monotonic_ns() - 4 * SECOND
+    assert panel.now_ns() == real.ns - 5 * SECOND
     panel.set_clock(jump_ns=5 * SECOND, rate=1.0)
-    assert abs(panel.now_ns() - time.monotonic_ns()) < SECOND
+    assert panel.now_ns() == real.ns
 
 
-def test_clock_stays_ahead_after_a_period_of_running_fast(panel: Panel) -> None:
+def test_clock_stays_ahead_after_a_period_of_running_fast(panel: Panel, real: SimpleNamespace) -> None:
     panel.set_clock(jump_ns=0, rate=1000.0)
     assert panel.real_ns(SECOND) == SECOND // 1000
-    began = time.monotonic_ns()
-    while time.monotonic_ns() < began + 2_000_000:
-        pass
+    real.ns += SECOND
     panel.set_clock(jump_ns=0, rate=1.0)
-    assert panel.now_ns() - time.monotonic_ns() > SECOND
+    real.ns += SECOND
+    assert panel.now_ns() == real.ns + 999 * SECOND
 
 
 def test_clock_update_is_never_read_halfway(panel: Panel) -> None:

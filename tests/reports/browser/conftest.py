@@ -12,8 +12,9 @@ import pytest
 from benchmarks.chromium import Browser
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
+    """Closed after each module, because Chromium's processes come and go, and other tests count child processes."""
     program = shutil.which("chromium")
     if program is None:
         pytest.skip("needs chromium: install the Debian package `chromium`")

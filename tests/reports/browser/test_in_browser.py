@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import threading
+import time
 from collections.abc import Callable
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -57,6 +58,15 @@ def _open(browser: Any, run: Path, **options: Any) -> Path:
     return report
 
 
+def _changed(browser: Any, expression: str, before: Any) -> Any:
+    """Wait until the expression's value differs from ``before``, and return it."""
+    deadline = time.monotonic() + 60
+    while (value := browser.run(expression)) == before:
+        assert time.monotonic() < deadline, f"still {before!r}"
+        time.sleep(0.02)
+    return value
+
+
 def _own_requests(browser: Any, report: Path) -> list[str]:
     return [url for url in browser.requests if not url.startswith("data:") and url != report.resolve().as_uri()]
 
@@ -104,15 +114,15 @@ def test_a_step_comes_into_view_on_a_narrow_screen(browser: Any, make_run: MakeR
 
 def test_zoom_applies_to_all_timeline_panels(browser: Any, make_run: MakeRun) -> None:
     _open(browser, make_run("pass", operations=400))
-    ranges = """new Promise(done => setTimeout(() => done([...new Set(
-      [...document.querySelectorAll("[data-panel]")].map(panel => panel.dataset.range))]), 100))"""
+    ranges = "[...new Set([...document.querySelectorAll('[data-panel]')].map(panel => panel.dataset.range))]"
+    whole = browser.run(ranges)
     browser.run("document.querySelector('[data-zoom=in]').click()")
-    (only,) = browser.run(ranges)
+    (only,) = _changed(browser, ranges, whole)
     low, high = map(float, only.split())
     assert 0.9 < low < 1.2 and 2.9 < high < 3.2
     browser.run("panels.focus()")
     browser.press("0")
-    (only,) = browser.run(ranges)
+    (only,) = _changed(browser, ranges, [only])
     low, high = map(float, only.split())
     assert low == 0 and high > 3.9
 
@@ -124,11 +134,11 @@ def test_hovering_over_the_timeline_shows_values(browser: Any, make_run: MakeRun
     )
     x, y = box[0] + box[2] * 0.12, box[1] + box[3] / 2
     browser.run(f"scrollTo(0, {y - 300})")
+    readout = "document.querySelector('#readout').textContent"
+    before = browser.run(readout)
     for step in range(2):
         browser.call("Input.dispatchMouseEvent", type="mouseMoved", x=x + step, y=300)
-    words = browser.run(
-        "new Promise(done => setTimeout(() => done(document.querySelector('#readout').textContent), 80))"
-    )
+    words = _changed(browser, readout, before)
     assert "kill p0" in words and "p50" in words
 
 

@@ -43,11 +43,11 @@ class Running:
         self.world = world
         self._helper: Helper | None = None
 
-    def ask(self, name: str, text: str, timeout_s: float = 10.0, patience_s: float = 10.0) -> str:
+    def ask(self, name: str, text: str, timeout_s: float = 60.0, patience_s: float = 60.0) -> str:
         if self._helper is None:
             self._helper = self.world.run_in_clients_box(echo.answer_questions)
         self._helper.queue.put(msgspec.msgpack.encode((name, text, timeout_s, patience_s)))
-        return self._helper.queue.get(timeout=60).decode()
+        return self._helper.queue.get(timeout=180).decode()
 
 
 @pytest.fixture

@@ -28,8 +28,9 @@ def torture(folder: Path) -> None:
     world.start()
     helper = world.run_in_clients_box(echo.answer_questions)
     print("started", flush=True)
+    kinds = random.Random(1)
     for number in range(10**9):
-        kind = random.choice(["pause", "stutter", "hog", "kill", "power", "slow_sync"])
+        kind = kinds.choice(["pause", "stutter", "hog", "kill", "power", "slow_sync"])
         params: Any = fault_params(Fault(kind, at_ns=0))
         if kind == "pause":
             world.pause([0])

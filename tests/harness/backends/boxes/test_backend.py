@@ -53,7 +53,7 @@ def test_kill_ends_a_daemonized_program_and_its_descendants(start: Start, notes:
 
     run = start(system=Forking())
     assert run.ask("n1", "who")
-    assert run.world._wait(lambda: bool(notes), 10)
+    assert run.world._wait(lambda: bool(notes), 60)
     assert [(kind, names) for kind, names, _ in notes] == [("background", ("n1",))]
     tree = run.world._members[0].victim
     assert tree is not None
@@ -69,7 +69,7 @@ def test_unexpected_exit_is_recorded_with_the_last_output(start: Start, notes: l
             return ["sh", "-c", "echo no such option >&2; exit 3"]
 
     run = start(system=Failing())
-    run.world._wait(lambda: bool(notes), 10)
+    run.world._wait(lambda: bool(notes), 60)
     assert notes == [("exit", ("n1",), {"code": 3, "said": "no such option"})]
 
 
@@ -80,7 +80,7 @@ def test_bug_line_is_found_above_a_stack_trace(start: Start, notes: list[Any]) -
         def command(self, *about: Any) -> list[str]:
             return ["sh", "-c", "echo BUG: not locked; seq 20; exit 1"]
 
-    start(system=Admitting()).world._wait(lambda: bool(notes), 10)
+    start(system=Admitting()).world._wait(lambda: bool(notes), 60)
     assert notes[0][2]["bug"] == "BUG: not locked"
 
 

@@ -32,6 +32,7 @@ def marked(mark: str) -> list[str]:
 def test_killed_harness_leaves_no_process_or_mount(tmp_path: Path) -> None:
     mounts = Path("/proc/self/mountinfo").read_text()
     seen: set[str] = set()
+    delays = random.Random(1)
     for number in range(KILLS):
         mark = str(uuid.uuid4())
         folder = tmp_path / str(number)
@@ -44,7 +45,8 @@ def test_killed_harness_leaves_no_process_or_mount(tmp_path: Path) -> None:
         assert harness.stdout is not None
         if number % 2:
             harness.stdout.readline()  # it has started; else it is killed while it starts
-        time.sleep(random.uniform(0, LATEST_S))
+            seen.update(marked(mark))
+        time.sleep(delays.uniform(0, LATEST_S))
         assert harness.poll() is None, "it ended before it was killed"
         seen.update(marked(mark))
         harness.send_signal(signal.SIGKILL)

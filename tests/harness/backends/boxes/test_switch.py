@@ -5,7 +5,9 @@ from __future__ import annotations
 import select
 import socket
 import threading
+import time
 from collections.abc import Iterator
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -16,9 +18,9 @@ from harness.backends.link_proxy import ProxyConnection
 from harness.ipc.seq_queue import SeqQueue
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.messages import CLIENTS
+from nemesis.plan import SECOND
 from nemesis.port import Evidence, LinkRule
 
-WAIT_S = 30.0
 NODES = {"10.77.0.1": 0, "10.77.0.2": 1}
 N1, N2 = NODES
 
@@ -27,6 +29,7 @@ class Network:
     """A running switch, and the device by which packets come and go."""
 
     def __init__(self) -> None:
+        self._now_ns = SECOND
         near, far = SeqQueue.pair()
         self.line = ProxyConnection(near)
         self.device, far_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -37,16 +40,27 @@ class Network:
         self.thread = threading.Thread(target=switch.run)
         self.thread.start()
 
+    def monotonic_ns(self) -> int:
+        return self._now_ns
+
     def send(self, source: str, target: str, *texts: str) -> None:
         for text in texts:
             self.device.send(packet(source, target) + text.encode())
 
-    def arrives(self, count: int) -> list[str]:
-        """What comes out: so many packets, however long that takes, and then those that should not."""
+    def arrives(self) -> list[str]:
+        """Advance the switch's clock by a second, and return all packets that have come out."""
+        self._finish_round()
+        self._now_ns += SECOND
+        self._finish_round()
         texts: list[str] = []
-        while select.select([self.device], [], [], WAIT_S if len(texts) < count else 0.05)[0]:
+        while select.select([self.device], [], [], 0)[0]:
             texts.append(self.device.recv(65536)[20:].decode())
         return texts
+
+    def _finish_round(self) -> None:
+        """The switch may answer one command before it handles waiting packets, but not two."""
+        for _ in range(2):
+            self.line.call("counters")
 
     def close(self) -> None:
         self.line.queue.close()
@@ -67,8 +81,11 @@ def packet(source: str, target: str) -> bytes:
 
 
 @pytest.fixture
-def network() -> Iterator[Network]:
+def network(monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
     network = Network()
+    clock = SimpleNamespace(monotonic_ns=network.monotonic_ns, monotonic=time.monotonic)
+    monkeypatch.setattr("harness.backends.boxes.switch.time", clock)
+    monkeypatch.setattr("harness.backends.link_proxy.time", clock)
     assert network.line.call("counters")["packets_in_detour"] == 0
     yield network
     network.close()
@@ -80,7 +97,7 @@ def test_packets_pass_the_switch_only_during_a_link_fault(network: Network) -> N
     network.send(N1, N2, "between nodes")
     network.send(N2, CLIENTS_ADDRESS, "to clients")
     network.send(N2, "10.77.0.77", "to nobody")
-    assert network.arrives(2) == ["between nodes", "to clients"]
+    assert network.arrives() == ["between nodes", "to clients"]
     assert network.line.call("counters")["packets_in_detour"] == 2
     network.heal()
     assert network.detours == [True, False]
@@ -102,20 +119,20 @@ def test_each_link_fault_acts_on_packets_one_way(
 ) -> None:
     network.fault(kind, 0, 1, **params)
     network.send(N1, N2, "1", "2", "3")
-    assert network.arrives(len(arrived)) == arrived
+    assert network.arrives() == arrived
     network.send(N2, N1, "back")
-    assert network.arrives(1) == ["back"]
+    assert network.arrives() == ["back"]
     evidence = network.heal()
     assert evidence.items() >= {"messages": 3, **counted}.items()
     network.send(N1, N2, "healed")
-    assert network.arrives(1) == ["healed"]
+    assert network.arrives() == ["healed"]
 
 
 def test_all_clients_share_one_link_endpoint(network: Network) -> None:
     network.fault("partition", CLIENTS, 1)
     network.send(CLIENTS_ADDRESS, N2, "lost")
     network.send(CLIENTS_ADDRESS, N1, "through")
-    assert network.arrives(1) == ["through"]
+    assert network.arrives() == ["through"]
 
 
 def test_disconnect_request_returns_only_after_the_machine_is_disconnected(network: Network) -> None:

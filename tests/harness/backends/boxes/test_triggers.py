@@ -65,6 +65,8 @@ def test_log_line_fires_a_trigger_event(start: Start) -> None:
 def test_endless_output_keeps_the_log_bounded(start: Start, tmp_path: Path) -> None:
     class Flood(Echo):
         def command(self, node: Node, cluster: Cluster) -> list[str]:
+            if node.incarnation == 1:
+                return super().command(node, cluster)
             much = (
                 "yes a line of the usual length, as programs print them when they tell what they do | head -c 60000000"
             )
@@ -72,9 +74,11 @@ def test_endless_output_keeps_the_log_bounded(start: Start, tmp_path: Path) -> N
 
     run = start(system=Flood())
     run.world.watch(["said:marked"])
+    run.world.kill([0])
+    run.world.restart([0])  # the flood begins only now that its mark is watched
     assert next_event(run).kind == "said:marked"
     assert run.world._wait(lambda: not run.world.agents()[0].up, 30)
-    kept = tmp_path / "logs" / "n1.1.log"
+    kept = tmp_path / "logs" / "n1.2.log"
     assert kept.stat().st_size < 2 * (output.FIRST_BYTES + output.LAST_BYTES)
     assert run.world.last_lines("n1", 1) == ["last"]
     with kept.open() as file:

@@ -428,7 +428,7 @@ def like_linux_waiting_for_signals():
         lambda: [(time.sleep(0.01), os.kill(parent, one)) for one in (signal.SIGUSR1, signal.SIGUSR2)] and 0
     )
     assert signal.sigwaitinfo({signal.SIGUSR1}).si_pid == child
-    assert select.select([fd], [], [], 5)[0]
+    assert select.select([fd], [], [], HANG_S)[0]
     assert struct.unpack_from("I8xI", os.read(fd, 128)) == (signal.SIGUSR2, child)
 
 

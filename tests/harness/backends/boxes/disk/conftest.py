@@ -20,9 +20,9 @@ from pathlib import Path
 
 import pytest
 
+from harness.backends.boxes.disk import server
 from harness.backends.boxes.disk.control import DiskControl, DiskEvent
 from harness.backends.boxes.disk.mount import mount
-from harness.backends.boxes.disk.server import serve
 from harness.backends.boxes.machine import abilities
 from harness.backends.boxes.namespaces import Space, die_with_parent, enter_user_namespace, unshare
 
@@ -55,6 +55,7 @@ def inside(test: Callable[..., None]) -> Callable[..., None]:
         def work() -> None:
             enter_user_namespace()
             unshare(Space.MOUNTS)
+            server.HOLD_S = 60.0  # so that a hold does not expire while the test waits for a processor
             test(*args, **kwargs)
 
         _, status = os.waitpid(fork(work), 0)
@@ -75,11 +76,11 @@ class Disk:
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         fuse_fd = mount(self.folder)
 
-        def server() -> None:
+        def serve() -> None:
             near.close()
-            serve(fuse_fd, self.backing, far)
+            server.serve(fuse_fd, self.backing, far)
 
-        self.server = fork(server)
+        self.server = fork(serve)
         os.close(fuse_fd)
         far.close()
         self.control = DiskControl(near)
