@@ -75,7 +75,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     return emit_result(
         result.exit_code,
         run_directory=run,
-        **{name: getattr(result, name) for name in ("verdict", *copied, "mismatch")},
+        **{name: getattr(result, name) for name in ("verdict", *copied, "mismatch", "recorded_by")},
         tries=len(result.tries),
         digest=result.tries[0].digest,
         results=result.tries,
@@ -100,9 +100,12 @@ def _print(result: ReplayResult) -> None:
     if result.exact:
         click.echo("the digest matches the recording: this replay was exact")
     elif result.recorded_digest:
-        cause = "" if result.changed_programs else ": the code has changed since, or the run is not deterministic"
+        explained = result.changed_programs or result.recorded_by
+        cause = "" if explained else ": the code has changed since, or the run is not deterministic"
         click.echo(f"the digest was {result.recorded_digest} when it was recorded{cause}")
-        if result.mismatch and result.deterministic and not result.changed_programs:
+        if result.recorded_by:
+            click.echo(f"the harness has changed since; an exact replay needs its {shown(result.recorded_by)}")
+        if result.mismatch and result.deterministic and not explained:
             click.echo(f"the first difference: {result.mismatch}")
     elif not result.reproduced and not result.tries[0].digest:
         click.echo("real-time runs are not repeatable; use --tries to make more attempts")

@@ -14,7 +14,7 @@ import msgspec
 from harness.backends.registry import find_backend
 from harness.errors import HarnessFault, UserError
 from harness.record.results import Verdict, Violation, read_results
-from harness.record.store import load_plan_or_run, read_environment
+from harness.record.store import environment, load_plan_or_run, read_environment
 from harness.search.backend_choice import search_backend
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.runner import Attempt, runner_for
@@ -56,6 +56,8 @@ class ReplayResult(msgspec.Struct, frozen=True):
     """If digests differ: where the runs diverge, as far as the backend can tell."""
     directory: str = ""
     """The record of the last try, if one was kept."""
+    recorded_by: str = ""
+    """The commit or version of the harness that recorded the run, if it was another than this one."""
 
     @property
     def verdict(self) -> Verdict:
@@ -133,6 +135,7 @@ def replay_plan(
         changed,
         mismatch if repeatable else backend.explain_mismatch(plan),
         kept,
+        "" if run is None else _other_harness(run),
     )
 
 
@@ -150,6 +153,12 @@ def _try(attempt: Attempt) -> Try:
 def _changed_programs(recorded_run: Path, replayed_run: Path) -> tuple[str, ...]:
     before, now = (read_environment(run).get("programs", {}) for run in (recorded_run, replayed_run))
     return tuple(sorted(path for path in before if now.get(path, before[path]) != before[path]))
+
+
+def _other_harness(run: Path) -> str:
+    before, now = read_environment(run), environment()
+    key = "commit" if before.get("commit") and now["commit"] else "version"
+    return "" if before.get(key, now[key]) == now[key] else f"{key} {before[key]}"
 
 
 def as_recorded(one: Try, rule: str | None, same: Callable[[str, str], bool] = str.__eq__) -> bool:

@@ -27,7 +27,9 @@ def test_bug_in_a_user_store_is_found_replayed_shrunk_and_fixed_end_to_end(
     campaign = simulate("my_store.py --no-sync", runs=1, seed=1, duration="3s", rate=50, faults="kill,power")
     assert (campaign.verdict, campaign.backend, campaign.reruns, campaign.mismatches) == ("FAIL", "virtual", 1, ())
     (failure,) = campaign.failed_runs
-    assert replay(failure).exact
+    again = replay(failure)
+    assert again.exact
+    assert not again.recorded_by
 
     small = shrink(failure, budget=3, confirm=1)
     assert small.faults_after < small.faults_before
@@ -40,5 +42,6 @@ def test_bug_in_a_user_store_is_found_replayed_shrunk_and_fixed_end_to_end(
     environment = json.loads((failure.directory / "env.json").read_text())
     program = next(path for path in environment["programs"] if path.endswith("small_store.py"))
     environment["programs"][program] = "0" * 64
-    (failure.directory / "env.json").write_text(json.dumps(environment))
-    assert replay(failure).changed_programs == (program,)
+    (failure.directory / "env.json").write_text(json.dumps(environment | {"commit": "", "version": "0.0.1"}))
+    changed = replay(failure)
+    assert (changed.changed_programs, changed.recorded_by) == ((program,), "version 0.0.1")
