@@ -82,7 +82,7 @@ class RealTimeBackend(Generic[AnyMember]):
         self.silent_probes = 0
         """The number of health checks since the clients' last report. Clients normally report ten times a second."""
         self._clock_runs = False
-        self._suspended_ns = 0
+        self._suspended_ns = self._unrecorded_ns = 0
         self._awake_ns = self._probed_ns = time.monotonic_ns()
 
     # -- backend hooks ------------------------------------------------------------------------------------------------
@@ -135,7 +135,7 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def start_clock(self) -> None:
         self.started_ns = self._awake_ns = time.monotonic_ns()
-        self._clock_runs, self._suspended_ns = True, 0
+        self._clock_runs, self._suspended_ns, self._unrecorded_ns = True, 0, 0
 
     def now_ns(self) -> int:
         """The run's time, excluding any time for which the harness was suspended."""
@@ -144,11 +144,19 @@ class RealTimeBackend(Generic[AnyMember]):
     def record_ns(self) -> int:
         return time.monotonic_ns()
 
-    def step(self, longest_ns: int) -> None:
-        self.listen(min(longest_ns / 1e9, STEP_S))
+    def _notice_suspension(self) -> int:
+        """Return for how long the harness was suspended since the last call. The next ``step`` records that time."""
         now_ns = time.monotonic_ns()
         gap_ns, self._awake_ns = now_ns - self._awake_ns, now_ns
-        if gap_ns > STOPPED_NS:
+        suspended_ns = gap_ns if gap_ns > STOPPED_NS else 0
+        self._unrecorded_ns += suspended_ns
+        return suspended_ns
+
+    def step(self, longest_ns: int) -> None:
+        self.listen(min(longest_ns / 1e9, STEP_S))
+        self._notice_suspension()
+        now_ns, gap_ns, self._unrecorded_ns = self._awake_ns, self._unrecorded_ns, 0
+        if gap_ns:
             self._suspended_ns += gap_ns
             self.note("stopped", (), {"harness_ms": gap_ns // MILLISECOND})
         if now_ns - self._probed_ns > PROBE_NS:
@@ -248,7 +256,7 @@ class RealTimeBackend(Generic[AnyMember]):
             if left <= 0:
                 return False
             self.listen(min(left, 0.1))
-            self._awake_ns = time.monotonic_ns()
+            until += self._notice_suspension() / 1e9 * self._clock_runs
             self.heartbeats += for_system or not self._clock_runs
         return True
 
