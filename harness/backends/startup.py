@@ -38,10 +38,12 @@ ERROR = re.compile(
 INFO = re.compile(r'\b(INFO|DEBUG|NOTICE)\b| [DIN] \| |"s":"[ID]\d?"|"level":"(info|debug)"')
 REFUSES_ROOT = re.compile(r'as (the )?(root|superuser)|"root" execution', re.IGNORECASE)
 CHANGES_USER = re.compile(r"chown|setgroups|set(res|e)?[ug]id|switching to|su-exec|gosu|setpriv", re.IGNORECASE)
+NO_CONNECTION = re.compile(r"connect|refused|timed? ?out|unreachable|unavailable|blocked", re.IGNORECASE)
+"""Matches a client's error that a wrong port can cause. Any other error is probably the server's answer."""
 ERROR_LINES = 200
 """How much of the end of a log is searched for an error."""
 REPORT_S = 5.0
-PERMANENT_FAILURES = (SETUP_IS_WRONG, CLIENT_IS_WRONG, NotImplementedError.__name__)
+PERMANENT_FAILURES = (SETUP_IS_WRONG, CLIENT_IS_WRONG, NotImplementedError.__name__, ModuleNotFoundError.__name__)
 """A node whose state starts with one of these prefixes will never become ready, so there is no point in waiting."""
 
 
@@ -124,6 +126,8 @@ class SetUp:
             return self._how_it_ended(node, how)
         waited = f"not ready within {self.system.start_timeout_s:g} s (start_timeout_s)"
         for node, state in self.backend.clients.nodes.items():
+            if state.startswith(ModuleNotFoundError.__name__):
+                return f"its client failed with {state}\n  install that package with {sys.executable} -m pip install"
             if state.startswith(PERMANENT_FAILURES):
                 return state
             if state not in ("ready", "refuses"):
@@ -173,6 +177,8 @@ class SetUp:
                 f"\n  its program listens on {where}, where no client can reach it; make it listen on "
                 f"{node.address}, its node.address"
             )
+        if not NO_CONNECTION.search(self.backend.clients.nodes[name]):
+            return f"\n  see {self.logs}"
         ports = ", ".join(str(port) for port in sorted({port for _, port in endpoints}))
         return f"\n  its program listens on port {ports}; check that your client uses that port, and see {self.logs}"
 

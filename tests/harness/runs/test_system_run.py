@@ -210,6 +210,22 @@ def test_script_whose_program_is_missing_gets_install_advice(tmp_path: Path) -> 
     assert "install it: apt install it" in told
 
 
+def test_client_whose_package_is_missing_gets_install_advice(tmp_path: Path) -> None:
+    told = mistake(tmp_path, file=FILE.replace("return Client(", "import no_such_package\n        return Client("))
+    assert "no_such_package" in told
+    assert "pip install" in told
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("error", "blames_port"), [("ConnectionRefusedError()", True), ("ValueError('no quorum')", False)]
+)
+def test_port_is_suspected_only_if_the_client_cannot_connect(not_ready, error: str, blames_port: bool) -> None:
+    file = FILE.replace("return Client(", f"raise {error}\n        return Client(")
+    told = not_ready(file=file, seen=lambda set_up: set_up.backend.listening("n1"))
+    assert ("check that your client uses that port" in told) == blames_port
+
+
 def test_program_that_never_listens_is_reported(not_ready: Callable[..., str]) -> None:
     told = not_ready("import time; time.sleep(600)")
     assert "not ready within 2 s" in told
