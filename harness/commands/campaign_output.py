@@ -43,7 +43,7 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     click.echo(
         f"  {result.system} on backend {result.backend}: {count(result.commands, 'successful operation')} in "
         f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {result.processor_s:.1f} s"
-        f" ({result.processor_s / max(1, result.runs + result.reruns):.2f} s a run)"
+        f" ({result.processor_s / max(1, result.runs + result.reruns):.2f} s a run{', repeats included' * bool(result.reruns)})"
     )
     untested = (f"not tested: {one}" for one in result.untested)
     for line in (*_determinism(result), *_coverage(result), *coverage_lines(Path(result.directory)), *untested):
