@@ -83,6 +83,7 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         runs = count(state.runs, "run") if self._runs is None else f"{state.runs}/{self._runs} runs"
         limit = "" if self._seconds is None else f"/{self._seconds:g}"
         others = "".join(f"  {number} {verdict.lower()}" for verdict, number in state.undecided.items())
+        others += f"  repeating {state.repeating} to check exact replay" * bool(state.repeating)
         self._show(
             f"{state.wall_s:4.0f}{limit} s  {runs} ({pace(state.runs, state.wall_s)})  "
             f"{count(state.failures, 'failure')}{others}"

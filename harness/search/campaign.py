@@ -250,6 +250,7 @@ class _Campaign:
                 # Repeat the stored plan, as a replay would.
                 stored = task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
                 self._pool.submit(_Batch([stored], row.digest), run_batch, [stored], *self._work)
+                self.state.repeating += 1
 
     def _is_repeated(self, row: RunRow) -> bool:
         if not row.digest or row.undecided == Verdict.ERROR:
@@ -264,6 +265,7 @@ class _Campaign:
     def _compare(self, task: Task, digest: str, row: RunRow) -> None:
         discard_record(row.directory)
         self.state.reruns += 1
+        self.state.repeating -= 1
         self.state.processor_s += row.processor_s
         which = f"strategy {task.strategy} seed {task.seed}"
         if row.rule.startswith("harness/"):

@@ -99,6 +99,8 @@ class CampaignState:
         self.started_s = time.monotonic()
         """The start time, advanced by any time that the process spent suspended (Ctrl-Z)."""
         self.runs = self.events = self.commands = self.failures = self.reruns = 0
+        self.repeating = 0
+        """The number of runs that are being repeated to compare their digests."""
         self.processor_s = 0.0
         self.by_rule: Counter[str] = Counter()
         self.undecided: Counter[str] = Counter()
