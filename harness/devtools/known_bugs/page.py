@@ -27,7 +27,6 @@ torture matrix --systems --write --ids ID --again         # replace the results 
 * A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to ten runs in real time.
 * *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
-* *Needs* describes the shrunk plan: no fault, one fault, or a schedule (several faults, or one at a particular event).
 * A row is *not measured* if the record has no trial of the current search for it.
 """
 SECTIONS = (
@@ -54,7 +53,7 @@ def document(rows: Sequence[Row], state: State) -> str:
     for title, kinds, about in SECTIONS:
         if listed := [row for row in rows if row.kind in kinds]:
             table = markdown_table(
-                ("row", "system", "symptom", "settings", "processor time", "found in trials", "needs"),
+                ("row", "system", "symptom", "settings", "processor time", "found in trials"),
                 (_bug_cells(row, state) for row in listed),
             )
             blocks += [f"## {title}", f"{about} {_totals(listed, state)}", table]
@@ -91,7 +90,7 @@ def _system(row: Row, state: State) -> str:
 
 
 def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
-    trials, smallest = state.trials[row.id], state.smallest.get(row.id)
+    trials = state.trials[row.id]
     with_defaults = _finds_with_defaults(row, state)
     finds = with_defaults or _finds(row, state)
     options = ", ".join(f"`{option}`" for option in row.options)
@@ -117,7 +116,6 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
         settings,
         time + " (real-time runs)" * bool(trials and not row.search_s),
         f"{len(finds)} of {len(trials)}" if trials else "",
-        "" if smallest is None else "at most " * (not smallest.minimal) + smallest.needs,
     )
 
 

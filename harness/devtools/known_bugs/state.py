@@ -3,7 +3,6 @@
 A line counts only while its row has the same command and ``SEARCH`` the same value. Otherwise the row is "not measured".
 """
 
-import re
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -53,16 +52,9 @@ class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
     of: int
     minimal: bool
 
-    @property
-    def needs(self) -> str:
-        """Either "no fault", "one fault" or "a schedule". A single fault with a trigger also counts as a schedule."""
-        count = len(self.faults) + self.last_cut
-        timed = any(re.match(r"(#\d+ )?(when |.{1,12} after )", fault) for fault in self.faults)
-        return "a schedule" if count > 1 or timed else "one fault" if count else "no fault"
-
 
 class State:
-    """The lines that count, by row id."""
+    """The lines that count, by row id. A shrunk plan counts only if it failed again."""
 
     def __init__(self, rows: Iterable[Row], lines: Iterable[Trial | Smallest]) -> None:
         commands = {row.id: row.command for row in rows}
@@ -75,7 +67,7 @@ class State:
     def add(self, line: Trial | Smallest) -> None:
         if isinstance(line, Trial) and line.search == SEARCH:
             self.trials[line.row].append(line)
-        elif isinstance(line, Smallest) and self.trials[line.row]:
+        elif isinstance(line, Smallest) and self.trials[line.row] and line.shown:
             self.smallest[line.row] = line
 
 

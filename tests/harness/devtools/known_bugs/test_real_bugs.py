@@ -221,7 +221,7 @@ def test_stored_trials_are_discarded_if_the_definition_of_a_bug_changes(tmp_path
 def test_page_gives_the_median_processor_time_and_the_shrunk_plan() -> None:
     smallest = Smallest("bug", BUG.command, "rule", "lost", ("#0 at 1 s: kill all",), False, 2, 3, True)
     lines = [trial(BUG, 1, found_s=4.0), trial(BUG, 2, found_s=6.0), trial(BUG, 3), smallest]
-    assert cells(BUG, *lines)[1:] == ["redis 7.0", "nothing", "defaults", "5 s (real-time runs)", "2 of 3", "one fault"]
+    assert cells(BUG, *lines)[1:] == ["redis 7.0", "nothing", "defaults", "5 s (real-time runs)", "2 of 3"]
     assert "at 1 s: kill all (failed again in 2 of 3 runs)" in document([BUG], State([BUG], lines))
 
 
@@ -245,21 +245,14 @@ def test_control_system_is_skipped_if_it_has_a_known_bug_itself(results: dict[st
 
 def test_results_of_an_older_search_version_are_shown_as_not_measured() -> None:
     smallest = Smallest("bug", BUG.command, "rule", "lost", (), True, 3, 3, True)
-    assert cells(BUG, trial(BUG, found_s=1.0, search=SEARCH - 1), smallest)[4:] == ["not measured", "", ""]
+    assert cells(BUG, trial(BUG, found_s=1.0, search=SEARCH - 1), smallest)[4:] == ["not measured", ""]
 
 
-@pytest.mark.parametrize(
-    ("faults", "last_cut", "needs"),
-    [
-        ((), False, "no fault"),
-        ((), True, "one fault"),
-        (("#0 at 1 s: kill n1 until 1 s after failover",), False, "one fault"),
-        (("#0 at 1 s: kill n1",), True, "a schedule"),
-        (("#0 when 3rd synced: kill n1",), False, "a schedule"),
-    ],
-)
-def test_shrunk_plan_is_classified_by_the_faults_it_needs(faults: tuple[str, ...], last_cut: bool, needs: str) -> None:
-    assert Smallest("bug", "", "rule", "lost", faults, last_cut, 3, 3, True).needs == needs
+def test_shrunk_plan_that_never_failed_again_is_not_shown() -> None:
+    for failed_again in (0, 1):
+        smallest = Smallest("bug", BUG.command, "rule", "lost", (), True, failed_again, 3, True)
+        state = State([BUG], [trial(BUG, found_s=1.0), smallest])
+        assert ("Shrunk plan" in document([BUG], state)) == bool(failed_again)
 
 
 def test_no_seed_is_run_twice(results: dict[str, list[Any]], tmp_path: Path) -> None:
