@@ -367,6 +367,8 @@ class TcpSocket(InetSocket):
         self.unbind()
 
     def lose_power(self) -> None:
+        if self.state == ACCEPTING and self._unsent and self.peer is not None:  # the SYN-ACK will never be sent now
+            self.peer._retransmit_syn_later()
         for one in (self, *self.items):
             one._powered_off, one._lost, one.state = True, True, CLOSED
             one._unsent.clear()
@@ -498,16 +500,19 @@ class TcpSocket(InetSocket):
         listeners = [one for one in listeners if one.local == listeners[0].local]
         listener = listeners[self.local[1] % len(listeners)]
         assert isinstance(listener, TcpSocket)
-        scheduler = self.machine.scheduler
         if len(listener.items) > listener._backlog:  # Linux drops the SYN
-            waited_ns = scheduler.now - self.last_sent_ns
-            scheduler.at(scheduler.now + max(waited_ns, FIRST_SYN_RETRY_NS), self._repeat_syn)
+            self._retransmit_syn_later()
             return
         self.peer = peer = TcpSocket(self.target, listener.family)
         peer.peer, peer.target, peer._listener, peer.state = self, self.machine, listener, ACCEPTING
         peer.local, peer.remote, peer._connect_returned = self.remote, self.local, True
         peer.options.values.update(listener.options.values)
         peer._send(SYN_ACK)
+
+    def _retransmit_syn_later(self) -> None:
+        scheduler = self.machine.scheduler
+        waited_ns = scheduler.now - self.last_sent_ns
+        scheduler.at(scheduler.now + max(waited_ns, FIRST_SYN_RETRY_NS), self._repeat_syn)
 
     def _repeat_syn(self) -> None:
         if self.state == CONNECTING and self.machine.scheduler.now - self.last_sent_ns >= self._give_up_after_ns():

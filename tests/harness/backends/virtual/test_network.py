@@ -122,6 +122,18 @@ def test_keepalive_notices_a_node_that_has_rebooted(cluster):
     assert cluster.finish(1) == ["ECONNRESET"]
 
 
+def test_connect_goes_on_if_the_server_loses_power_before_its_reply_gets_through(cluster):
+    cluster.simulation.network.links.add([LinkRule(0, "drop", 0, 1, {"probability": 1.0})])
+    cluster.start(0, "execute", LISTEN)
+    connect = "peer = socket.socket(); peer.settimeout(60); time.sleep(0.1); print(peer.connect_ex((N1, PORT)))"
+    cluster.start(1, "execute", connect)
+    cluster.advance(2)
+    cluster.simulation.cut_power(0, "lost", "")
+    cluster.simulation.network.links.remove(0)
+    cluster.start(0, "execute", LISTEN, "time.sleep(99)")
+    assert cluster.finish(1) == ["0"]
+
+
 @pytest.mark.skipif(not shutil.which("ss", path="/usr/bin:/bin"), reason="ss is not installed")
 def test_ss_lists_the_sockets_and_processes_of_its_own_node(cluster):
     cluster.start(1, "execute", "other = socket.create_server(('', 7001))", "time.sleep(99)")
