@@ -3,6 +3,7 @@
 A line counts only while its row has the same command and ``SEARCH`` the same value. Otherwise the row is "not measured".
 """
 
+import re
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -51,6 +52,13 @@ class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
     """The plan was run ``of`` more times, and reproduced the failure this often."""
     of: int
     minimal: bool
+
+    @property
+    def needs(self) -> str:
+        """Either "no fault", "one fault" or "a schedule". A single fault with a trigger also counts as a schedule."""
+        count = len(self.faults) + self.last_cut
+        timed = any(re.match(r"(#\d+ )?(when |.{1,12} after )", fault) for fault in self.faults)
+        return "a schedule" if count > 1 or timed else "one fault" if count else "no fault"
 
 
 class State:

@@ -248,6 +248,20 @@ def test_results_of_an_older_search_version_are_shown_as_not_measured() -> None:
     assert cells(BUG, trial(BUG, found_s=1.0, search=SEARCH - 1), smallest)[4:] == ["not measured", ""]
 
 
+@pytest.mark.parametrize(
+    ("faults", "last_cut", "needs"),
+    [
+        ((), False, "no fault"),
+        ((), True, "one fault"),
+        (("#0 at 1 s: kill n1 until 1 s after failover",), False, "one fault"),
+        (("#0 at 1 s: kill n1",), True, "a schedule"),
+        (("#0 when 3rd synced: kill n1",), False, "a schedule"),
+    ],
+)
+def test_shrunk_plan_is_classified_by_the_faults_it_needs(faults: tuple[str, ...], last_cut: bool, needs: str) -> None:
+    assert Smallest("bug", "", "rule", "lost", faults, last_cut, 3, 3, True).needs == needs
+
+
 def test_shrunk_plan_that_never_failed_again_is_not_shown() -> None:
     for failed_again in (0, 1):
         smallest = Smallest("bug", BUG.command, "rule", "lost", (), True, failed_again, 3, True)
