@@ -38,7 +38,7 @@ ERROR = re.compile(
 INFO = re.compile(r'\b(INFO|DEBUG|NOTICE)\b| [DIN] \| |"s":"[ID]\d?"|"level":"(info|debug)"')
 REFUSES_ROOT = re.compile(r'as (the )?(root|superuser)|"root" execution', re.IGNORECASE)
 CHANGES_USER = re.compile(r"chown|setgroups|set(res|e)?[ug]id|switching to|su-exec|gosu|setpriv", re.IGNORECASE)
-NO_CONNECTION = re.compile(r"connect|refused|timed? ?out|unreachable|unavailable|blocked", re.IGNORECASE)
+NO_CONNECTION = re.compile(r"connect|timed? ?out|unreachable|unavailable|blocked", re.IGNORECASE)
 """Matches a client's error that a wrong port can cause. Any other error is probably the server's answer."""
 ERROR_LINES = 200
 """How much of the end of a log is searched for an error."""

@@ -218,7 +218,7 @@ def test_client_whose_package_is_missing_gets_install_advice(tmp_path: Path) -> 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("error", "blames_port"), [("ConnectionRefusedError()", True), ("ValueError('no quorum')", False)]
+    ("error", "blames_port"), [("ConnectionRefusedError()", True), ("ValueError('refused')", False)]
 )
 def test_port_is_suspected_only_if_the_client_cannot_connect(not_ready, error: str, blames_port: bool) -> None:
     file = FILE.replace("return Client(", f"raise {error}\n        return Client(")
