@@ -29,7 +29,7 @@ NO_OPERATOR = "membership changes are supported only for the built-in Paxos"
 NO_MEMORY = "the memory of a real process cannot be changed from outside; replay the plan in the simulator"
 STEP_S = 0.05
 STOPPED_NS = 2 * SECOND
-"""A gap this long between two steps means that the harness was suspended, by Ctrl-Z for instance."""
+"""A gap this long between two readings of the clock means that the harness was suspended, by Ctrl-Z for instance."""
 PROBE_NS = SECOND
 """The interval between health checks of the backend's own processes, so that their hangs are not blamed on the system."""
 SILENT_PROBES_MAX = 10
@@ -138,26 +138,22 @@ class RealTimeBackend(Generic[AnyMember]):
         self._clock_runs, self._suspended_ns, self._unrecorded_ns = True, 0, 0
 
     def now_ns(self) -> int:
-        """The run's time, excluding any time for which the harness was suspended."""
-        return time.monotonic_ns() - self.started_ns - self._suspended_ns
+        """The run's time, excluding any time for which the harness was suspended. The next ``step`` records a suspension."""
+        now_ns = time.monotonic_ns()
+        gap_ns, self._awake_ns = now_ns - self._awake_ns, now_ns
+        if gap_ns > STOPPED_NS:
+            self._suspended_ns += gap_ns
+            self._unrecorded_ns += gap_ns
+        return now_ns - self.started_ns - self._suspended_ns
 
     def record_ns(self) -> int:
         return time.monotonic_ns()
 
-    def _notice_suspension(self) -> int:
-        """Return for how long the harness was suspended since the last call. The next ``step`` records that time."""
-        now_ns = time.monotonic_ns()
-        gap_ns, self._awake_ns = now_ns - self._awake_ns, now_ns
-        suspended_ns = gap_ns if gap_ns > STOPPED_NS else 0
-        self._unrecorded_ns += suspended_ns
-        return suspended_ns
-
     def step(self, longest_ns: int) -> None:
         self.listen(min(longest_ns / 1e9, STEP_S))
-        self._notice_suspension()
+        self.now_ns()
         now_ns, gap_ns, self._unrecorded_ns = self._awake_ns, self._unrecorded_ns, 0
         if gap_ns:
-            self._suspended_ns += gap_ns
             self.note("stopped", (), {"harness_ms": gap_ns // MILLISECOND})
         if now_ns - self._probed_ns > PROBE_NS:
             self._probed_ns = now_ns
@@ -250,13 +246,12 @@ class RealTimeBackend(Generic[AnyMember]):
     def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
         """Process reports until ``done()`` or the timeout. Set ``for_system`` when waiting for the system under test;
         otherwise, once the workload has started, the watchdog treats a long wait as a stall of the harness."""
-        until = time.monotonic() + timeout_s
+        until_ns = self.now_ns() + timeout_s * SECOND
         while not done():
-            left = until - time.monotonic()
-            if left <= 0:
+            left_ns = until_ns - self.now_ns()
+            if left_ns <= 0:
                 return False
-            self.listen(min(left, 0.1))
-            until += self._notice_suspension() / 1e9 * self._clock_runs
+            self.listen(min(left_ns / SECOND, 0.1))
             self.heartbeats += for_system or not self._clock_runs
         return True
 

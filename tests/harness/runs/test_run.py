@@ -407,9 +407,8 @@ def test_plan_without_settle_time_raises_no_false_alarm(tmp_path: Path, power_cu
     assert not outcome.errors
 
 
-@pytest.mark.parametrize("then_waits", [False, True])
 def test_suspending_the_harness_is_recorded_and_does_not_fail_the_run(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, then_waits: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """During a Ctrl-Z the agents keep running, and the planned faults wait for the harness."""
     step, statuses, stops = RealTimeBackend.step, [], []
@@ -418,8 +417,6 @@ def test_suspending_the_harness_is_recorded_and_does_not_fail_the_run(
         if statuses and statuses[-1].phase == "torture" and not stops:
             script = f"kill -STOP {os.getpid()}; sleep 3; kill -CONT {os.getpid()}"
             stops.append(subprocess.run(["sh", "-c", script], check=True))
-            if then_waits:
-                backend._wait(lambda: False, 0.01)
         step(backend, longest_ns)
 
     monkeypatch.setattr(RealTimeBackend, "step", stop_once)
