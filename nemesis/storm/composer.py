@@ -13,8 +13,17 @@ from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS, DEAF, ISOLA
 from nemesis.storm.episode import BACKGROUND, CRASHES, FOLLOW_UP, STIMULUS, STRIKE, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING, RESTART
 from nemesis.storm.memory import LINES_KNOWN, PLAYED, QUIET, STEADY, SURGE
-from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STIMULI, Stimulus
-from nemesis.storm.strikes import STALL, STALL_AND_CRASH, class_of, interrupt, stall_at_lines, strike, telltale_sites
+from nemesis.storm.stimuli import ACTION, ACTIONS_WEIGHT, ELECTION, LONG_OUTAGE, STATE_TRANSFER, STIMULI, Stimulus
+from nemesis.storm.strikes import (
+    STALL,
+    STALL_AND_CRASH,
+    class_of,
+    interrupt,
+    interrupt_recovery,
+    stall_at_lines,
+    strike,
+    telltale_sites,
+)
 
 LEAST_ENUMERATING, MOST_ENUMERATING = 0.12, 0.3
 """The share of episodes that crash a node right after one of the least tested file operations. It never falls to zero,
@@ -27,9 +36,12 @@ NEVER_STRUCK = 4.0
 """Weight multiplier for a fault kind that the campaign has not used as a strike yet. It grows after 100 episodes."""
 UNDISTURBED = 0.6
 """The share of forced actions, such as an undo, that run without any fault."""
-INTERRUPTED = 0.33
-"""The share of operator actions that are interrupted as soon as they begin."""
-INTERRUPTIONS = {"partition": 6.0, "power": 1.0, "kill": 0.5, "pause": 0.5}
+INTERRUPTED = {ACTION: 0.5, STATE_TRANSFER: 0.55}
+"""The share of operator actions that are interrupted as soon as they begin, and of state transfers interrupted repeatedly."""
+INTERRUPTIONS = {
+    ACTION: {"partition": 6.0, "power": 1.0, "kill": 0.5, "pause": 0.5},
+    STATE_TRANSFER: {"partition": 1.5, "power": 3.0, "kill": 3.0, "pause": 0.3},
+}
 SECOND_BACKGROUND = 0.15
 WITH_LINES = 5.0
 """Weight multiplier for stalls if the program's source lines are known."""
@@ -46,7 +58,8 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     name = episode.stimulus = f"{ACTION} {action[0]}" if action else STEADY if at_lines else _choose_stimulus(episode)
     stimulus = STIMULI.get(name) or Stimulus(lambda one: stimuli.action(one, name.partition(" ")[2]), 0, alone=0.6)
     surveyed = name in episode.knowledge.known.observed  # the first episode has no strike, which would hide later sites
-    interrupts = name.startswith(ACTION) and not episode.enumerating and _interrupts(episode)
+    interrupts = surveyed and not episode.enumerating and _interrupts(episode)
+    episode.strikes_repeatedly = interrupts and name == STATE_TRANSFER
     if interrupts:
         episode.strike = episode.choose(f"interruption of {name}", _interruptions(episode))
     elif episode.enumerating or at_lines:
@@ -67,7 +80,9 @@ def compose(episode: Episode, action: tuple[str, str] | None = None) -> str:
     for background in backgrounds:
         (BACKGROUNDS | CONDITIONS)[background].build(episode)
     episode.part = STRIKE
-    if interrupts:
+    if episode.strikes_repeatedly:
+        interrupt_recovery(episode)
+    elif interrupts:
         interrupt(episode, brief=follow_up != NOTHING)
     elif episode.strike and not (episode.strike == STALL and stall_at_lines(episode, follow_up == RESTART)):
         strike(episode, brief=follow_up != NOTHING)
@@ -148,14 +163,19 @@ def _crashes_at_lines(episode: Episode) -> bool:
     return untried > 0 and episode.chance(AT_LINES * untried / len(lines))
 
 
+def _family(episode: Episode) -> str:
+    return ACTION if episode.stimulus.startswith(ACTION) else episode.stimulus
+
+
 def _interruptions(episode: Episode) -> dict[str, float]:
-    return {kind: weight for kind, weight in INTERRUPTIONS.items() if episode.has(kind)}
+    return {kind: weight for kind, weight in INTERRUPTIONS.get(_family(episode), {}).items() if episode.has(kind)}
 
 
 def _interrupts(episode: Episode) -> bool:
-    if not (_interruptions(episode) and episode.followers and telltale_sites(episode)):
+    if not (_interruptions(episode) and episode.followers and (_family(episode) != ACTION or telltale_sites(episode))):
         return False
-    return episode.choose(f"interrupt {episode.stimulus}", {"yes": INTERRUPTED, "no": 1 - INTERRUPTED}) == "yes"
+    share = INTERRUPTED[_family(episode)]
+    return episode.choose(f"interrupt {episode.stimulus}", {"yes": share, "no": 1 - share}) == "yes"
 
 
 def _choose_strike(episode: Episode) -> str:
@@ -178,7 +198,7 @@ def _choose_follow_up(episode: Episode) -> str:
     weights = {
         name: one.weights.get(strike_class, 0.0) * (one.enumerating if episode.enumerating else 1.0)
         for name, one in FOLLOW_UPS.items()
-        if _possible(episode, one.needs, one.nodes)
+        if _possible(episode, one.needs, one.nodes) and not (episode.strikes_repeatedly and one.build)
     }
     decision = f"follow-up of {strike_class} in {episode.stimulus}{', enumerating' * episode.enumerating}"
     return episode.choose(decision, weights)

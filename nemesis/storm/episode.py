@@ -110,6 +110,8 @@ class Episode:
         """The kind of the strike; empty if there is none."""
         self.crash_point = ""
         """A rarely tested file site, if the strike is to be a crash there."""
+        self.strikes_repeatedly = False
+        """Whether every trigger of the strike may fire. Otherwise they are alternatives, and the first cancels the others."""
         self.is_chore = False
         """Whether the episode only runs a forced action. It then does not count towards the run's minimum."""
         self.strike_label = ""
@@ -268,6 +270,13 @@ class Episode:
     def delay_replies(self, target: str) -> None:
         """Keep the last messages to a node in flight until the stimulus begins."""
         self.add("delay", target, LEAD_NS, at_ns=-LEAD_NS, params={"delay_ns": LEAD_NS, "jitter_ns": 0, "way": "in"})
+
+    def fix_message_delay(self) -> int:
+        """Delay all messages by the same short time until the episode ends, and return that time."""
+        hop_ns, part, self.part = min(self.span(0.02, 0.04), 20 * MILLISECOND), self.part, STIMULUS
+        self.add("delay", "all", WHOLE_EPISODE, params={"delay_ns": hop_ns, "jitter_ns": 0, "way": "in"})
+        self.part = part
+        return hop_ns
 
     def probe_all(self, length_ns: int, **when: Any) -> None:
         """Send reads and writes to every node, so that a short window contains some even though the usual load is light. A

@@ -11,6 +11,7 @@ from nemesis.draws import Draw
 from nemesis.sites import CODE, FILE
 
 WITHOUT_FAULTS = STEADY, SURGE, QUIET = "steady load", "surge", "quiet period"
+NODE_RESTART = "restart"
 PERIODIC = (SURGE, QUIET)
 """The stimuli that wait for periodic work. A strike ends them early, so only their episodes without one are recorded."""
 SUBJECT, LEADING, SUCCESSOR, OTHER = "subject", "leader", "successor", "other"

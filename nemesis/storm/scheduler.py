@@ -30,7 +30,7 @@ from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRIKE, Episode, 
 from nemesis.storm.live_plan import SOON_NS, LivePlan
 from nemesis.storm.memory import LEADING, PERIODIC, PLAYED, STEADY, SUBJECT, SUCCESSOR, Knowledge, Memory
 from nemesis.storm.operator_actions import Operator
-from nemesis.storm.stimuli import ACTION, CHURN, ELECTION
+from nemesis.storm.stimuli import ACTION, CHURN, ELECTION, STATE_TRANSFER
 from nemesis.storm.strikes import aftermath
 from nemesis.storm.survey import Survey
 from nemesis.triggers import FAILOVER, FAULT, SERVED, event_of
@@ -146,6 +146,16 @@ class StormScheduler(LivePlan):
             self._on_end(self._knowledge.learned)
         super().heal_all(broken)
 
+    def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
+        """The triggers of a strike are usually alternatives, so the first that fires disarms the others."""
+        armed = self._armed_strikes()
+        super().observe(agent, role, kind, slot, now_ns)
+        if self._running and not self._running.episode.strikes_repeatedly and (left := self._armed_strikes()) != armed:
+            self.cut_off(left)
+
+    def _armed_strikes(self) -> list[int]:
+        return [index for index in sorted(self.waiting()) if self.plan.faults[index].name == STRIKE]
+
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         if (running := self._running) is not None:
             self._note_begin(running, index, trigger_node)
@@ -157,16 +167,13 @@ class StormScheduler(LivePlan):
         running.restarts += len(targets) * (fault.kind in CRASHES)
         if fault.name == STRIKE and running.struck is None:
             running.struck = trigger_node if trigger_node in targets or not targets else targets[0]
-            if not site.startswith(CODE):  # the triggers at the other sites were only alternatives to this one
-                self.cut_off(one for one in sorted(self.waiting()) if self.plan.faults[one].name == STRIKE)
         if fault.name in (STRIKE, FOLLOW_UP) and site and not site.startswith(FAULT):
             label = running.episode.strike_label if site.startswith(CODE) else fault.kind
             self._knowledge.add(Memory(strikes={site: {label: 1}}))
         elif fault.name == FOLLOW_UP and fault.kind in CRASHES and trigger_node is not None:
             # Cancel the pending stalls on the crashed node, which would only delay its recovery.
-            stalls = (one for one in self.waiting() if self.plan.faults[one].name == STRIKE)
             on_node = f"agent {self._names[trigger_node]} "
-            self.cut_off(one for one in sorted(stalls) if on_node in str(self._fault(one).trigger))
+            self.cut_off(one for one in self._armed_strikes() if on_node in str(self._fault(one).trigger))
 
     def _end(self, index: int) -> None:
         active = self._active.get(index)
@@ -297,7 +304,8 @@ class StormScheduler(LivePlan):
         yield lambda: self._wake_at(strike_ns - 1)
         context = "" if episode.strike and episode.stimulus in PERIODIC else episode.context
         self._survey.begin(context, lines=context == episode.stimulus)
-        yield lambda: running.struck is not None or self._settled(running)
+        to_the_end = episode.strikes_repeatedly and episode.stimulus == STATE_TRANSFER  # the transfer is retried
+        yield lambda: (running.struck is not None and not to_the_end) or self._settled(running)
         names, failover_ns = self.names_at(running.from_ns), self._failover_ns(running)
         self._survey.end(self._roles(names, episode.subject), election=bool(failover_ns) and episode.label == ELECTION)
         self._knowledge.add(Memory(failovers_ns=[failover_ns] if failover_ns else []))

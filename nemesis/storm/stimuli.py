@@ -12,13 +12,14 @@ from nemesis.aliases import LEADER
 from nemesis.draws import between, sample
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.storm.episode import CRASHES, LEAD_NS, LONGEST_SURGE_NS, OUTAGES, STRUCK, WHOLE_EPISODE, Episode, group
-from nemesis.storm.memory import QUIET, STEADY, SURGE
+from nemesis.storm.episode import CRASHES, LEAD_NS, LONGEST_SURGE_NS, OUTAGES, STRUCK, Episode, group
+from nemesis.storm.memory import NODE_RESTART, QUIET, STEADY, SURGE
 from nemesis.storm.parameters import Parameters, log_uniform
 from nemesis.storm.strikes import STALL
 from nemesis.triggers import FAILOVER, ordinal
 
 ELECTION, CHURN, ACTION, LONG_OUTAGE = "election", "leader churn", "action", "long outage"
+STATE_TRANSFER = "state transfer"
 
 
 def steady_load(episode: Episode) -> None:
@@ -78,9 +79,7 @@ def leader_churn(episode: Episode) -> None:
             episode.take_away(episode.nodes[number % len(episode.nodes)], episode.span(1, 2), at_ns=number * unit_ns)
         return
     kind = "partition" if episode.chance(0.8) and episode.has("partition") else None
-    hop_ns = min(episode.span(0.02, 0.04), 20 * MILLISECOND) if episode.chance(0.85) else 0
-    if hop_ns:
-        episode.add("delay", "all", WHOLE_EPISODE, params={"delay_ns": hop_ns, "jitter_ns": 0, "way": "in"})
+    hop_ns = episode.fix_message_delay() if episode.chance(0.85) else 0
     episode.take_away(LEADER, 3 * unit_ns, kind, until=event)
     if episode.chance(0.8):
         episode.add_uncommitted(LEADER, early=episode.chance(0.3))
@@ -173,15 +172,22 @@ def blackout(episode: Episode) -> None:
 
 
 def catch_up(episode: Episode) -> None:
-    """A follower returns after it has fallen far behind, perhaps behind a snapshot."""
+    """A follower returns after it has fallen behind."""
     episode.subject, episode.strike_ns = episode.followers[0], max(episode.short_span(1, 5), episode.span(0.3, 2))
     surge_ns = min(episode.strike_ns, int(log_uniform(episode.draw, 0.2, 1.2) * SECOND)) * episode.chance(0.8)
-    if episode.enumerating or episode.stimulus not in episode.knowledge.known.observed:  # try to cause a snapshot
-        episode.strike_ns = surge_ns = 3 * LONGEST_SURGE_NS // 2
     episode.take_away(episode.subject, episode.strike_ns)
     if surge_ns:
         episode.add("surge", LEADER, surge_ns)
     episode.grace_ns = episode.short_ns
+
+
+def state_transfer(episode: Episode) -> None:
+    """A follower misses so many writes that it may need a snapshot. Usually it is down meanwhile, because the connection to a
+    paused or isolated node can hold all that it missed."""
+    episode.subject, episode.strike_ns = episode.followers[0], 3 * LONGEST_SURGE_NS // 2
+    episode.take_away(episode.subject, episode.strike_ns, episode.crash_kind() if episode.chance(0.85) else None)
+    episode.add("surge", LEADER, episode.strike_ns)
+    episode.grace_ns = episode.short_ns + episode.knowledge.recovery_ns
 
 
 def late_delivery(episode: Episode) -> None:
@@ -233,15 +239,16 @@ class Stimulus(msgspec.Struct, frozen=True):
 STIMULI = {
     STEADY: Stimulus(steady_load, 3.0, nodes=1, alone=0.02),
     QUIET: Stimulus(quiet_period, 0.4, nodes=1, alone=0.2),
-    SURGE: Stimulus(surge, 2.2, ("surge",), nodes=1, alone=0.04),
+    SURGE: Stimulus(surge, 2.0, ("surge",), nodes=1, alone=0.04),
     ELECTION: Stimulus(election, 4.5, OUTAGES, alone=0.3),
     CHURN: Stimulus(leader_churn, 4.2, OUTAGES, alone=0.8, takes_minority=True),
     "congestion": Stimulus(congestion, 2.2, ("delay",), alone=0.6, takes_minority=True),
     "late replies": Stimulus(late_replies, 1.8, ("delay",), nodes=3, alone=0.8, takes_minority=True),
     "split": Stimulus(split, 0.8, ("partition",), alone=0.5, takes_minority=True),
-    "restart": Stimulus(restart, 0.8, CRASHES, nodes=1),
+    NODE_RESTART: Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),
-    "catch-up": Stimulus(catch_up, 1.0, OUTAGES, takes_minority=True),
+    "catch-up": Stimulus(catch_up, 0.6, OUTAGES, takes_minority=True),
+    STATE_TRANSFER: Stimulus(state_transfer, 2.4, OUTAGES, nodes=3, takes_minority=True),
     "late delivery": Stimulus(late_delivery, 1.3, ("delay", "hold"), alone=0.7, takes_minority=True),
     LONG_OUTAGE: Stimulus(long_outage, 0.04, OUTAGES, alone=0.7, takes_minority=True),
 }

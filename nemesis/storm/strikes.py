@@ -14,7 +14,7 @@ from nemesis.draws import below, weighted
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, FILE, LOG
 from nemesis.storm.episode import CRASHES, FOLLOW_UP, OUTAGES, STRUCK, Episode
-from nemesis.storm.memory import LEADING, OTHER, STEADY, SUBJECT, SUCCESSOR, WITHOUT_FAULTS
+from nemesis.storm.memory import LEADING, NODE_RESTART, OTHER, STEADY, SUBJECT, SUCCESSOR, WITHOUT_FAULTS
 from nemesis.storm.parameters import log_uniform
 from nemesis.triggers import FAULT, SAID, event_of, ordinal
 
@@ -33,6 +33,8 @@ LATEST_OCCURRENCE = 30
 ALTERNATIVES = 5
 """A strike at a site that is rarely reached may wait for this many sites at once."""
 TELLTALE_SITES = 10
+OWN_STEPS, PEERS_STEPS = 3, 2
+"""At how many of its own sites, and of other nodes' sites, a node is interrupted while it catches up."""
 LINES_SAMPLED = 12
 LINES_BEFORE_CRASH, LINES_ALONE = 4, 12
 """Stalls per episode: per node if a crash follows, otherwise in total. Most lines are harmless, and a stall costs little."""
@@ -155,6 +157,7 @@ def stall_at_lines(episode: Episode, before_crash: bool) -> bool:
             episode.add(STALL, "it", length_ns, on=f"agent {node} {line}", at_ns=armed_ns, **until)
             episode.struck += [] if node in episode.struck else [node]
     if episode.struck:
+        episode.strikes_repeatedly = True
         episode.probe_all(episode.short_span(0.6, 0.9), at_ns=episode.strike_ns)
     return bool(episode.struck)
 
@@ -203,6 +206,8 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
         targets = {
             name: weight for name, weight in _TARGETS[class_of(kind)].items() if not brief or name in ("here", LEADER)
         }
+        if episode.subject not in ("", LEADER):  # the site may be a peer's, such as the sender's of a snapshot
+            targets[episode.subject] = targets["here"] / 4
         target = episode.choose(f"target of {class_of(kind)} in {episode.stimulus}", targets).replace("here", target)
     when: dict[str, Any] = {"on": trigger, "at_ns": episode.strike_ns}
     if trigger is None:
@@ -229,11 +234,37 @@ def strike(episode: Episode, *, brief: bool, at_site: bool = True) -> None:
 
 
 def interrupt(episode: Episode, *, brief: bool) -> None:
-    """Add a strike at the first sign of the stimulus in any node's log, so that it has begun but cannot finish."""
+    """Add a strike at the first sign of the stimulus in any node's log, so that it has begun but cannot finish. The strike
+    comes at once, or after a few messages; these are delayed by a fixed time, so that it can fall between protocol steps."""
     kind, target = episode.strike, episode.choose(f"interrupted in {episode.stimulus}", {LEADER: 3.0, "it": 1.0})
     length_ns = _length(episode, kind, brief and kind in CRASHES)  # a brief outage would only delay the action
+    after_ns = 0
+    if episode.has("delay") and episode.choose(f"moment in {episode.stimulus}", {"now": 1.5, "later": 1.0}) == "later":
+        after_ns = int(episode.fix_message_delay() * (0.5 + 2.5 * episode.draw()))
+        length_ns = length_ns if brief and kind in CRASHES else episode.span(1.4, 2)
     for site in telltale_sites(episode):
-        episode.take_away(target, length_ns, kind, {"shape": "isolate"}, on=site, at_ns=episode.strike_ns)
+        when: dict[str, Any] = {"on": site, "at_ns": episode.strike_ns, "after_ns": after_ns}
+        episode.take_away(target, length_ns, kind, {"shape": "isolate"}, **when)
+
+
+def interrupt_recovery(episode: Episode) -> None:
+    """Strike the subject at several steps of its recovery: its own, and those that other nodes take for it. Recovery is
+    retried after each strike and gets further each time, so one expensive episode tests several steps."""
+    knowledge, context, usual = episode.knowledge, episode.stimulus, _usual_sites(episode)
+    at_any_start = knowledge.known.sites.get(NODE_RESTART, {})  # a cheaper stimulus tests those
+    own: dict[str, float] = {}
+    peers: dict[str, float] = {}
+    for site, roles in knowledge.known.sites[context].items():
+        if not site.startswith(CODE) and (SUBJECT in roles or site not in usual):
+            nodes, times = roles.get(SUBJECT) or max(roles.values())
+            weight = knowledge.reach(context, site) * nodes / times * AFFINITY[CRASH][not site.startswith(FILE)]
+            weight *= USUAL if SUBJECT in at_any_start.get(site, ()) else 1.0
+            (own if SUBJECT in roles else peers)[site] = weight
+    for sites, count, node in ((own, OWN_STEPS, f"agent {episode.subject} "), (peers, PEERS_STEPS, "")):
+        for _ in range(min(count, len(sites))):
+            del sites[site := episode.choose(f"interrupted step of {context}", sites)]
+            length_ns = episode.short_span(0.02, 0.4) if episode.strike in CRASHES else episode.span(0.3, 2)
+            episode.take_away(episode.subject, length_ns, episode.strike, on=node + site, at_ns=episode.strike_ns)
 
 
 _TARGETS = {

@@ -346,6 +346,41 @@ def test_action_is_interrupted_once_at_the_first_line_that_it_logs():
     assert ["log:compaction begins"] in fired
 
 
+def test_state_transfer_is_interrupted_at_several_steps_of_the_receiver_and_the_sender():
+    class Transferring(Model):
+        """After each restart, the leader announces a snapshot, and the restarted node stores it in two steps."""
+
+        steps = ()
+
+        def restart(self, agents):
+            self.steps = [(self.leads, "sending snapshot"), (agents[0], "receiving"), (agents[0], "installing")]
+            return super().restart(agents)
+
+        def kill(self, agents, *how):
+            self.steps = ()
+            return super().kill(agents)
+
+        power_cut = kill
+
+        def _tick(self, scheduler):
+            super()._tick(scheduler)
+            if self.steps:
+                node, line = self.steps.pop(0)
+                self._reach(scheduler, node, self.sites.log_lines(node, f"{line}\n".encode()))
+
+    model, again, episodes = Transferring(), Transferring(), defaultdict(list)
+    plan = storm(model, 1, ("kill", "surge"), seconds=150)
+    for _, edge, index, kind, nodes, _ in model.rows:
+        if edge == "begin" and kind == "kill" and "state transfer" in (fault := plan.faults[index]).scenario:
+            episodes[fault.from_ns].append(((fault.trigger or "").rpartition("log:")[2], nodes))
+    swept = [kills for kills in episodes.values() if {"sending snapshot", "installing"} <= dict(kills).keys()]
+    assert swept
+    for kills in swept:
+        assert dict(kills)["sending snapshot"] == dict(kills)["installing"] == kills[0][1]
+    again.run(ChainedScheduler(plan, again, again.record))
+    assert again.rows == model.rows
+
+
 def test_stalls_at_source_lines_are_staggered_and_the_node_then_crashes():
     class Compiled(Model):
         def survey_code(self, skip):
