@@ -36,15 +36,14 @@ _SIGNATURE_OF = {name: signature for signature, names in _SIGNATURES.items() for
 
 
 class CallPrinter:
-    """Prints each intercepted call of the given machines when it returns. ``?`` marks a result that the tracer did not see."""
+    """Prints the given machines' signals, and their calls as they return. ``?`` marks a result that the tracer did not see."""
 
     def __init__(self, machines: tuple[str, ...], started_ns: Callable[[], int | None]) -> None:
         self._machines = machines
         self._started_ns = started_ns
 
     def __call__(self, thread: Thread, arguments: tuple[int, ...], result: Any) -> None:
-        machine, started_ns = thread.machine, self._started_ns()
-        if machine.name not in self._machines:
+        if thread.machine.name not in self._machines:
             return
         name = NAMES.get(thread.number, str(thread.number))
         signature = "" if name == "execve" else _SIGNATURE_OF.get(name, "xxx")
@@ -56,8 +55,16 @@ class CallPrinter:
         outcome = result if isinstance(result, int) else "?"
         if isinstance(result, int) and result < 0:
             outcome = errno.errorcode.get(-result, "interrupted")
+        self._print(thread, f"{name}({', '.join(shown)}) = {outcome}")
+
+    def signal(self, thread: Thread, number: int) -> None:
+        if thread.machine.name in self._machines:
+            self._print(thread, f"signal {number} ({signal.strsignal(number)})")
+
+    def _print(self, thread: Thread, text: str) -> None:
+        machine, started_ns = thread.machine, self._started_ns()
         time = "start-up" if started_ns is None else f"{(machine.scheduler.now - started_ns) / 1e9:.6f}"
-        print(f"{time:>10} {machine.name} [{thread.tid}] {name}({', '.join(shown)}) = {outcome}")
+        print(f"{time:>10} {machine.name} [{thread.tid}] {text}")
 
 
 def _show(thread: Thread, kind: str, value: int, following: int = 0) -> str:

@@ -20,6 +20,7 @@ from harness.backends.virtual.calls.futexes import wake_all_shared
 from harness.backends.virtual.calls.processes import notify_parent_and_children
 from harness.backends.virtual.calls.signals import report_state
 from harness.backends.virtual.clock import ClockPages
+from harness.backends.virtual.debugging import CallPrinter
 from harness.backends.virtual.descriptors import UNLOGGED, Description, describe
 from harness.backends.virtual.injected_code import (
     DEFERRABLE_CALLS,
@@ -118,7 +119,7 @@ class Supervisor:
         self.owners: dict[int, Machine] = {}
         """The machine of every process id that has been used."""
         self.on_end: Callable[[Process, int], None] = lambda process, code: None
-        self.print_call: Callable[[Thread, tuple[int, ...], Any], None] | None = None
+        self.print_call: CallPrinter | None = None
         self._clock_of: Machine | None = None
         self._response, self._received = bytearray(RESPONSE.size), bytearray(NOTIFICATION.size)
 
@@ -156,6 +157,8 @@ class Supervisor:
 
     def kill(self, process: Process) -> None:
         if process.threads:
+            if self.print_call is not None:
+                self.print_call.signal(process.threads[0], signal.SIGKILL)
             self.before_death(process)
             os.kill(process.pid, signal.SIGKILL)
             self.reap(process)
@@ -441,6 +444,8 @@ class Supervisor:
 
     def _on_signal(self, thread: Thread, number: int) -> Waiting:
         machine, state = thread.machine, thread.signal_state()
+        if self.print_call is not None:
+            self.print_call.signal(thread, number)
         if state.caught & bit(number):
             thread.signal = number
             self.log.add(self.scheduler.now, thread, call_log.SIGNAL, number)

@@ -121,6 +121,14 @@ def test_a_run_can_be_traced_and_frozen_for_a_debugger(tmp_path, capfd):
     assert 0.3 < float(lines[-1][0]) < 0.51
 
 
+def test_a_trace_shows_the_signal_that_ends_a_node(tmp_path, capfd):
+    (tmp_path / "crash.py").write_text("import ctypes\nctypes.string_at(0)")
+    (tmp_path / "system.py").write_text(SYSTEM.format(script=str(tmp_path / "crash.py")))
+    with pytest.raises(UserError), inspecting(Inspection(("n1",), None, print)):
+        run(plan(tmp_path / "system.py"), tmp_path / "store")
+    assert "signal 11 (Segmentation fault)" in capfd.readouterr().out
+
+
 @pytest.mark.slow
 def test_a_maelstrom_run_replays_exactly(tmp_path):
     options = [
