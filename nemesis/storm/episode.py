@@ -281,7 +281,7 @@ class Episode:
     def probe_all(self, length_ns: int, **when: Any) -> None:
         """Send reads and writes to every node, so that a short window contains some even though the usual load is light. A
         fresh client takes over whenever the earlier ones are blocked."""
-        rate = max(30, 20 * SECOND // self.short_ns)  # a fast system has short windows
+        rate = max(50, 25 * SECOND // self.short_ns)  # a fast system has short windows
         self.add("surge", "all", length_ns, params={"clients": 12, "per_second": rate, "reads": 0.5}, **when)
 
     def link(self, kind: str, source: str, target: str, length_ns: int, at_ns: int = 0, **params: Parameter) -> None:

@@ -211,7 +211,7 @@ def action(episode: Episode, name: str) -> None:
     """Run an operator action on ``episode.subject``. A burst of requests shows whether it breaks consistency."""
     episode.act(name, episode.subject)
     episode.window_ns = episode.grace_ns = episode.short_ns // 8
-    lead_ns = episode.short_span(0.1, 0.25) if episode.chance(0.7) else 0  # usually the action starts under load
+    lead_ns = episode.short_span(0.1, 0.25) if episode.chance(0.9) else 0  # usually the action starts under load
     episode.probe_all(lead_ns + episode.short_span(0.4, 0.8), at_ns=-lead_ns)
 
 
@@ -248,7 +248,7 @@ STIMULI = {
     NODE_RESTART: Stimulus(restart, 0.8, CRASHES, nodes=1),
     "blackout": Stimulus(blackout, 0.5, CRASHES, alone=0.4),
     "catch-up": Stimulus(catch_up, 0.6, OUTAGES, takes_minority=True),
-    STATE_TRANSFER: Stimulus(state_transfer, 2.4, OUTAGES, nodes=3, takes_minority=True),
+    STATE_TRANSFER: Stimulus(state_transfer, 2.0, OUTAGES, nodes=3, takes_minority=True),
     "late delivery": Stimulus(late_delivery, 1.3, ("delay", "hold"), alone=0.7, takes_minority=True),
     LONG_OUTAGE: Stimulus(long_outage, 0.04, OUTAGES, alone=0.7, takes_minority=True),
 }
