@@ -42,7 +42,10 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
         f"The default faults, {SECONDS} s of load at {RATE:g} operations a second. Speed is the median, with start-up."
     )
     notes.append("Every second replay runs beside two busy processes. Set SEEDS for more runs.")
-    columns = ("system", "identical replays", "virtual s per processor s", "intercepted calls per run")
+    notes.append(
+        "Idle time is nearly free, so a run that waits out a timeout looks fast. Compare revisions by processor time per run."
+    )
+    columns = ("system", "identical replays", "virtual s per processor s", "processor s per run", "calls per run")
     return Report((Table("speed and exact replay", columns, tuple(rows), tuple(notes)), _costs(quick, say)))
 
 
@@ -63,7 +66,8 @@ def _replays(system: str, seeds: int) -> tuple[str, ...]:
         same += again.results.environment["digest"] == facts["digest"]
         runs.append(facts)
     speed = statistics.median(facts["virtual_s"] / facts["processor_s"] for facts in runs)
-    return system, f"{same} of {seeds}", f"{speed:.1f}", f"{statistics.median(facts['calls'] for facts in runs):,.0f}"
+    processor_s, calls = (statistics.median(facts[key] for facts in runs) for key in ("processor_s", "calls"))
+    return system, f"{same} of {seeds}", f"{speed:.1f}", f"{processor_s:.1f}", f"{calls:,.0f}"
 
 
 def _costs(quick: bool, say: Callable[[str], None]) -> Table:
