@@ -27,7 +27,8 @@ torture matrix --systems --write --ids ID --again         # replace the results 
 * A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to ten runs in real time.
 * *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
-* A row is *not measured* if the record has no trial of the current search for it.
+* A row is *not measured* if the record has no trial of the current search for it. Trials are kept when the search is only
+  adjusted, so the same seed may take another time today.
 """
 SECTIONS = (
     (
