@@ -49,6 +49,7 @@ def test_plans_are_valid_and_differ_by_seed(name: str) -> None:
         assert {plan.strategy for plan in plans} == {name}
 
 
+@pytest.mark.slow
 def test_plans_are_equal_in_another_process() -> None:
     code = (
         "from hashlib import sha256; from nemesis.plan import encode_plan; from nemesis.strategies import *\n"

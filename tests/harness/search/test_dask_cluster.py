@@ -122,6 +122,7 @@ def test_command_accepts_a_dask_scheduler_address(
     assert Path(told["clusters"][0]["run_directory"], "results.json").exists()
 
 
+@pytest.mark.slow
 def test_bundled_planted_bugs_are_sent_by_id_and_user_files_as_text(
     address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -110,7 +110,7 @@ def test_ambiguous_histories_agree_with_brute_force(monkeypatch: pytest.MonkeyPa
     compare_ambiguous(range(400))
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.parametrize("width", [2, search.WIDTH])
 def test_many_ambiguous_histories_agree_with_brute_force(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
     """Short histories hide mistakes in the prunings: several writes of one value in flight are needed."""

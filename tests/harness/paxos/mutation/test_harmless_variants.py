@@ -20,7 +20,7 @@ def test_each_variant_explains_why_it_is_harmless(name: str) -> None:
     assert one.equivalent
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.parametrize("name", IDS)
 def test_a_harmless_variant_breaks_no_rule(name: str) -> None:
     done = run_trial(Task(f"{FOLDER}/{name}", "portfolio", 40, 12))

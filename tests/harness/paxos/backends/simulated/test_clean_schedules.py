@@ -57,7 +57,7 @@ def test_correct_paxos_passes_fifty_plans() -> None:
     assert survive(range(50)) == {"collapsed": 25, "classic": 25}
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_correct_paxos_passes_six_hundred_plans() -> None:
     assert survive(range(1000, 1600)) == {"collapsed": 300, "classic": 300}
 

@@ -71,6 +71,7 @@ def test_wrong_answers_are_excused_only_if_they_come_from_the_corrupted_entry(tm
     assert {"witness", "linearizability"} <= broken, "without the fault the same answers are wrong"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trigger", ["40th applied", "30th agent r1 chosen", "3rd agent r2 checksum"])
 def test_lockstep_digest_matches_the_simulator_under_memory_corruption(trigger: str) -> None:
     plan = plan_of(Fault("rot", "it", trigger=trigger), duration_ns=600 * MS, settle_ns=500 * MS)
