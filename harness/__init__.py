@@ -57,7 +57,7 @@ class _Package(ModuleType):
         if module is None:
             raise AttributeError(f"module 'harness' has no attribute {name!r}")
         value = getattr(import_module(module), name)
-        old = _compat.table.MODULES.get(f"harness.{name}")
+        old = _compat.old_modules.MODULES.get(f"harness.{name}")
         vars(self)[name] = value if old is None else _compat.FunctionAndModule(value, old)
         return vars(self)[name]
 

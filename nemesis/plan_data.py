@@ -289,6 +289,11 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     durable_first_boot: bool = False
     """With `system`: sync the nodes' disks before the load begins, so that no power cut loses files from their first start."""
 
+    @property
+    def built_in(self) -> bool:
+        """Whether the plan tests the built-in Paxos."""
+        return self.system is None
+
 
 def members(cluster: Cluster) -> list[tuple[str, str]]:
     """(name, role) of every node, in the order of their ids."""

@@ -1,6 +1,6 @@
 """Keeps the Python names of earlier releases working, so that no other file needs an alias or a re-export.
 
-``table.py`` lists the old names, and an import hook applies it:
+``old_modules.py``, ``old_names.py`` and ``old_members.py`` list them, and an import hook applies these tables:
 
 * An old module name refers to the current module itself, not a copy, so patching either affects both. ``python -m`` works too.
 * An old name in a module is imported on first use. Patching an old constant patches the current one.
@@ -18,7 +18,9 @@ from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
 from types import CodeType, ModuleType
 
-from harness._compat.table import MEMBERS, MODULES, NAMES, SPLIT
+from harness._compat.old_members import MEMBERS
+from harness._compat.old_modules import MODULES, SPLIT
+from harness._compat.old_names import NAMES, PLANTED_BUGS
 
 TYPE_CHECKING = False  # importing `typing` would double the time of `import harness`
 if TYPE_CHECKING:
@@ -31,7 +33,7 @@ _patched: dict[tuple[ModuleType, str], list[tuple[ModuleType, str, object]]] = {
 
 
 def install(package: str) -> None:
-    """Apply the table to this top-level package. Another project's package of the same name is left alone."""
+    """Apply the tables to this top-level package. Another project's package of the same name is left alone."""
     if not _packages:
         # Insert it first: the path finder would load a second copy of a module whose whole package has moved.
         sys.meta_path.insert(0, _Finder())
@@ -46,13 +48,16 @@ class _Finder:
         loader: Any
         if new := _new_path(name):
             spec = find_spec(new)
-            loader = spec and _AliasLoader(spec)
-            is_package = bool(spec and spec.submodule_search_locations)
-            return spec and ModuleSpec(name, loader, origin=spec.origin, is_package=is_package)
-        if (name in NAMES or name in MEMBERS or name in SPLIT) and (spec := PathFinder.find_spec(name, path)):
-            spec.loader = loader = _OldNamesLoader(spec.loader)  # type: ignore[assignment]
-            return spec
-        return None
+            if spec is None:
+                return None
+            loader = _AliasLoader(spec)
+            return ModuleSpec(name, loader, origin=spec.origin, is_package=bool(spec.submodule_search_locations))
+        if not any(name in table for table in (NAMES, PLANTED_BUGS, MEMBERS, SPLIT)):
+            return None
+        spec = PathFinder.find_spec(name, path)
+        if spec is not None:
+            spec.loader = _OldNamesLoader(spec.loader)  # type: ignore[assignment]
+        return spec
 
 
 def _new_path(old: str) -> str | None:
@@ -93,32 +98,34 @@ class _OldNamesLoader:
     def exec_module(self, module: ModuleType) -> None:
         self._loader.exec_module(module)
         _add_old_names(module)
-        for old, new in MEMBERS.get(module.__name__, {}).items():
-            owner, _, member = old.partition(".")
-            add_old_member(getattr(module, owner), member, new)
+        for owner, members in MEMBERS.get(module.__name__, {}).items():
+            for old, new in members.items():
+                add_old_member(getattr(module, owner), old, new)
 
 
 def _resolve(target: str, default_module: str = "") -> Any:
-    """Look up ``module:name``, or call ``module:function(text)``."""
+    """Look up ``module:name``, or ``name`` in the default module."""
     module, _, name = target.rpartition(":")
-    name, _, text = name.removesuffix(")").partition("(")
-    found = getattr(import_module(module or default_module), name)
-    return found(text) if text else found
+    return getattr(import_module(module or default_module), name)
 
 
 def _add_old_names(module: ModuleType) -> None:
-    here, names = module.__name__, NAMES.get(module.__name__, {})
+    here = module.__name__
+    names = NAMES.get(here, {})
+    planted_bugs = PLANTED_BUGS.get(here, {})
 
     def find(name: str) -> Any:
         if name in names:
             return _resolve(names[name], here)
-        if name == "__all__" and names:  # for `from module import *`
+        if name in planted_bugs:
+            return _resolve("harness._compat.paxos_roles:bundled_bug")(planted_bugs[name])
+        if name == "__all__" and (names or planted_bugs):  # for `from module import *`
             return [one for one in dir(module) if not one.startswith("_")]
         if here in SPLIT and not name.startswith("__") and not find_spec(f"{here}.{name}"):
             return _resolve(name, SPLIT[here])
         raise AttributeError(f"module {here!r} has no attribute {name!r}")
 
-    vars(module).update(__getattr__=find, __dir__=lambda: sorted({*vars(module), *names}))
+    vars(module).update(__getattr__=find, __dir__=lambda: sorted({*vars(module), *names, *planted_bugs}))
     if any(name.isupper() for name in names):
         module.__class__ = _ModuleWithOldConstants
 

@@ -5,7 +5,7 @@ from functools import partial
 from importlib import import_module
 from typing import Any
 
-from harness._compat.table import MODULES
+from harness._compat.old_modules import MODULES
 
 MOVED = MODULES
 

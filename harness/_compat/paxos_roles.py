@@ -1,6 +1,6 @@
 """Runs planted bugs that were written when ``Proposer`` and ``Learner`` (the *roles*) were each a chain of base classes.
 
-Such a bug overrides a method that has since moved from the role to one of its components (*parts*), as listed in ``table.py``.
+Such a bug overrides a method that has since moved from the role to one of its components (*parts*); see ``old_members.py``.
 The role then builds that part from a subclass that calls the override. This module also replaces the old base classes' modules.
 """
 

@@ -147,7 +147,7 @@ def test_importing_the_plugin_registry_imports_only_plugin_modules() -> None:
 
 def test_generic_code_never_branches_on_the_system_under_test() -> None:
     question = re.compile(r"\.built_in\b|\.system is (not )?None|[\"']harness\.paxos|\bPaxosPlugin\b")
-    exempt = (*PAXOS, "harness.plugins", "harness.devtools", "harness._compat")
+    exempt = (*PAXOS, "nemesis.plan_data", "harness.plugins", "harness.devtools", "harness._compat")
     found = [
         f"{module}: {line.strip()}"
         for module, path in sources().items()

@@ -3,6 +3,7 @@
 ``modules.txt``: a module a line, then its public functions, classes (with their methods and fields) and constants.
 Callables have their parameters, in which ``=`` marks a default; a name appears twice if two releases differ.
 ``commands.txt``: a command a line, then its options and their choices. ``rules.txt``: rule ids.
+``exports/``: for each release, its exported functions and classes with every public member; see ``list_exports.py``.
 ``programs/``: small programs, each written against one release.
 """
 
@@ -19,8 +20,10 @@ import click
 import pytest
 
 from harness import cli
-from harness._compat.table import MODULES, NAMES
+from harness._compat.old_modules import MODULES
+from harness._compat.old_names import NAMES, PLANTED_BUGS
 from harness.devtools.documents.rules import document
+from tests.released.list_exports import public_members
 
 
 def listed(file: str) -> dict[str, list[str]]:
@@ -53,7 +56,7 @@ def test_released_module_still_has_its_names(path: str) -> None:
         fields = {field for base in getattr(found, "__mro__", ()) for field in getattr(base, "__annotations__", {})}
         if not hasattr(module, owner) or (member and not hasattr(found, member) and member not in fields):
             missing.append(name)
-    assert not missing, "keep them, or list them in harness/_compat/table.py"
+    assert not missing, "keep them, or list them in harness/_compat/old_*.py"
 
 
 def accepts_old_calls(function, old: str) -> bool:
@@ -105,8 +108,25 @@ def test_released_callables_accept_their_old_arguments() -> None:
     assert not broken, "add new parameters last and with a default, or put an adapter in harness/_compat"
 
 
+@pytest.mark.parametrize("listing", sorted(Path(__file__).with_name("exports").glob("*.txt")), ids=attrgetter("stem"))
+def test_exported_classes_keep_every_public_member(listing: Path) -> None:
+    broken = []
+    lines = listing.read_text().splitlines()
+    assert lines
+    for line in lines:
+        path, entry = line.split(": ")
+        name, _, parameters = entry.partition("(")
+        owner, _, member = name.partition(".")
+        module = import_module(path)
+        if not hasattr(module, owner) or (member and member not in public_members(getattr(module, owner))):
+            broken.append(f"{line} is gone")
+        elif parameters and not accepts_old_calls(attrgetter(name)(module), parameters):
+            broken.append(f"{line} takes other arguments")
+    assert not broken, "keep them, or list them in harness/_compat/old_*.py"
+
+
 def test_every_old_name_in_the_table_resolves() -> None:
-    for path, names in NAMES.items():
+    for path, names in [*NAMES.items(), *PLANTED_BUGS.items()]:
         module, imported = import_module(path), {}
         assert module.__name__ == path, "the table is keyed by current module names"
         exec(f"from {path} import *", imported)
