@@ -14,12 +14,13 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import NamedTuple, Protocol, runtime_checkable
 
+from nemesis.disk_risks import RISKS
 from nemesis.suggest import did_you_mean
 
 FILE, LOG, LINE, FUNCTION = "file:", "log:", "line:", "function:"
 CODE = (LINE, FUNCTION)
 PREFIXES = (FILE, LOG, *CODE)
-OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove")
+OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove", *RISKS)
 RENAMED_TO = " -> "
 SIGHTINGS_MAX = 2000
 """Limit on distinct (node, site) pairs between two calls of ``sites_seen``, in case masking cannot group a program's output."""
