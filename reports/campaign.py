@@ -176,7 +176,7 @@ def situations(campaign: Campaign) -> list[tuple[str, str, int]]:
     """(name, description, number of runs that reached it) of each coverage point, the rarest first."""
     about = campaign.coverage_points
     if not campaign.system and not about:  # earlier releases stored neither, and searched only the default system
-        about = DEFAULT.coverage_points()
+        about = DEFAULT.coverage_points.load() if DEFAULT.coverage_points else {}
     rarest_first = sorted(campaign.situations.items(), key=lambda item: item[1])
     return [(name, about.get(name, ""), runs) for name, runs in rarest_first]
 

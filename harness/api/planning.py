@@ -20,6 +20,7 @@ from harness.search.tasks import Task
 from harness.search.time_limit import loading
 from harness.systems.find import DEFAULT_SYSTEM
 from harness.systems.pickling import stored
+from harness.systems.resolve import named_system
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
@@ -43,7 +44,8 @@ def task_maker(
     if "plan" in given or "faults" in given:
         plan = given_plan(system, given, listener)
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
-    return plugin_named(named).tasks(named, given, backend, simulated)
+    make_task: TaskMaker = plugin_named(named).tasks(named, given, backend, simulated)
+    return make_task
 
 
 def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str | None, simulated: bool) -> TaskMaker:
@@ -74,16 +76,17 @@ def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) ->
             plan = complete_plan(msgspec.json.encode(_explicit_fields(source, named)), "the plan", asked)
         else:
             plan = read_plan(Path(source), asked)
-    plugin = plugin_for(plan)
-    if system == DEFAULT_SYSTEM and plugin.system(plan).name != DEFAULT_SYSTEM:
+    if system == DEFAULT_SYSTEM and named_system(plan).name != DEFAULT_SYSTEM:
         raise UserError(f"this plan runs another system, so --system {DEFAULT_SYSTEM} cannot run it")
-    return plugin.with_options(plan, given, listener.note)
+    completed: Plan = plugin_for(plan).with_options(plan, given, listener.note)
+    return completed
 
 
-def check_black_box_options(plan: Plan, given: dict[str, Any], note: Callable[[str], None]) -> None:
+def check_black_box_options(plan: Plan, given: dict[str, Any], note: Callable[[str], None]) -> Plan:
     refuse(given, PAXOS_ONLY, "this option applies only to the built-in Paxos, but the plan runs another system")
     if text := stale_copy_note(plan):
         note(text)
+    return plan
 
 
 def _plan_of_faults(given: dict[str, Any], named: object) -> dict[str, Any]:

@@ -28,6 +28,7 @@ from harness.search.reruns import explain_first_failure, find_causes
 from harness.search.runner import HANG_S, runner_for
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
+from harness.systems.resolve import named_system
 from nemesis.plan import Plan, scaled
 
 RUNS, IN_MEMORY_RUNS = 100, 1000
@@ -201,7 +202,7 @@ def _campaign(
     """Run a campaign and write its reports. ``more`` is passed on to ``run_campaign``."""
     check_positive(runs=runs, jobs=jobs)
     runner, first = runner_for(backend), make(seed).make_plan()
-    system = plugin_for(first).system(first)
+    system = named_system(first)
     name = Path(system.name).name
     if memory.search.name not in ("", name):
         raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name}")
@@ -243,7 +244,9 @@ def usable_cores() -> int:
 def warn_of_limits(plan: Plan, backend: str, listener: Listener) -> None:
     """Warn of misspelt hooks, of faults that cannot be injected here, and of a settle time that has to be raised."""
     entry = find_backend(plan, backend)
-    for remark in plugin_for(plan).warnings(plan):
+    find_mistakes = plugin_for(plan).warnings
+    remarks = find_mistakes(plan) if find_mistakes else ()
+    for remark in remarks:
         listener.note(remark)
     planned = {*(fault.kind for fault in plan.faults), *((plan.storm.kinds or ["power"]) if plan.storm else ())}
     kinds_by_reason: dict[str, list[str]] = {}

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from msgspec.structs import asdict
+
 from harness.backends.entry import BackendEntry
 from harness.errors import UserError
 from harness.plugins.registry import PLUGINS
@@ -47,7 +49,11 @@ BACKENDS = {
             wraps="harness.runs.nested:run_nested",
             old_name="virtual",
         ),
-        *(entry for plugin in PLUGINS for entry in plugin.backends()),
+        *(
+            BackendEntry(name, deployments=plugin.deployments, **asdict(backend))
+            for plugin in PLUGINS
+            for name, backend in plugin.backends.items()
+        ),
     )
 }
 

@@ -303,7 +303,8 @@ class Case:
     @cached_property
     def excused(self) -> frozenset[int]:
         """Indexes of the calls whose wrong results are fully explained by an entry that a fault corrupted."""
-        return plugin_for(self.plan).excused_calls(self)
+        excused_calls = plugin_for(self.plan).excused_calls
+        return frozenset(excused_calls(self) if excused_calls else ())
 
     @cached_property
     def replay(self) -> Replay:

@@ -32,6 +32,7 @@ from harness.record.results import (
     worst,
 )
 from harness.record.rows import RecordedRun
+from harness.systems.resolve import system_title
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 
@@ -88,7 +89,7 @@ def assemble(
         interrupted=interrupted,
         seed=plan.seed,
         world=world,
-        deployment=plugin_for(plan).title(plan),
+        deployment=system_title(plan),
         mutant=None if plan.mutant is None else plan.mutant.id,
         started_ns=started,
         duration_ns=case.ended_ns - started,
@@ -159,7 +160,7 @@ def counts(case: Case) -> dict[str, Any]:
         "by_f": dict(Counter(call.f for call in calls)),
         "errors": dict(Counter(call.error for call in calls if call.error).most_common(10)),
         "clients": len({call.process for call in calls}),
-        **plugin_for(case.plan).counts(case),
+        **_plugin_counts(case),
         "torn_files": len(case.run.torn),
     }
 
@@ -193,3 +194,8 @@ def quantiles(values: list[int]) -> dict[str, int]:
     ordered = sorted(values)
     ranks = {share: math.ceil(int(share * 1000) * len(values) / 1000) for share in QUANTILES}
     return {"max" if share == 1 else f"p{share * 100:g}": ordered[rank - 1] for share, rank in ranks.items() if rank}
+
+
+def _plugin_counts(case: Case) -> dict[str, Any]:
+    counts = plugin_for(case.plan).counts
+    return dict(counts(case)) if counts else {}

@@ -114,7 +114,7 @@ def _strategies(system: str | None) -> list[dict[str, Any]]:
     if system is not None:
         plan = _plan_of(system)
         generic = [name for name in FOR_ANY_SYSTEM if name != "lost_disks" or plan.cluster.nodes > 1]
-        names = [released(name) for name, _, _ in plugin_for(plan).strategies] or generic
+        names = [released(name) for name in plugin_for(plan).strategies] or generic
     return [
         {
             "strategy": name,

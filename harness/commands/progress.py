@@ -12,7 +12,7 @@ import click
 
 from harness.api.listener import Listener
 from harness.commands.output import PLAIN_EVERY_S
-from harness.plugins.registry import plugin_for
+from harness.systems.resolve import named_system, system_title
 from reports.wording import count
 
 if TYPE_CHECKING:
@@ -55,8 +55,7 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
             click.echo(text, err=True)
 
     def run_started(self, plan: Plan) -> None:
-        plugin = plugin_for(plan)
-        what = " ".join((plugin.title(plan), *plugin.system(plan).arguments))
+        what = " ".join((system_title(plan), *named_system(plan).arguments))
         faults = "faults are generated during the run" if plan.storm else count(len(plan.faults), "fault")
         bug = f", planted bug {plan.mutant.id}" if plan.mutant else ""
         self.step(f"torture: {what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}{bug}")

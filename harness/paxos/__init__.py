@@ -1,1 +1,1 @@
-"""All harness code that is specific to the built-in Paxos. Generic code reaches it only through ``plugin.py``."""
+"""Harness code for the built-in Paxos alone. Generic code reaches it only through ``harness/plugins/paxos.toml``."""

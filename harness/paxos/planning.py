@@ -27,7 +27,7 @@ LOAD = ("rate", "clients", "keys", "value_bytes")
 Given = dict[str, Any]
 
 
-def tasks(given: Given, simulated: bool) -> TaskMaker:
+def tasks(named: object, given: Given, backend: str | None, simulated: bool) -> TaskMaker:
     refuse(given, ("settings",), "this option needs --system")
     return simulated_tasks(given) if simulated else real_time_tasks(given)
 

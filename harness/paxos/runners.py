@@ -165,6 +165,10 @@ def must_be_deterministic(plan: Plan) -> None:
         )
 
 
+def make_runner(backend: str) -> Runner:
+    return RUNNERS[backend](backend)
+
+
 def first_difference(one: list[Any], other: list[Any]) -> str:
     """Describe where two runs diverge."""
     for index, (left, right) in enumerate(zip(one, other, strict=False)):

@@ -1,27 +1,35 @@
-"""The plug-ins. This is the only generic module that imports the built-in Paxos."""
+"""Reads the plug-ins' files, and finds the plug-in for a plan. It imports none of their code."""
 
-from __future__ import annotations
+from pathlib import Path
+from typing import Protocol
 
-from typing import TYPE_CHECKING
+import msgspec
 
-from harness.paxos.plugin import PaxosPlugin
-from harness.plugins.black_box import BlackBoxPlugin
-from harness.plugins.contract import Plugin
+from harness.plugins.contract import EntryPoint, Plugin
 
-if TYPE_CHECKING:
-    from nemesis.plan import Plan, SystemUsed
 
-DEFAULT: Plugin = PaxosPlugin()
+def _read(file: str) -> Plugin:
+    content = Path(__file__).with_name(file).read_bytes()
+    return msgspec.toml.decode(content, type=Plugin, dec_hook=lambda _type, path: EntryPoint(path))
+
+
+DEFAULT = _read("paxos.toml")
 """Used when the user names no system."""
-BLACK_BOX: Plugin = BlackBoxPlugin()
+BLACK_BOX = _read("black_box.toml")
 PLUGINS = (DEFAULT, BLACK_BOX)
 
 
-def plugin_for(plan: Plan) -> Plugin:
-    return next(plugin for plugin in PLUGINS if plugin.handles(plan))
+class _Plan(Protocol):
+    @property
+    def system(self) -> object: ...
 
 
-def plugin_named(system: str | SystemUsed) -> Plugin:
+def plugin_for(plan: _Plan) -> Plugin:
+    return plugin_named(plan.system)
+
+
+def plugin_named(system: object) -> Plugin:
+    """``system`` is a name or a ``SystemUsed``. It is empty or None for the default system."""
     return BLACK_BOX if system else DEFAULT
 
 

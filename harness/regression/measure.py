@@ -36,7 +36,8 @@ class Measured(msgspec.Struct, frozen=True):
 
 def measure(plan: Plan) -> Measured:
     """Run and check ``plan``. Raises HarnessFault if the run ends in ERROR."""
-    return plugin_for(plan).measure(plan)
+    measured: Measured = plugin_for(plan).measure(plan)
+    return measured
 
 
 def measure_recorded(plan: Plan) -> Measured:

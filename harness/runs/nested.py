@@ -71,7 +71,7 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
 def _run_traced(connection: SeqQueue, plan_text: bytes, backend: str, path: str, adaptive: bool) -> None:
     plan, directory = decode_plan(plan_text), Path(path)
     faults = RowWriter(directory / "faults" / "nemesis.rows")
-    procedure = plugin_for(plan).procedure()
+    procedure = plugin_for(plan).procedure.load()
     run = Run(plan, BACKENDS[backend], procedure, directory, directory / "data", faults, None, adaptive)
     run.execute()
     faults.close()

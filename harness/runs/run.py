@@ -109,7 +109,7 @@ def record_run(
     """
     validate(plan)
     entry = find_backend(plan, backend)
-    procedure = plugin_for(plan).procedure()
+    procedure = plugin_for(plan).procedure.load()
     procedure.validate(plan)
     check_supported(plan, entry.unsupported_kinds())
     if not entry.own_loop:

@@ -154,7 +154,8 @@ class Tactics(Protocol):
 
 
 def runner_for(backend: str) -> Runner:
-    return plugin_deployed_as(BACKENDS[backend].deployments[0]).runner(backend)
+    runner: Runner = plugin_deployed_as(BACKENDS[backend].deployments[0]).runner(backend)
+    return runner
 
 
 def first_of_each_rule(violations: Iterable[Violation]) -> tuple[Violation, ...]:

@@ -1,18 +1,30 @@
 """Loads the black-box system that a plan names."""
 
+from collections.abc import Iterable
 from pathlib import Path
 
 import msgspec
 
 from harness.plugins.registry import plugin_for
 from harness.systems.find import load, located
+from harness.systems.hooks import misspelt_hooks
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 
 
+def named_system(plan: Plan) -> SystemUsed:
+    """Return the system as the user would name it."""
+    return plan.system or SystemUsed(plugin_for(plan).name)
+
+
+def system_title(plan: Plan) -> str:
+    """Return the system's name in results.json. A plan that names no system goes by its deployment."""
+    return plan.system.name if plan.system else plan.cluster.deployment
+
+
 def system_used(plan: Plan) -> SystemUsed:
     """Return the plan's system. If its workload file is missing, look in the directory where the plan was made."""
-    used = plugin_for(plan).system(plan)
+    used = named_system(plan)
     file, suffix, rest = used.workload.partition(".py")
     if not suffix or Path(file + suffix).exists():
         return used
@@ -22,3 +34,7 @@ def system_used(plan: Plan) -> SystemUsed:
 def system_of(plan: Plan) -> System:
     """The system of a black-box plan. Raises SystemMistake."""
     return load(system_used(plan))
+
+
+def likely_mistakes(plan: Plan) -> Iterable[str]:
+    return misspelt_hooks(system_of(plan))

@@ -42,9 +42,9 @@ _FOR_ANY_SYSTEM = {
     "lost_disks": "for a system file: one node after the other loses its disk, and a new one takes its place",
 }
 STRATEGIES: dict[str, Strategy] = {
-    released(name): Strategy(released(name), about, _module_of(name, plugin.strategy_package), weight)
+    released(name): Strategy(released(name), entry.about, _module_of(name, plugin.strategy_package), entry.weight)
     for plugin in PLUGINS
-    for name, about, weight in plugin.strategies
+    for name, entry in plugin.strategies.items()
 } | {
     released(name): Strategy(released(name), about, _module_of(name, __name__), 0.0)
     for name, about in _FOR_ANY_SYSTEM.items()

@@ -46,8 +46,6 @@ LAYERS = (
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
 PAXOS = ("harness.paxos", "paxos_impl")
-PAXOS_PLUGIN = {"harness.paxos", "harness.paxos.plugin", "harness.paxos.strategy_table"}
-"""All that a process loads of the built-in Paxos until it runs it."""
 KERNEL_TYPES = {
     f"harness.backends.virtual.{module}": {f"harness.backends.virtual.{name}" for name in names.split()}
     for module, names in (
@@ -99,9 +97,7 @@ def imports() -> dict[str, set[str]]:
 
 
 def edges() -> list[tuple[str, str]]:
-    """Omits what the plug-ins import: they connect the layers, and import them only when they are called."""
-    generic = {module: named for module, named in imports().items() if package_of(module) != "harness.plugins"}
-    return [(module, imported) for module, named in generic.items() for imported in named]
+    return [(module, imported) for module, named in imports().items() for imported in named]
 
 
 def test_every_package_has_its_layer() -> None:
@@ -130,24 +126,16 @@ def test_generic_code_does_not_import_the_built_in_paxos() -> None:
     assert [edge for edge in edges() if package_of(edge[1]) in PAXOS and package_of(edge[0]) not in allowed] == []
 
 
-def test_only_the_registry_imports_the_paxos_plugin() -> None:
-    plugins = {module: named for module, named in imports().items() if package_of(module) == "harness.plugins"}
-    found = [(module, one) for module, named in plugins.items() for one in named if package_of(one) in PAXOS]
-    assert found == [("harness.plugins.registry", "harness.paxos.plugin")]
-
-
-def test_importing_the_plugin_registry_imports_only_plugin_modules() -> None:
+def test_importing_the_plugin_registry_imports_no_plugin() -> None:
     code = "import sys, harness.plugins.registry; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     own = {module for module in loaded if package_of(module) in LAYER_OF}
-    assert {
-        module for module in own if package_of(module) not in ("harness.plugins", "harness._compat")
-    } == PAXOS_PLUGIN
+    assert {module for module in own if package_of(module) not in ("harness.plugins", "harness._compat")} == set()
 
 
 def test_generic_code_never_branches_on_the_system_under_test() -> None:
-    question = re.compile(r"\.built_in\b|\.system is (not )?None|[\"']harness\.paxos|\bPaxosPlugin\b")
-    exempt = (*PAXOS, "nemesis.plan_data", "harness.plugins", "harness.devtools", "harness._compat")
+    question = re.compile(r"\.built_in\b|\.system is (not )?None|[\"']harness\.paxos")
+    exempt = (*PAXOS, "nemesis.plan_data", "harness.devtools", "harness._compat")
     found = [
         f"{module}: {line.strip()}"
         for module, path in sources().items()
@@ -155,7 +143,7 @@ def test_generic_code_never_branches_on_the_system_under_test() -> None:
         for line in path.read_text().splitlines()
         if question.search(line)
     ]
-    assert found == [], "add a capability or a method to harness/plugins/contract.py"
+    assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
 
 
 @pytest.mark.slow
@@ -173,4 +161,4 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
     assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
-    assert [module for module in loaded if package_of(module) in PAXOS and module not in PAXOS_PLUGIN] == []
+    assert [module for module in loaded if package_of(module) in PAXOS] == []
