@@ -4,8 +4,9 @@ One thread of the whole cluster runs at a time, until it makes a system call tha
 thread. When all threads wait, time jumps to the next timer. The programs run in a *tracer* process's namespaces; the harness
 talks to the tracer through ``backend.py``.
 
-    backend.py      the harness's side: implements the backend contract
-    remote.py       the typed proxy through which it calls the tracer
+    backend.py      the harness's side: implements the backend contract with process_faults.py, device_faults.py and
+                    traced_clients.py
+    remote.py       the tracer's methods that the harness may call
     launcher.py     keeps a long-lived process that forks one tracer for each run
     simulation.py   the tracer's side of the contract: nodes, faults, clients
     scheduler.py    virtual time, timers, and the choice of the next thread

@@ -5,12 +5,8 @@ independent of the step sizes that led there, and a stored plan replays exactly.
 """
 
 import os
-import pickle
-import queue
-import sys
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self
 
@@ -18,46 +14,44 @@ import msgspec
 
 from harness.backends.boxes.image_root import written_to_image
 from harness.backends.boxes.network import node_address
-from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
-from harness.backends.virtual.client_starter import RUN_DIRECTORY
 from harness.backends.virtual.code_sites import CodeSites
+from harness.backends.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, unsupported_kinds
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
-from harness.backends.virtual.launcher import Tracer
-from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Descriptor, Request, Setup
-from harness.backends.virtual.nodes import FOR_CLIENTS, VirtualNode, inherited_environment, padded_path
-from harness.backends.virtual.remote import remote_simulation
+from harness.backends.virtual.launcher import Tracer, remote_simulation
+from harness.backends.virtual.messages import BOOT_NS, FOLDERS, SCRATCH, Request, Setup
+from harness.backends.virtual.nodes import VirtualNode
+from harness.backends.virtual.process_faults import ProcessFaults
 from harness.backends.virtual.support import must_be_supported
-from harness.clients.context import call_in_context
-from harness.clients.processes import replace_node, run_load, run_probe
+from harness.backends.virtual.traced_clients import TracedClients
 from harness.errors import UserError
-from harness.ipc.seq_queue import SeqQueue
 from harness.lines.own_code import OwnCode
 from harness.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.find import located
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of, system_used
-from harness.systems.system import defines_leader, replaces_nodes
-from nemesis.faults import KINDS, Parameter, beyond_disks
-from nemesis.plan import MILLISECOND, SECOND, Plan, Virtual, encode_plan, members
-from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
-from nemesis.sites import Sighting
+from nemesis.faults import Parameter
+from nemesis.plan import MILLISECOND, SECOND, Plan, members
+from nemesis.port import AgentView, Evidence, MemberChange, NotSupported
 
 GRID_NS = 50 * MILLISECOND
-REPLACE_S = 10.0
-"""How long the system's ``replace`` hook is retried."""
-NO_SUCH_FAULT = "only the built-in Paxos has this fault"
 
 
 class VirtualBackend:
+    """Owns the tracer and the clock. ``TracedClients``, ``ProcessFaults`` and ``DeviceFaults`` do the rest."""
+
     nodes_listen = True
     moments = ("sent",)
+    unsupported_kinds = staticmethod(unsupported_kinds)
 
     def __init__(self, plan: Plan, directory: Path, data: Path, note: Note) -> None:
-        self.plan, self.system, self.note = plan, system_of(plan), note
-        self.directory, self._data = directory.resolve(), data.resolve()
+        self.plan = plan
+        self.system = system_of(plan)
+        self.note = note
+        self.directory = directory.resolve()
+        self._data = data.resolve()
         self.start_date = plan.virtual.start_date
         self._roles = dict(members(plan.cluster))
         self.cluster = make_cluster(self.system, list(self._roles), node_address, FOLDERS)
@@ -66,31 +60,51 @@ class VirtualBackend:
             VirtualNode(one, self.system, self.cluster, self.directory, simulation) for one in self.cluster.nodes
         ]
         self.events: deque[WatchedEvent] = deque()
-        self.clients = ClientProcesses(self.system, self.cluster, self.directory, self._wait)
         self.started_ns = self._now_ns = BOOT_NS
         self._clock_runs = self._frozen = False
         self._tracer: Tracer | None = None
         self._steps = 0
         self._watched: frozenset[str] = frozenset()
-        self._helpers: list[Helper] = []
-        self._link_faults: set[int] = set()
-        self._injected: set[int] = set()
         self._facts: dict[str, Any] = {}
         self._inspection = INSPECTION.get()
         self._code = CodeSites(OwnCode(self.system.include_code, self.system.exclude_code), simulation.breakpoints)
 
+        self._traced = TracedClients(plan, self.system, self.cluster, self.directory, simulation, self._wait)
+        self.clients = self._traced.processes
+        self.run_in_clients_box = self._traced.start_helper
+        self.start_probe = self._traced.start_probe
+        self.start_clients = self._traced.start_load
+        self.poll_leader = self._traced.poll_leader
+        self.client_totals = self.clients.totals
+
+        processes = ProcessFaults(self._nodes, simulation, self._traced, self._wait, self._report)
+        self.kill = self.kill_process = processes.kill
+        self.power_cut = processes.power_cut
+        self.terminate = processes.terminate
+        self.await_exit = processes.await_exit
+        self.restart = processes.restart
+        self.restart_process = processes.restart_process
+        self.pause = self.pause_process = processes.pause
+        self.resume = processes.resume
+
+        self._devices = DeviceFaults(self._nodes, simulation)
+        self.add_links = self._devices.add_links
+        self.remove_links = self._devices.remove_links
+        self.disk_fault = self._devices.disk_fault
+        self.heal_disk = self._devices.heal_disk
+        self.interfere = self._devices.interfere
+        self.stop_interfering = self._devices.stop_interfering
+        self.slow = self.clock_fault = self._devices.timing_fault
+        self.unslow = self.heal_clock = self._devices.heal_timing
+
+        self.links_so_far = simulation.network.links.so_far
+        self.network = simulation.traffic
+        self.sites_seen = simulation.sites_seen
+        self.sync_disks = simulation.sync_disks
+
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
         return cls(plan, directory, data, note)
-
-    @staticmethod
-    def unsupported_kinds() -> Mapping[str, str]:
-        unsupported = {kind.name: NO_SUCH_FAULT for kind in KINDS.values() if kind.device in ("memory", "members")}
-        if sys.platform != "linux":
-            return unsupported
-        from harness.backends.virtual.disk import Disk
-
-        return unsupported | beyond_disks(dir(Disk))
 
     # -- lifecycle ----------------------------------------------------------------------------------------------------
 
@@ -137,8 +151,8 @@ class VirtualBackend:
         for ended in reply.ended:
             if ended.node >= 0:
                 self._nodes[ended.node].on_process_end(ended, self.note)
-            elif ended.first:
-                self._helpers[int(ended.program.rpartition("-")[2])].exit_code = ended.code
+            else:
+                self._traced.on_process_end(ended)
         return reply.result
 
     def stop_agents(self) -> None:
@@ -151,8 +165,7 @@ class VirtualBackend:
                 self._facts = self._simulation.finish(str(self._data))
         finally:
             self._close_tracer()
-            for helper in self._helpers:
-                helper.queue.close()
+            self._traced.close()
 
     def _close_tracer(self) -> None:
         tracer, self._tracer = self._tracer, None
@@ -222,9 +235,6 @@ class VirtualBackend:
         self._watched = frozenset(kinds)
         self._code.watch(self._watched)
 
-    def sites_seen(self) -> list[Sighting]:
-        return self._simulation.scheduler.sites.sites_seen()
-
     def survey_code(self, skip: Collection[str] | None) -> None:
         """Record when each node first runs each line of the system's own code, except those in ``skip``. None stops this."""
         self._code.survey(skip)
@@ -245,45 +255,8 @@ class VirtualBackend:
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
-    def run_in_clients_box(self, function: Callable[..., object], *arguments: object) -> Helper:
-        """Start a traced process that calls ``function(queue, *arguments)``. Its output goes to logs/clients-N.log."""
-        near, far = SeqQueue.pair()
-        helper = Helper(len(self._helpers), near)
-        self._helpers.append(helper)
-        try:
-            context = self.clients.context(inherited_environment() | FOR_CLIENTS)
-            if "PATH" in context.environment:
-                context.environment["PATH"] = padded_path(context.environment["PATH"])
-            call = pickle.dumps((call_in_context, (context, function, *arguments)))
-            helper.pid = self._simulation.start_helper(f"clients-{helper.number}", call, Descriptor(far.fileno()))
-        finally:
-            far.close()
-        return helper
-
-    def _plan_for_clients(self) -> bytes:
-        """The plan without the fields that shrinking and replay change, so that the clients' memory layout stays the same."""
-        return encode_plan(
-            msgspec.structs.replace(self.plan, faults=(), storm=None, duration_ns=SECOND, name="run", virtual=Virtual())
-        )
-
-    def start_probe(self) -> None:
-        self.clients.probe = self.run_in_clients_box(run_probe, self._plan_for_clients(), self.cluster)
-
-    def poll_leader(self, lazily: bool) -> None:
-        if self.clients.probe is not None and defines_leader(self.system):
-            with suppress(queue.Full, EOFError):  # leader() may hang; the death of its process is noticed elsewhere
-                self.clients.probe.queue.put(msgspec.msgpack.encode(lazily), block=False)
-
-    def start_clients(self, workload: str) -> None:
-        self.clients.load = self.run_in_clients_box(
-            run_load, self._plan_for_clients(), self.cluster, workload, RUN_DIRECTORY
-        )
-
     def send_to_clients(self, word: str) -> None:
         self.clients.send(word)
-
-    def client_totals(self) -> dict[str, int] | None:
-        return self.clients.totals()
 
     def client_report(self) -> dict[str, Any]:
         return self.clients.report
@@ -316,129 +289,10 @@ class VirtualBackend:
     def listening(self, name: str) -> list[tuple[str, int]]:
         return self._simulation.listening(list(self._roles).index(name))
 
-    def sync_disks(self) -> None:
-        self._simulation.sync_disks()
-
     def disk_counts(self, name: str) -> dict[str, int] | None:
         return self._simulation.disk_counts(list(self._roles).index(name))
 
-    def _select(self, agents: Iterable[int], process: str = "") -> list[VirtualNode]:
-        return [self._nodes[one] for one in agents if not process or process in self._nodes[one].parts]
-
-    def kill(self, agents: list[int]) -> Evidence:
-        return self.kill_process(agents, "")
-
-    def kill_process(self, agents: list[int], process: str) -> Evidence:
-        nodes = self._select(agents, process)
-        evidence = {node.name: {"state": "gone"} for node in nodes if node.runs(process)}
-        for node in nodes:
-            node.kill(process)
-        return evidence
-
-    def restart(self, agents: list[int]) -> Evidence:
-        nodes = self._select(agents)
-        self.kill([node.number for node in nodes if node.up and node.stopping])
-        evidence = {node.name: seen for node in nodes if node.up and (seen := node.revive())}
-        down = [node for node in nodes if not node.up]
-        failures = {node.name: self._replace(node) for node in down if node.wiped}
-        for node in down:
-            evidence[node.name] = node.start() | failures.get(node.name, {})
-            self._report(node.number, "started")
-        return self.clients.after_restart(evidence)
-
-    def _replace(self, lost: VirtualNode) -> Evidence:
-        """Add a wiped node to the cluster as a new member, unless all nodes were wiped."""
-        lost.node = msgspec.structs.replace(lost.node, replaces=not all(node.wiped for node in self._nodes))
-        if not lost.node.replaces or not replaces_nodes(self.system):
-            return {}
-        helper = self.run_in_clients_box(replace_node, self._plan_for_clients(), self.cluster, lost.node, REPLACE_S)
-        self._wait(lambda: not helper.alive(), 2 * REPLACE_S)
-        failure = f"replace() has not returned within {2 * REPLACE_S:g} s"
-        with suppress(queue.Empty, EOFError):
-            failure = msgspec.msgpack.decode(helper.queue.get(block=False))
-        return {"not_replaced": failure} if failure else {}
-
-    def restart_process(self, agents: list[int], process: str) -> Evidence:
-        evidence: Evidence = {}
-        for node in self._select(agents, process):
-            up, node.parts[process].kept_down = node.up and not node.stopping, False
-            evidence |= {node.name: seen} if up and (seen := node.revive()) else {}
-        return self.clients.after_restart(evidence)
-
-    def pause(self, agents: list[int]) -> Evidence:
-        return self.pause_process(agents, "", True)
-
-    def resume(self, agents: list[int]) -> Evidence:
-        return self.pause_process(agents, "", False)
-
-    def pause_process(self, agents: list[int], process: str, on: bool) -> Evidence:
-        nodes = [node for node in self._select(agents, process) if node.runs(process)]
-        for node in nodes:
-            self._simulation.pause(node.number, process or None, on)
-        return {node.name: {"state": "stopped" if on else "running"} for node in nodes}
-
-    def terminate(self, agents: list[int], process: str = "", upgrade: bool = False) -> Evidence:
-        nodes = self._select(agents, process)
-        return {node.name: {"signal": "SIGTERM"} for node in nodes if node.terminate(process, upgrade)}
-
-    def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:
-        parts = {
-            node: [part for part in node.selected(process) if part.expected_to_die]
-            for node in self._select(agents, process)
-        }
-        self._wait(lambda: not any(part.alive for some in parts.values() for part in some), within_ns / 1e9)
-        late = [node for node, some in parts.items() if any(part.alive for part in some)]
-        evidence = {node.name: {"exit_code": some[0].exit_code} for node, some in parts.items() if some}
-        self.kill_process([node.number for node in late], process)
-        return evidence | {node.name: {"killed_after_grace": True} for node in late}
-
-    def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
-        return {node.name: node.cut_power(unsynced, seed) for node in self._select(agents)}
-
-    # -- links, disks, clocks and scheduling --------------------------------------------------------------------------
-
-    def add_links(self, rules: list[LinkRule]) -> Evidence:
-        self._link_faults.update(rule.fault for rule in rules)
-        return self._simulation.network.links.add(rules)
-
-    def remove_links(self, fault: int) -> Evidence:
-        self._link_faults.discard(fault)
-        return self._simulation.network.links.remove(fault)
-
-    def links_so_far(self, fault: int) -> Evidence:
-        return self._simulation.network.links.so_far(fault)
-
-    def network(self) -> Evidence:
-        return self._simulation.traffic()
-
-    def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
-        if why := self.unsupported_kinds().get(kind):
-            raise NotSupported(why)
-        return {node.name: node.disk_fault(fault, kind, params, seed) for node in self._select(agents)}
-
-    def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        return {node.name: node.heal_disk(fault) for node in self._select(agents)}
-
-    def interfere(
-        self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
-    ) -> Evidence:
-        self._injected.add(fault)
-        return self._simulation.inject(fault, operation, agents, params, seed)
-
-    def stop_interfering(self, fault: int) -> Evidence:
-        self._injected.discard(fault)
-        self._simulation.undo(fault)
-        return {}
-
-    def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
-        return self.interfere(fault, kind, agents, params, 0)
-
-    clock_fault = slow
-
-    def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        return self.stop_interfering(fault)
-
-    heal_clock = unslow
+    # -- faults -------------------------------------------------------------------------------------------------------
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         raise NotSupported(NO_SUCH_FAULT)
@@ -452,16 +306,11 @@ class VirtualBackend:
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
         self.watch(())
         self.events.clear()
-        for fault in sorted(self._link_faults.difference(faults)):
-            self.remove_links(fault)
-        for fault in sorted(self._injected):
-            self.stop_interfering(fault)
-        for node in self._nodes:
-            for fault in list(node.conditions.faults):
-                node.heal_disk(fault)
+        self._devices.heal_all(kept_link_faults=faults)
         healed = [node.number for node in self._nodes if node.number not in broken]
         self.resume(healed)
-        return {"restarted": restarted} if (restarted := self.restart(healed)) else {}
+        restarted = self.restart(healed)
+        return {"restarted": restarted} if restarted else {}
 
 
 _: type[BlackBoxBackend] = VirtualBackend  # mypy checks the contract

@@ -28,7 +28,7 @@ from nemesis.sites import CODE
 from nemesis.triggers import event_of
 
 if TYPE_CHECKING:
-    from harness.backends.virtual.breakpoints import Breakpoints
+    from harness.backends.virtual.remote import RemoteBreakpoints
 
 MAX_TABLES = 200
 _NOTHING = Coverage()
@@ -50,7 +50,7 @@ def known_coverage(known: Coverage | None) -> Iterator[None]:
 class CodeSites:
     """``breakpoints`` is a proxy (``remote.py``) for the ``Breakpoints`` object in the tracer process."""
 
-    def __init__(self, own: OwnCode, breakpoints: Breakpoints) -> None:
+    def __init__(self, own: OwnCode, breakpoints: RemoteBreakpoints) -> None:
         self._own, self._breakpoints, self._known = own, breakpoints, _KNOWN.get()
         self.reading = False
         """Whether a line table is being read, which can take a long time."""

@@ -1,5 +1,7 @@
 """The harness's handle on a tracer. Tracers are forked by a launcher process (``tracer.py``) that exits with the harness."""
 
+from __future__ import annotations
+
 import atexit
 import os
 import pickle
@@ -13,7 +15,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from multiprocessing.connection import Connection, wait
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from harness.backends.contract import BackendError, CannotRun
 from harness.backends.python_command import ROOT
@@ -28,8 +30,11 @@ from harness.backends.virtual.messages import (
     Request,
     Setup,
     Unsupported,
+    receive_descriptor,
 )
-from harness.backends.virtual.remote import remote_simulation
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.remote import RemoteSimulation
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
 LAUNCH_S, EXIT_S = 60, 2.0
@@ -81,6 +86,13 @@ def stop_launchers(keep: int = 0) -> None:
         process.wait()
 
 
+def remote_simulation(send: Callable[[Request], Any]) -> RemoteSimulation:
+    """Return the tracer's interface. Each of its methods passes a request to ``send``."""
+    from harness.backends.virtual.remote import RemoteSimulation  # it can be imported only on Linux
+
+    return RemoteSimulation(send)
+
+
 class Tracer:
     """Call ``begin`` once, and then the methods of ``simulation``. ``packages``: the modules that the clients import."""
 
@@ -109,13 +121,13 @@ class Tracer:
             self.heartbeats += 1
         if self._socket.recv(1, socket.MSG_PEEK) != b"!":
             self._receive()
-        self._pidfd = socket.recv_fds(self._socket, 1, 1)[1][0]
+        self._pidfd = receive_descriptor(self._socket)
         self._connection.send(setup)
 
     def call(self, request: Request) -> Any:
         with suppress(OSError):  # if the tracer has ended, its last message says why
             self._connection.send_bytes(pickle.dumps(request))
-            for argument in request[1]:
+            for argument in request.arguments:
                 if type(argument) is Descriptor:
                     socket.send_fds(self._socket, [b"!"], [argument])
         self.reply = self._receive()

@@ -1,5 +1,8 @@
 """The messages between the harness and the tracer process."""
 
+import socket
+from collections.abc import Callable
+from enum import StrEnum
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -11,12 +14,33 @@ BOOT_NS = 1000 * 10**9
 FOLDERS = Path("/run/torture")
 """The parent of the nodes' folders, in every run."""
 SCRATCH = FOLDERS / ".scratch"
-Request = tuple[str, tuple[object, ...], dict[str, object]]
-"""A call of the tracer's ``Simulation``: the method's dotted path, its arguments and its keyword arguments."""
+
+
+class Request(NamedTuple):
+    """A call of ``method`` on the part of the tracer's ``Simulation`` that ``locate`` returns. See ``remote.py``."""
+
+    locate: Callable[..., object]
+    method: Callable[..., object]
+    arguments: tuple[object, ...]
+    keywords: dict[str, object]
+
+
+class DiskSetting(StrEnum):
+    """The ways in which a disk can misbehave. Each value is the ``operation`` of a fault kind's ``DiskCondition``."""
+
+    FULL = "set_full"
+    SYNC_ERROR = "sync_error"
+    IO_ERROR = "fail_operations"
+    SLOW_SYNC = "slow_sync"
 
 
 class Descriptor(int):
     """A file descriptor as a positional argument of a request. The tracer receives a duplicate, and must close it."""
+
+
+def receive_descriptor(channel: socket.socket) -> int:
+    _, descriptors, _, _ = socket.recv_fds(channel, bufsize=1, maxfds=1)
+    return descriptors[0]
 
 
 class Setup(NamedTuple):

@@ -16,7 +16,7 @@ from harness.backends.exits import BUG_LINES, exit_evidence
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.launcher import USE_BOXES
 from harness.backends.virtual.limits import limit_message
-from harness.backends.virtual.messages import FOLDERS, Ended, Program
+from harness.backends.virtual.messages import FOLDERS, DiskSetting, Ended, Program
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
 from harness.record.log_lines import last_lines
@@ -28,7 +28,7 @@ from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.port import Evidence
 
 if TYPE_CHECKING:
-    from harness.backends.virtual.simulation import Simulation
+    from harness.backends.virtual.remote import RemoteSimulation
 
 INHERITED = re.compile(
     r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|M)SAN_OPTIONS"
@@ -65,7 +65,7 @@ class ProgramState:
 
 
 class VirtualNode:
-    def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, tracer: Simulation) -> None:
+    def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, tracer: RemoteSimulation) -> None:
         self.node, self.name, self.number = node, node.name, node.number
         self._system, self._cluster, self._directory, self._tracer = system, cluster, directory, tracer
         self.container: Container | None = None
@@ -147,15 +147,19 @@ class VirtualNode:
         steps = steps_as(kind, DiskSteps)
         if isinstance(steps, DiskCondition):
             self.conditions.add(fault, steps, params)
-            self._tracer.set_disk_condition(self.number, steps.operation, self.conditions.total(steps.operation))
+            self._apply_condition(steps.operation)
             return {"armed": kind, "so_far": self._tracer.disk_counts(self.number)[steps.counter]}
-        self.wiped |= steps.operation == "wipe"
-        newest = params.get("record") == "newest"
-        return self._tracer.damage_disk(self.number, steps.operation, f"{seed}/{self.name}", newest)
+        if steps.operation == "wipe":
+            self.wiped = True
+            return self._tracer.wipe_disk(self.number)
+        return self._tracer.corrupt_disk(self.number, f"{seed}/{self.name}", newest=params.get("record") == "newest")
+
+    def _apply_condition(self, operation: str) -> None:
+        self._tracer.set_disk_condition(self.number, DiskSetting(operation), self.conditions.total(operation))
 
     def heal_disk(self, fault: int) -> Evidence:
         if operation := self.conditions.remove(fault):
-            self._tracer.set_disk_condition(self.number, operation, self.conditions.total(operation))
+            self._apply_condition(operation)
         counts = self._tracer.disk_counts(self.number)
         return {name: counts[name] for name in DISK_COUNTERS if name in counts}
 

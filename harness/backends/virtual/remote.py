@@ -1,31 +1,116 @@
-"""Remote calls from the harness to the tracer's ``Simulation``, through a proxy that mypy checks against that class."""
+"""The tracer's interface: the methods that the harness may call in the tracer process.
 
-from __future__ import annotations
+Each declaration takes its signature from the real method, so mypy checks both the callers and the tracer. Importing this
+module loads the tracer's code, which needs Linux.
+"""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
+from harness.backends.virtual.breakpoints import Breakpoints
 from harness.backends.virtual.messages import Request
+from harness.backends.virtual.network import Network
+from harness.backends.virtual.simulation import Simulation
+from nemesis.links import Links
 
-if TYPE_CHECKING:  # only the tracer process imports it
-    from harness.backends.virtual.simulation import Simulation
-
-
-def remote_simulation(send: Callable[[Request], Any]) -> Simulation:
-    """Return a proxy that turns a call such as ``proxy.network.links.remove(3)`` into a request, and passes that to ``send``.
-
-    The proxy can call methods of the simulation and its parts. It cannot read attributes.
-    """
-    return cast("Simulation", _Proxy(send, ""))
+Part = TypeVar("Part")
+Result = TypeVar("Result")
+Parameters = ParamSpec("Parameters")
+Send = Callable[[Request], Any]
 
 
-class _Proxy:
-    def __init__(self, send: Callable[[Request], Any], path: str) -> None:
-        self._send, self._path = send, path
+class Remote(Generic[Part]):
+    """Represents one part of the simulation. ``locate`` runs in the tracer, and returns that part."""
 
-    def __getattr__(self, name: str) -> _Proxy:
-        member = vars(self)[name] = _Proxy(self._send, f"{self._path}.{name}".lstrip("."))  # cached for the next call
-        return member
+    def __init__(self, send: Send, locate: Callable[[Simulation], Part]) -> None:
+        self.send = send
+        self.locate = locate
 
-    def __call__(self, *arguments: object, **keywords: object) -> Any:
-        return self._send((self._path, arguments, keywords))
+
+def forwarded(
+    method: Callable[Concatenate[Part, Parameters], Result],
+) -> Callable[Concatenate[Remote[Part], Parameters], Result]:
+    """Return a method with the same signature that calls ``method`` in the tracer."""
+
+    def call(remote: Remote[Part], /, *arguments: Parameters.args, **keywords: Parameters.kwargs) -> Result:
+        result: Result = remote.send(Request(remote.locate, method, arguments, keywords))
+        return result
+
+    return call
+
+
+class RemoteBreakpoints(Remote[Breakpoints]):
+    watch = forwarded(Breakpoints.watch)
+    survey = forwarded(Breakpoints.survey)
+    take_surveyed = forwarded(Breakpoints.take_surveyed)
+    take_covered = forwarded(Breakpoints.take_covered)
+
+
+class RemoteLinks(Remote[Links]):
+    add = forwarded(Links.add)
+    remove = forwarded(Links.remove)
+    so_far = forwarded(Links.so_far)
+
+
+class RemoteNetwork(Remote[Network]):
+    def __init__(self, send: Send) -> None:
+        super().__init__(send, _network)
+        self.links = RemoteLinks(send, _links)
+
+    configure = forwarded(Network.configure)
+
+
+class RemoteSimulation(Remote[Simulation]):
+    def __init__(self, send: Send) -> None:
+        super().__init__(send, _whole)
+        self.network = RemoteNetwork(send)
+        self.breakpoints = RemoteBreakpoints(send, _breakpoints)
+
+    # Time
+    run = forwarded(Simulation.run)
+    start_clock = forwarded(Simulation.start_clock)
+    freeze = forwarded(Simulation.freeze)
+    finish = forwarded(Simulation.finish)
+
+    # Programs
+    prepare_disk = forwarded(Simulation.prepare_disk)
+    start = forwarded(Simulation.start)
+    start_helper = forwarded(Simulation.start_helper)
+    kill = forwarded(Simulation.kill)
+    terminate = forwarded(Simulation.terminate)
+    pause = forwarded(Simulation.pause)
+
+    # Faults
+    cut_power = forwarded(Simulation.cut_power)
+    sync_disks = forwarded(Simulation.sync_disks)
+    set_disk_condition = forwarded(Simulation.set_disk_condition)
+    wipe_disk = forwarded(Simulation.wipe_disk)
+    corrupt_disk = forwarded(Simulation.corrupt_disk)
+    inject = forwarded(Simulation.inject)
+    undo = forwarded(Simulation.undo)
+
+    # Queries
+    disk_counts = forwarded(Simulation.disk_counts)
+    exhausted_disk_size = forwarded(Simulation.exhausted_disk_size)
+    listening = forwarded(Simulation.listening)
+    sites_seen = forwarded(Simulation.sites_seen)
+    traffic = forwarded(Simulation.traffic)
+
+
+# These are named functions because a request is pickled.
+
+
+def _whole(simulation: Simulation) -> Simulation:
+    return simulation
+
+
+def _network(simulation: Simulation) -> Network:
+    return simulation.network
+
+
+def _links(simulation: Simulation) -> Links:
+    return simulation.network.links
+
+
+def _breakpoints(simulation: Simulation) -> Breakpoints:
+    return simulation.breakpoints

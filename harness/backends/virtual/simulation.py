@@ -8,7 +8,7 @@ import signal
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, assert_never
 
 from harness.backends.boxes.namespaces import become_user, drop_host_capabilities
 from harness.backends.boxes.network import CLIENTS_ADDRESS
@@ -25,7 +25,7 @@ from harness.backends.virtual.disk import Disk
 from harness.backends.virtual.instructions import Instructions
 from harness.backends.virtual.limits import CHECK_EVERY_NS, check_limits
 from harness.backends.virtual.machine import Machine
-from harness.backends.virtual.messages import FOLDERS, Descriptor, Ended, Program, Setup
+from harness.backends.virtual.messages import FOLDERS, Descriptor, DiskSetting, Ended, Program, Setup
 from harness.backends.virtual.network import Address, Network
 from harness.backends.virtual.scheduler import Scheduler
 from harness.backends.virtual.supervisor import Supervisor, become_tracee, processor_s
@@ -34,6 +34,7 @@ from harness.record import assertions
 from nemesis.draws import stream
 from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
+from nemesis.sites import Sighting
 
 CALLS_PER_TURN = (10**9, 10**9, 40, 5)
 """The mean number of system calls before a thread is preempted. Each run picks one value; 10**9 disables preemption."""
@@ -249,15 +250,27 @@ class Simulation:
             disk.mappings.collect_all()
             disk.volume.all_synced()
 
-    def set_disk_condition(self, node: int, operation: str, amount: int) -> None:
-        """``operation``: the method of ``Disk`` that a ``DiskCondition`` names."""
-        getattr(self.disk(node), operation)(amount)
+    def set_disk_condition(self, node: int, setting: DiskSetting, amount: int) -> None:
+        """``amount`` is the sum over the active faults; 0 heals the disk."""
+        disk = self.disk(node)
+        match setting:
+            case DiskSetting.FULL:
+                disk.set_full(amount)
+            case DiskSetting.SYNC_ERROR:
+                disk.sync_error(amount)
+            case DiskSetting.IO_ERROR:
+                disk.fail_operations(amount)
+            case DiskSetting.SLOW_SYNC:
+                disk.slow_sync(amount)
+            case _:
+                assert_never(setting)
 
-    def damage_disk(self, node: int, operation: str, seed: str, newest: bool) -> Evidence:
-        """``operation``: the method of ``Disk`` that a ``DiskDamage`` names."""
-        if operation == "wipe":
-            self._reboot(node)
-        return dict(getattr(self.disk(node), operation)(seed, newest))
+    def wipe_disk(self, node: int) -> Evidence:
+        self._reboot(node)
+        return self.disk(node).wipe()
+
+    def corrupt_disk(self, node: int, seed: str, newest: bool) -> Evidence:
+        return self.disk(node).corrupt(seed, newest)
 
     def inject(
         self, fault: int, operation: str, nodes: list[int], params: Mapping[str, Parameter], seed: int
@@ -286,6 +299,9 @@ class Simulation:
 
     def listening(self, node: int) -> list[Address]:
         return [one.local for one in self.network.sockets if one.machine is self.nodes[node] and one.is_listening()]
+
+    def sites_seen(self) -> list[Sighting]:
+        return self.scheduler.sites.sites_seen()
 
     def traffic(self) -> Evidence:
         return {"messages": self.network.messages, "bytes": self.network.bytes}

@@ -17,7 +17,6 @@ import traceback
 from contextlib import suppress
 from functools import partial
 from multiprocessing.connection import Connection
-from operator import attrgetter
 from pathlib import Path
 from types import ModuleType
 from typing import NoReturn
@@ -30,13 +29,15 @@ from harness.backends.virtual.messages import (
     Descriptor,
     LimitExceeded,
     Reply,
+    Request,
     Setup,
     Unsupported,
+    receive_descriptor,
 )
 from harness.backends.virtual.shortcuts import socket_module_patches
 from harness.backends.virtual.simulation import Simulation
 
-PRELOADED = ("harness.clients.processes", "http.client", "json", "encodings.idna")
+PRELOADED = ("harness.backends.virtual.remote", "harness.clients.processes", "http.client", "json", "encodings.idna")
 MAX_SHARERS = 64
 STACK_BYTES = 8 << 20
 
@@ -129,9 +130,9 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     simulation.breakpoints.request_offsets = partial(_request_breakpoints, connection)
     gc.enable()
     while True:
-        method, sent, keywords = pickle.loads(connection.recv_bytes())
-        arguments = [socket.recv_fds(channel, 1, 1)[1][0] if type(one) is Descriptor else one for one in sent]
-        result = attrgetter(method)(simulation)(*arguments, **keywords)
+        request: Request = pickle.loads(connection.recv_bytes())
+        arguments = [receive_descriptor(channel) if type(one) is Descriptor else one for one in request.arguments]
+        result = request.method(request.locate(simulation), *arguments, **request.keywords)
         sys.stdout.flush()
         connection.send_bytes(pickle.dumps(Reply(result, scheduler.now, scheduler.events, simulation.ended)))
         scheduler.events.clear()

@@ -5,9 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.virtual.launcher import Tracer
+from harness.backends.virtual.launcher import Tracer, remote_simulation
 from harness.backends.virtual.messages import BOOT_NS, Program, Setup
-from harness.backends.virtual.remote import remote_simulation
 from harness.backends.virtual.support import why_not
 from harness.record.log_lines import last_lines
 from nemesis.plan import Virtual

@@ -1,0 +1,78 @@
+"""The harness's side of the faults of links, disks, clocks and processors in virtual time.
+
+``fault`` is a fault's index in the plan, and ``agents`` are node numbers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import TYPE_CHECKING
+
+from harness.backends.virtual.messages import DiskSetting
+from harness.backends.virtual.nodes import VirtualNode
+from nemesis.faults import KINDS, Parameter, beyond_disks
+from nemesis.port import Evidence, LinkRule, NotSupported
+
+if TYPE_CHECKING:
+    from harness.backends.virtual.remote import RemoteSimulation
+
+NO_SUCH_FAULT = "only the built-in Paxos has this fault"
+
+
+def unsupported_kinds() -> Mapping[str, str]:
+    paxos_only = {kind.name: NO_SUCH_FAULT for kind in KINDS.values() if kind.device in ("memory", "members")}
+    return paxos_only | beyond_disks([*DiskSetting, "wipe", "corrupt"])
+
+
+class DeviceFaults:
+    def __init__(self, nodes: list[VirtualNode], simulation: RemoteSimulation) -> None:
+        self._nodes = nodes
+        self._simulation = simulation
+        self._link_faults: set[int] = set()
+        self._injected: set[int] = set()
+
+    def add_links(self, rules: list[LinkRule]) -> Evidence:
+        self._link_faults.update(rule.fault for rule in rules)
+        return self._simulation.network.links.add(rules)
+
+    def remove_links(self, fault: int) -> Evidence:
+        self._link_faults.discard(fault)
+        return self._simulation.network.links.remove(fault)
+
+    def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
+        if why := unsupported_kinds().get(kind):
+            raise NotSupported(why)
+        nodes = (self._nodes[number] for number in agents)
+        return {node.name: node.disk_fault(fault, kind, params, seed) for node in nodes}
+
+    def heal_disk(self, fault: int, kind: str, agents: list[int]) -> Evidence:
+        nodes = (self._nodes[number] for number in agents)
+        return {node.name: node.heal_disk(fault) for node in nodes}
+
+    def interfere(
+        self, fault: int, operation: str, agents: list[int], params: dict[str, Parameter], seed: int
+    ) -> Evidence:
+        """Inject one of the faults in ``faults.py``."""
+        self._injected.add(fault)
+        return self._simulation.inject(fault, operation, agents, params, seed)
+
+    def stop_interfering(self, fault: int) -> Evidence:
+        self._injected.discard(fault)
+        self._simulation.undo(fault)
+        return {}
+
+    def timing_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
+        """Slow the nodes down, or disturb their clocks."""
+        return self.interfere(fault, kind, agents, params, seed=0)
+
+    def heal_timing(self, fault: int, kind: str, agents: list[int]) -> Evidence:
+        return self.stop_interfering(fault)
+
+    def heal_all(self, kept_link_faults: Collection[int]) -> None:
+        for fault in sorted(self._link_faults.difference(kept_link_faults)):
+            self.remove_links(fault)
+        for fault in sorted(self._injected):
+            self.stop_interfering(fault)
+        for node in self._nodes:
+            for fault in list(node.conditions.faults):
+                node.heal_disk(fault)
