@@ -12,6 +12,9 @@ USUAL := not slow and not nightly
 WARNED := -W default::DeprecationWarning
 SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
 
+# Container images often set this. The tests start hundreds of Python processes, which would each compile what they import.
+unexport PYTHONDONTWRITEBYTECODE
+
 .DEFAULT_GOAL := help
 .PHONY: help set-up lock torture test test-slow test-oldest test-newest check format docs real-bugs gate baseline bench nightly \
 	power clean

@@ -19,12 +19,16 @@ _UNICAST, _BLACKHOLE = 1, 6
 _STATIC, _LINK_SCOPE, _TO_TABLE = 4, 253, 1
 
 
-def make_veth_pair(name: str, far_name: str, far_namespace: int, mac: bytes, mtu_bytes: int) -> None:
-    """Create a veth pair with one end in ``far_namespace``. Both ends share one MAC address, so no ARP is needed."""
+def make_veth_pair(name: str, far_name: str, far_namespace: int, mac: bytes, mtu_bytes: int, index: int = 0) -> None:
+    """Create a veth pair with one end in ``far_namespace``. Both ends share one MAC address, so no ARP is needed.
+
+    ``index`` is the interface index of the near end; 0 lets the kernel choose.
+    """
     common = _attribute(_LINK_ADDRESS, mac) + _attribute(_LINK_MTU, struct.pack("I", mtu_bytes))
     far = _LINK + _text(_LINK_NAME, far_name) + common + _attribute(_LINK_NAMESPACE, struct.pack("i", far_namespace))
     info = _text(_INFO_KIND, "veth") + _attribute(_INFO_DATA, _attribute(_PEER, far))
-    body = _LINK + _text(_LINK_NAME, name) + common + _attribute(_LINK_INFO, info)
+    near = _LINK_HEADER.pack(socket.AF_UNSPEC, 0, index, 0, 0)
+    body = near + _text(_LINK_NAME, name) + common + _attribute(_LINK_INFO, info)
     _request(_NEW_LINK, body, _CREATE | _EXCLUSIVE, f"cannot create the veth pair {name}")
 
 
@@ -64,7 +68,8 @@ def _rule(priority: int, table: int, from_device: str) -> bytes:
     return body + _attribute(_RULE_PRIORITY, struct.pack("I", priority))
 
 
-_LINK = struct.pack("BxHiII", socket.AF_UNSPEC, 0, 0, 0, 0)
+_LINK_HEADER = struct.Struct("BxHiII")
+_LINK = _LINK_HEADER.pack(socket.AF_UNSPEC, 0, 0, 0, 0)
 """The ``ifinfomsg`` header of a link message. Its index is zero, because an attribute identifies the device by name."""
 
 

@@ -79,7 +79,7 @@ def make_box(address: str) -> int:
         _set_up("lo")
         enter(hub, Space.NETWORK)
         cable = _veth_name(address)
-        netlink.make_veth_pair(cable, DEVICE, box, mac_address(address), MTU_BYTES)
+        netlink.make_veth_pair(cable, DEVICE, box, mac_address(address), MTU_BYTES, _veth_index(address))
         _set_up(cable, _NO_ARP)
         netlink.add_route(address, 32, cable)
         enter(box, Space.NETWORK)
@@ -121,6 +121,11 @@ def make_shared_network(addresses: list[str]) -> int:
 
 def _veth_name(address: str) -> str:
     return "to-" + address.rpartition(".")[2]
+
+
+def _veth_index(address: str) -> int:
+    """An index that no device in a box has. If both ends have the same index, the link takes up to a second to come up."""
+    return 1000 + int(address.rpartition(".")[2])
 
 
 def _set_address(device: str, address: str) -> None:
