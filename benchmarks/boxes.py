@@ -123,7 +123,9 @@ class _LoadedCluster:
         """Send ``RATE`` puts per second. Returns the rate of replies, and the cores that the harness used meanwhile."""
         before_s = self._processor_s()
         found: dict[str, float] = self._ask({"seconds": seconds})
-        return found if self.harness is None else {**found, "harness_cores": (self._processor_s() - before_s) / seconds}
+        if self.harness is None:
+            return found
+        return {**found, "harness_cores": (self._processor_s() - before_s) / seconds}
 
     def _processor_s(self) -> float:
         return sum(sum(one.cpu_times()[:2]) for one in self.harness or ())

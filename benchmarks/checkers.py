@@ -59,7 +59,8 @@ def with_log(
     rng = np.random.default_rng(seed)
     each = operations // clients
     gaps = rng.exponential(1000.0, (clients, 2 * each)).cumsum(axis=1).astype(np.int64) * 64
-    call, ret = gaps[:, 0::2].ravel(), gaps[:, 1::2].ravel()
+    call = gaps[:, 0::2].ravel()
+    ret = gaps[:, 1::2].ravel()
     count = len(call)
     point = call + (rng.random(count) * (ret - call)).astype(np.int64)
     key = rng.integers(0, keys, count)
@@ -96,7 +97,8 @@ def operations(source: Columns) -> list[Op]:
     names = {READ: "read", WRITE: "write", CAS: "cas"}
     found = []
     for index, at in enumerate(order.tolist()):
-        kind, value = int(source.kind[at]), int(source.cluster[at])
+        kind = int(source.kind[at])
+        value = int(source.cluster[at])
         key = int(source.key_of[value])
         value_or_none = None if source.initial[value] else value
         request: Any
@@ -107,7 +109,8 @@ def operations(source: Columns) -> list[Op]:
             request, result = value, None
         else:
             origin = int(source.source[at])
-            request, result = (None if source.initial[origin] else origin, value), (True, None)
+            request = (None if source.initial[origin] else origin, value)
+            result = (True, None)
         found.append(Op(index, 0, names[kind], key, request, result, int(source.call[at]), int(source.ret[at])))
     return found
 
@@ -268,7 +271,8 @@ def import_rows(table: Table, size: int) -> None:
         for at, type_ in enumerate(("invoke", "ok"))
     ]
     with tempfile.TemporaryDirectory() as folder:
-        lines, edn = Path(folder) / "h.jsonl", Path(folder) / "h.edn"
+        lines = Path(folder) / "h.jsonl"
+        edn = Path(folder) / "h.edn"
         write_native(lines, history)
         write_edn(edn, history, keyed=False)
         row(table, "import native JSON lines", size, best(partial(read_history, lines), 2))
@@ -280,7 +284,8 @@ def import_rows(table: Table, size: int) -> None:
 def cold_start_rows(table: Table, size: int) -> None:
     """The total processor time of ``torture check FILE``, including start-up."""
     with tempfile.TemporaryDirectory() as folder:
-        edn, transactions = Path(folder) / "h.edn", Path(folder) / "transactions.edn"
+        edn = Path(folder) / "h.edn"
+        transactions = Path(folder) / "transactions.edn"
         write_edn(edn, events(size, 100))
         write_edn(transactions, appends(size // 10), keyed=False)
         as_jepsen = (
@@ -333,7 +338,9 @@ def events(size: int, keys: int) -> Iterator[Operation]:
 def as_events(ops: list[Op]) -> Iterator[Operation]:
     returns = [(op.ret, 1, at) for at, op in enumerate(ops) if not op.pending]
     moments = sorted([(op.call, 0, at) for at, op in enumerate(ops)] + returns)
-    free, busy, more = list(range(10)), dict[int, int](), itertools.count(10)
+    free = list(range(10))
+    busy = dict[int, int]()
+    more = itertools.count(10)
     for time_ns, returned, at in moments:
         op = ops[at]
         if returned:

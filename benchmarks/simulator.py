@@ -228,7 +228,9 @@ def _plain_loop() -> int:
 
 def lockstep_rate(count: int) -> tuple[float, int, int]:
     """Returns the events per second, the number of plans that gave the simulator's digest, and the number of plans."""
-    events, wall_s, equal = 0, 0.0, 0
+    events = 0
+    wall_s = 0.0
+    equal = 0
     for seed in range(count):
         plan = generate(STRATEGY, seed, Frame(deployment="collapsed", nodes=NODES))
         began = time.perf_counter()

@@ -130,13 +130,15 @@ def _killed_leaders(quick: bool, say: Callable[[str], None]) -> Table:
 def _killed_leaders_of(deployment: Deployment, kills: int, say: Callable[[str], None]) -> tuple[str, ...]:
     workload = Workload(clients=CLIENTS, rate=0.0, keys=1000, mix={"write": 1.0}, value_bytes=LARGE_VALUE_BYTES)
     plan = msgspec.structs.replace(in_real_time(kill_plan(kills, workload, PERIOD_NS)), cluster=Cluster(deployment))
-    timeout_ns, peaks = round(plan.timing.election_timeout_ns * plan.timing.scale), Peaks()
+    timeout_ns = round(plan.timing.election_timeout_ns * plan.timing.scale)
+    peaks = Peaks()
     with _busy_processes(BUSY_PROCESSES), _recorded(plan, peaks) as record:
         kills_ns = [one.time_ns for one in record.faults() if (one.kind, one.edge) == ("kill", "begin")]
         waits_ns = longest_pauses_ns(kills_ns, _answers_ns(record), round(PERIOD_NS * plan.timing.scale))
     if not waits_ns:
         raise PeerFailed("sizes: nobody was served after a kill")
-    median, most = statistics.median(waits_ns) / timeout_ns, max(waits_ns) / timeout_ns
+    median = statistics.median(waits_ns) / timeout_ns
+    most = max(waits_ns) / timeout_ns
     say(f"killed leaders, {deployment}: median {median:.2f} election timeouts, most {most:.2f}")
     served = f"{len(waits_ns)} of {kills}"
     return deployment, served, f"{timeout_ns / 1e6:.0f} ms", f"{median:.2f}", f"{most:.2f}", *peaks.cells()

@@ -50,7 +50,8 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
         archive = _output(["git", "archive", RELEASE, "harness", "nemesis", "paxos_impl", "reports"])
         subprocess.run(["tar", "-xC", scratch], input=archive, check=True)
         for system in os.environ.get("SYSTEMS", SMALL_SERVER if quick else f"{SMALL_SERVER},etcd").split(","):
-            if (needed := {SMALL_SERVER: "go", "etcd": "etcd"}.get(system)) and not shutil.which(needed):
+            needed = {SMALL_SERVER: "go", "etcd": "etcd"}.get(system)
+            if needed and not shutil.which(needed):
                 notes.append(f"{Path(system).stem} was not measured: {needed} is not installed.")
                 continue
             if system == SMALL_SERVER:
@@ -68,7 +69,8 @@ def _output(command: list[str]) -> bytes:
 
 
 def _compare(system: str, scratch: Path, seeds: int) -> tuple[str, ...]:
-    log, path = scratch / "errors.log", f"{scratch}:{os.environ['PATH']}"
+    log = scratch / "errors.log"
+    path = f"{scratch}:{os.environ['PATH']}"
     command = [sys.executable, "-P", str(PEERS / "timed_runs.py"), system, str(scratch / "store")]
     with Children() as children:
         pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
@@ -90,7 +92,8 @@ def _compare(system: str, scratch: Path, seeds: int) -> tuple[str, ...]:
 def _run(process: subprocess.Popen[str], seed: int, log: Path) -> dict[str, Any]:
     assert process.stdout is not None
     print(seed, file=process.stdin, flush=True)
-    if not (line := process.stdout.readline()):
+    line = process.stdout.readline()
+    if not line:
         raise PeerFailed(log.read_text()[-2000:])
     run: dict[str, Any] = json.loads(line)
     if run["verdict"] == "ERROR":

@@ -181,7 +181,8 @@ class ChainedScheduler(Scheduler):
         super()._begin(index, now_ns, trigger_node)
         fault = self._fault(index)
         if kind == VERIFY and index in self._active:
-            self._verifying, self._sample_ns = index, (now_ns // GRID_NS + 1) * GRID_NS
+            self._verifying = index
+            self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
             self._verify()
         elif fault.until is not None and index in self._active:
             if event_of(fault.until) == SERVED:
@@ -201,7 +202,8 @@ class ChainedScheduler(Scheduler):
             return
         active = self._active[self._verifying]
         if self.verification.running:
-            if (evidence := self.verification.poll()) is not None:
+            evidence = self.verification.poll()
+            if evidence is not None:
                 self._end_verification(evidence)
         elif len(self._active) == 1:
             if exited := self.verification.exited():
@@ -215,7 +217,8 @@ class ChainedScheduler(Scheduler):
 
     def _end_verification(self, evidence: Evidence) -> None:
         assert self._verifying is not None
-        active, self._verifying = self._active.pop(self._verifying), None
+        active = self._active.pop(self._verifying)
+        self._verifying = None
         self._due[:] = sorted(entry for entry in self._due if entry[1:] != (END, active.index))
         self._write("note", active.index, VERIFY, active.names, evidence)
         self._poll_leader(now=True)
@@ -233,11 +236,12 @@ class ChainedScheduler(Scheduler):
         self._sample_ns = (now_ns // GRID_NS + 1) * GRID_NS
         self._verify()
         totals = self._client_totals()
-        for index, before in list(self._awaiting_success.items()) if totals else ():
-            if before is not None and successes(totals) > before:
-                self._end_soon(index, now_ns)
-            elif before is None and now_ns >= self._active[index].begun_ns + REPORT_DELAY_NS:
-                self._awaiting_success[index] = successes(totals)
+        if totals:
+            for index, before in list(self._awaiting_success.items()):
+                if before is not None and successes(totals) > before:
+                    self._end_soon(index, now_ns)
+                elif before is None and now_ns >= self._active[index].begun_ns + REPORT_DELAY_NS:
+                    self._awaiting_success[index] = successes(totals)
 
     def _client_totals(self) -> Mapping[str, int]:
         report = self.backend.client_report() if isinstance(self.backend, ClientHost) else {}

@@ -14,7 +14,8 @@ class Deadline:
     """A backend may have a method ``starved_ns``: the total time for which its nodes have been starved of the processor."""
 
     def __init__(self, backend: FaultHost, limit_ns: int) -> None:
-        self._now_ns, self._limit_ns = backend.now_ns, limit_ns
+        self._now_ns = backend.now_ns
+        self._limit_ns = limit_ns
         self._starved_ns: Callable[[], int] = getattr(backend, "starved_ns", lambda: 0)
         self._began_ns, self._starved_before_ns = self._now_ns(), self._starved_ns()
 

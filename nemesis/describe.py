@@ -45,7 +45,8 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     }
     parts = [kind.sentence.format(targets=nodes, **shown).strip()]
     if fault.kind == VERIFY:
-        parts += [f"within {human_ns(fault.duration_ns)}"] if fault.duration_ns > 0 else []
+        if fault.duration_ns > 0:
+            parts.append(f"within {human_ns(fault.duration_ns)}")
     elif fault.until is not None:
         linger = f"{human_ns(fault.linger_ns)} after " if fault.linger_ns else ""
         limit = f", at most {human_ns(fault.duration_ns)}" if fault.duration_ns > 0 else ""

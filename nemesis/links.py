@@ -48,7 +48,9 @@ def _why_untouched(kind: str, tally: Tally) -> str:
     earlier = f"fault{'s' if len(by) > 1 else ''} {' and '.join(map(str, by))}"
     if tally.seen:
         spared = _ON_MESSAGES[kind].no_effect_reason.format(count=tally.seen)
-        return f"{spared}; {earlier} had already dropped {sum(tally.dropped_earlier.values())} more" if by else spared
+        if by:
+            return f"{spared}; {earlier} had already dropped {sum(tally.dropped_earlier.values())} more"
+        return spared
     if by:
         return f"0 messages reached this fault: {earlier} had already dropped them"
     return "no message was sent on its links"

@@ -110,7 +110,9 @@ def _newer_version(data: bytes) -> str:
     except msgspec.DecodeError:
         return ""
     version = plan.get("version") if isinstance(plan, dict) else None
-    return _version_problem(version) if isinstance(version, int) and version > PLAN_VERSION else ""
+    if isinstance(version, int) and version > PLAN_VERSION:
+        return _version_problem(version)
+    return ""
 
 
 def _type_problem(text: str) -> str:
@@ -148,7 +150,8 @@ def _json_problem(text: str, data: bytes) -> str:
         return f"not JSON: {text}"
     before = data[: int(place[1])] if place else data
     text = text if place else "the text ends too early"
-    line, column = before.count(b"\n") + 1, len(before) - before.rfind(b"\n")
+    line = before.count(b"\n") + 1
+    column = len(before) - before.rfind(b"\n")
     return f"line {line}, column {column}: not JSON: {text}"
 
 

@@ -333,4 +333,6 @@ def _key(fault: Fault) -> str:
         return f"{fault.kind}@{fault.at_ns}"
     if fault.from_ns is not None:
         return f"{fault.kind}@{fault.from_ns}:{fault.trigger}+{fault.after_ns}"
-    return f"{fault.kind}@{fault.trigger}+{fault.after_ns}" if fault.after_ns else f"{fault.kind}@{fault.trigger}"
+    if fault.after_ns:
+        return f"{fault.kind}@{fault.trigger}+{fault.after_ns}"
+    return f"{fault.kind}@{fault.trigger}"

@@ -265,7 +265,8 @@ class _Stutter:
         except FileNotFoundError:
             raise NotSupported("the fault stutter needs /proc; use Linux") from None
         command = [sys.executable, "-I", "-S", _STUTTERER, *map(str, (pid, start, running, period_ns, os.getpid()))]
-        command += ["tree"] if isinstance(victim, Tree) else []
+        if isinstance(victim, Tree):
+            command.append("tree")
         self._child = subprocess.Popen(command, stdin=PIPE, stdout=PIPE, bufsize=0, process_group=0)
         self.pid = self._child.pid
         self._output = b""
@@ -300,7 +301,8 @@ class _Stutter:
         while not enough():
             if not select.select([self._child.stdout], [], [], max(0.0, until - time.monotonic()))[0]:
                 return False
-            if not (more := os.read(self._child.stdout.fileno(), 4096)):
+            more = os.read(self._child.stdout.fileno(), 4096)
+            if not more:
                 return True
             self._output += more
         return True
@@ -346,7 +348,8 @@ class _Hogs:
         total_s = time.monotonic() - self._began
         evidence: Evidence = {"hog_cpu_ms": round(cpu_s * 1000), "total_ms": round(total_s * 1000)}
         for victim in self.victims:
-            after, before = _usage(victim), self._before[victim.identity]
+            after = _usage(victim)
+            before = self._before[victim.identity]
             if after is None or before is None:
                 evidence[victim.name] = {"state": GONE}
             else:

@@ -90,7 +90,8 @@ def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str
     yield from _members(plan)
     yield from _storm(plan)
     for index, fault in enumerate(plan.faults):
-        where, with_names = f"faults[{index}]", _without_aliases(fault, members)
+        where = f"faults[{index}]"
+        with_names = _without_aliases(fault, members)
         yield from _process(where, fault, plan)
         yield from _chained(where, fault, plan, members)
         yield from _fault(where, with_names, plan, members)
@@ -143,11 +144,9 @@ def _storm(plan: Plan) -> Iterator[str]:
 
 def _without_aliases(fault: Fault, members: list[tuple[str, str]]) -> Fault:
     """Bind aliases such as ``@leader`` to arbitrary nodes, which is enough for validation."""
-    return (
-        fault
-        if fault.from_ns is None or not members
-        else bind_aliases(fault, aliases_in_order([name for name, _ in members]))
-    )
+    if fault.from_ns is None or not members:
+        return fault
+    return bind_aliases(fault, aliases_in_order([name for name, _ in members]))
 
 
 def _chained(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
@@ -229,7 +228,8 @@ def _virtual(plan: Plan) -> Iterator[str]:
         date_ns(plan.virtual.start_date)
     except ValueError as error:
         yield f"virtual.start_date: {error}"
-    if (size := plan.virtual.socket_buffer_bytes) and not 4096 <= size <= 1 << 20:
+    size = plan.virtual.socket_buffer_bytes
+    if size and not 4096 <= size <= 1 << 20:
         yield f"virtual.socket_buffer_bytes: must be 0, or between 4096 and {1 << 20}, not {size}"
 
 

@@ -67,7 +67,8 @@ class Verification:
         """TCP doubles its wait after each loss, so a connection can stay silent for as long again as its packets were lost."""
 
     def note_fault(self, active: Active) -> None:
-        kind, name = active.fault.kind, str(active.params.get("name", ""))
+        kind = active.fault.kind
+        name = str(active.params.get("name", ""))
         self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
         if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:
             self._first_fault_ns = active.begun_ns
@@ -100,7 +101,8 @@ class Verification:
         self._send(targets)
 
     def _send(self, targets: Collection[int]) -> None:
-        nodes, damaged = [node for node in self._in_service(up=True) if node in targets], sorted(self._nodes.damaged)
+        nodes = [node for node in self._in_service(up=True) if node in targets]
+        damaged = sorted(self._nodes.damaged)
         self._order = Order(self._order.number + 1, nodes, damaged, self._hit, self._first_fault_ns)
         self._host.send_to_clients(f"verify {msgspec.json.encode(self._order).decode()}")
 

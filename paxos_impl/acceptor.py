@@ -126,7 +126,9 @@ class Acceptor(Grants):
     def promise_pages(self, message: Prepare) -> Iterator[Promise]:
         """The whole content of the promise, in pages that say which slots they cover."""
         votes: list[PastVote] = []
-        size, start, since = 0, message.slot, NO_BALLOT
+        size = 0
+        start = message.slot
+        since = NO_BALLOT
         if message.told > start and (self.holds_since(message.since) or self.is_same_promise(message)):
             start, since = message.told, message.since
         first = start
@@ -137,7 +139,9 @@ class Acceptor(Grants):
             size += 32 + value_bytes(vote.value)
             if size >= self.config.page_bytes:
                 yield Promise(message.ballot, start, False, self.floor_to_report(), tuple(votes), since)
-                votes, size, start = [], 0, vote.slot + 1
+                votes = []
+                size = 0
+                start = vote.slot + 1
         yield Promise(message.ballot, start, True, self.floor_to_report(), tuple(votes), since)
 
     def floor_to_report(self) -> int:

@@ -207,7 +207,9 @@ class ClientSession:
     def next_server(self, server: int) -> int:
         """Each server is asked before one is asked again."""
         servers = self.config.servers
-        return servers[(servers.index(server) + 1) % len(servers)] if server in servers else servers[0]
+        if server in servers:
+            return servers[(servers.index(server) + 1) % len(servers)]
+        return servers[0]
 
     # -- attempts -----------------------------------------------------------------------------------------------------
 
@@ -232,7 +234,9 @@ class ClientSession:
 
     def bind(self, operation: Command) -> Command:
         """Bind the operation to the latest known epoch once, so all retries use the same one (Paxos Made Live, section 5.3)."""
-        return operation if self.epoch is None or not needs_epoch(operation) else bound_to(operation, self.epoch)
+        if self.epoch is None or not needs_epoch(operation):
+            return operation
+        return bound_to(operation, self.epoch)
 
     def _ask_reader(self, operation: Command, now_ns: int) -> None:
         """A local read needs no session or leader. Each attempt goes to a random reader."""

@@ -474,7 +474,8 @@ def frame_in_pieces(checkpoint: Checkpoint) -> Iterator[bytes]:
     """``Log.frame(checkpoint, 0, 0)`` in pieces. Yields empty pieces first, while it computes the checksum."""
     crc, length = zlib.crc32(_BODY.pack(0, 0)), 0
     for piece in _joined(_encoded_parts(checkpoint), 4 * PIECE_BYTES):
-        crc, length = zlib.crc32(piece, crc), length + len(piece)
+        crc = zlib.crc32(piece, crc)
+        length = length + len(piece)
         yield b""
     yield _START.pack(MAGIC, length, crc) + _BODY.pack(0, 0)
     yield from _joined(_encoded_parts(checkpoint), PIECE_BYTES)

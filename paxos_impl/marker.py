@@ -107,7 +107,8 @@ class Marker:
     def read(self) -> int:
         """The number in the last intact line, which is the largest."""
         lines = self.files.read(self.name).split(b"\n")
-        self._lines, self._line_end = len(lines), b"\n" if lines[-1] else b""
+        self._lines = len(lines)
+        self._line_end = b"\n" if lines[-1] else b""
         return next((int(line.split()[0]) for line in reversed(lines) if _LINE.fullmatch(line)), 0)
 
     def note(self, durable: int) -> None:

@@ -83,7 +83,8 @@ class Replica(Agent, LocalRoles):
     def rest(self) -> None:
         """Learn what the leaders' Accepts report as chosen. This is done last, because the vote is more urgent."""
         if self.pending_commits:
-            pending, self.pending_commits = self.pending_commits, {}
+            pending = self.pending_commits
+            self.pending_commits = {}
             for (source, ballot), commit in pending.items():
                 self.learner.note_commit(source, ballot, commit)
 
@@ -199,7 +200,9 @@ class Replica(Agent, LocalRoles):
         """Everything needed after a restart: state, promise, round, votes, and chosen values after the snapshot."""
         learner = self.learner
         slot = learner.snapshots.slot
-        commit, votes, decided = learner.snapshots.chosen_in_log(), self.acceptor.votes, learner.chosen.decided
+        commit = learner.snapshots.chosen_in_log()
+        votes = self.acceptor.votes
+        decided = learner.chosen.decided
         chosen = tuple(
             (at, decided[at])
             for at in slots_above(decided, slot)

@@ -204,7 +204,8 @@ class StateMachine(Epochs):
 
     def image(self, slot: int, outcomes: int) -> bytes:
         """The content of a snapshot that covers slots <= ``slot``."""
-        data, members = self.store.snapshot(), self.members.terms
+        data = self.store.snapshot()
+        members = self.members.terms
         if members:
             return self.encode(StateWithMembers(slot, outcomes, data, self.sessions, members))
         return self.encode(StateImage(slot, outcomes, data, self.sessions))

@@ -109,7 +109,8 @@ def log_grids(model: RunModel) -> list[Slots]:
         ]
         table = pd.DataFrame(rows, columns=["agent", "slot", "value_id"])
         grid = _grid(table, sorted(set(table["agent"])), {}, list(ids).__getitem__, name, keys.__getitem__)
-        grids += [grid] if grid else []
+        if grid:
+            grids.append(grid)
     return grids
 
 
@@ -161,7 +162,8 @@ def _cells(
     edges = np.concatenate(([0], np.flatnonzero(np.diff(worst)) + 1, [len(worst)]))
     found = []
     for begin, end in pairwise(edges.tolist()):
-        low, high = first + begin * per_cell, min(first + end * per_cell, first + len(state)) - 1
+        low = first + begin * per_cell
+        high = min(first + end * per_cell, first + len(state)) - 1
         what = STATES[int(worst[begin])]
         where = f"{noun} {label(low)}" + ("" if low == high else f" to {label(high)}")
         found.append(Cell(GUTTER + begin * scale, max(1.0, (end - begin) * scale), what, f"{where}: {what}"))
@@ -186,7 +188,8 @@ def leaders(model: RunModel) -> Leaders:
     scale = (WIDTH - GUTTER) / model.duration_ns
     leaderships = []
     for index, (name, ballot, begin, end) in enumerate(terms[:MAX_LEADERSHIPS]):
-        x, width = GUTTER + begin * scale, max(2.0, (end - begin) * scale)
+        x = GUTTER + begin * scale
+        width = max(2.0, (end - begin) * scale)
         leaderships.append(Leadership(name, ballot, begin, end, x, width, ballot_name(ballot), index in duelling))
     began = [item for item in model.protocol if item.event.kind == "prepare"]
     attempts = tuple(

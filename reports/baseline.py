@@ -104,8 +104,10 @@ def _chart(model: RunModel, baseline: RunModel) -> Chart | None:
     known = [value for _, *pair in pairs for value in pair if value is not None]
     if not known:
         return None
-    low, high = max(1_000.0, min(known)), max(2_000.0, *known)
-    first, last = math.log10(low) - 0.1, math.log10(high) + 0.1
+    low = max(1_000.0, min(known))
+    high = max(2_000.0, *known)
+    first = math.log10(low) - 0.1
+    last = math.log10(high) + 0.1
 
     def x(value: float | None) -> float | None:
         if value is None:

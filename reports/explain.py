@@ -107,7 +107,8 @@ class Reader:
         )
 
     def promised(self, item: ProtocolEvent) -> Remark:
-        ballot, before = item.event.ballot, self._promised.get(item.agent)
+        ballot = item.event.ballot
+        before = self._promised.get(item.agent)
         text = f"{item.agent} promises ballot {ballot_name(ballot)}"
         self.read(item)
         if ballot is not None and before is not None and ballot < before:
@@ -125,7 +126,9 @@ class Reader:
         )
 
     def propose(self, item: ProtocolEvent) -> Remark:
-        slot, ballot, letter = self._slot(item), item.event.ballot, self.letters.of(item.event.value)
+        slot = self._slot(item)
+        ballot = item.event.ballot
+        letter = self.letters.of(item.event.value)
         text = f"{item.agent} proposes {_value(letter)} in slot {item.event.slot} at ballot {ballot_name(ballot)}"
         if ballot is None or not letter:
             return Remark(f"{text} (phase 2a).")
@@ -144,7 +147,9 @@ class Reader:
         return Remark(f"{text} (phase 2a).")
 
     def accepted(self, item: ProtocolEvent) -> Remark:
-        slot, ballot, letter = self._slot(item), item.event.ballot, self.letters.of(item.event.value)
+        slot = self._slot(item)
+        ballot = item.event.ballot
+        letter = self.letters.of(item.event.value)
         text = f"{item.agent} votes for {_value(letter)} in slot {item.event.slot} at ballot {ballot_name(ballot)}"
         if ballot is None or not letter:
             return Remark(f"{text} (phase 2b).")
@@ -169,7 +174,9 @@ class Reader:
         return Remark(f"{text}; it has promised nothing higher (phase 2b).")
 
     def chosen(self, item: ProtocolEvent) -> Remark:
-        slot, ballot, letter = self._slot(item), item.event.ballot, self.letters.of(item.event.value)
+        slot = self._slot(item)
+        ballot = item.event.ballot
+        letter = self.letters.of(item.event.value)
         how = "by catching up" if ballot is None else f"at ballot {ballot_name(ballot)}"
         text = f"{item.agent} learns {how} that {_value(letter)} is chosen in slot {item.event.slot}"
         others = [(other, *first) for other, first in slot.learned.items() if other != letter]
@@ -186,7 +193,8 @@ class Reader:
         return Remark(f"{text}: {why} (learning).")
 
     def recovered(self, item: ProtocolEvent) -> Remark:
-        ballot, before = item.event.ballot, self._promised.get(item.agent)
+        ballot = item.event.ballot
+        before = self._promised.get(item.agent)
         promise = f"promise {ballot_name(ballot)}" if ballot is not None and ballot[0] >= 0 else "no promise"
         text = f"{item.agent} recovers from its log with {promise}"
         if before is not None and (ballot is None or ballot < before):
@@ -216,7 +224,8 @@ class Reader:
         return (agent, ballot, slot) in self._sent
 
     def applied(self, item: ProtocolEvent) -> Remark:
-        slot, letter = self._slot(item), self.letters.of(item.event.value)
+        slot = self._slot(item)
+        letter = self.letters.of(item.event.value)
         digest, skipped = _outcome(item)
         text = f"{item.agent} executes {_value(letter)} of slot {item.event.slot}"
         for index, command in enumerate(item.event.value or ()):
@@ -231,7 +240,8 @@ class Reader:
                     "twice is executed once.",
                     conflict=True,
                 )
-        first, slot.outcome = slot.outcome, slot.outcome or (item.agent, digest)
+        first = slot.outcome
+        slot.outcome = slot.outcome or (item.agent, digest)
         if first is not None and first[1] != digest:
             return Remark(
                 f"{text} with a different outcome than {first[0]}. Replicas that execute the same slots in order are in "

@@ -62,7 +62,8 @@ def programs(coverage: Coverage) -> list[Program]:
 
 
 def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> Program:
-    total, package_of = Scope(outline.program), _packages(outline)
+    total = Scope(outline.program)
+    package_of = _packages(outline)
     packages = {name: Scope(name) for name in package_of}
     files = [
         Scope(f"{package}/{posixpath.basename(path)}") for package, path in zip(package_of, outline.files, strict=True)
@@ -124,12 +125,14 @@ def section(directory: Path) -> dict[str, object] | None:
 def lcov(coverage: Coverage) -> Iterator[str]:
     """The lines of an LCOV file. Hit counts are 1 or 0, because coverage is measured with one-shot breakpoints."""
     for program in coverage.programs.values():
-        outline, reached = program.outline(), from_bits(program.reached)
+        outline = program.outline()
+        reached = from_bits(program.reached)
         for file, indexes in groupby(range(len(outline.lines)), lambda index: outline.lines[index].file):  # noqa: B023
             counts = {outline.lines[index]: int(index in reached) for index in indexes if outline.lines[index].number}
             functions: dict[str, list[tuple[int, int]]] = defaultdict(list)
             for line, count in counts.items():
-                if (function := outline.functions[line.function]).size:
+                function = outline.functions[line.function]
+                if function.size:
                     functions[function.name.replace(",", ";")].append((line.number, count))
             ran = {name: max(count for _, count in lines) for name, lines in functions.items()}
             if counts:

@@ -50,7 +50,8 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
     if not model.is_black_box or not violation.time_ns:
         return None
     times: list[int] = [violation.time_ns, *(event["time_ns"] for event in violation.events)]
-    begin, end = min(times) - BEFORE_NS, max(times) + AFTER_NS
+    begin = min(times) - BEFORE_NS
+    end = max(times) + AFTER_NS
     lines = [line for line in model.logs.lines if begin <= line.time_ns <= end]
     if not lines:
         return None

@@ -66,7 +66,8 @@ def _client_messages(case: Case) -> Iterator[list[Any]]:
     """Requests and their answers. The server is known only for requests that succeeded."""
     for call in case.calls:
         if call.type == "ok" and call.ret_ns is not None and call.node >= 0:
-            asked, answered = _elapsed_us(case, call.call_ns), _elapsed_us(case, call.ret_ns)
+            asked = _elapsed_us(case, call.call_ns)
+            answered = _elapsed_us(case, call.ret_ns)
             value = "" if call.value is None else f" {shown(call.value)}"
             yield [asked, asked, 0, call.node + 1, f"{call.f}{value}"[:60], 0]
             yield [answered, answered, call.node + 1, 0, f"{call.f}_ok", 0]

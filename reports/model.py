@@ -134,7 +134,9 @@ class RunModel:
     def node_name(self, number: int) -> str:
         """The name of the black-box node with this number; empty if there is none."""
         cluster = self.plan.get("cluster") or {}
-        return f"n{number + (cluster.get('deployment') != 'maelstrom')}" if self.is_black_box and number >= 0 else ""
+        if self.is_black_box and number >= 0:
+            return f"n{number + (cluster.get('deployment') != 'maelstrom')}"
+        return ""
 
     def fault_spans(self, begin_ns: int, end_ns: int) -> list[tuple[FaultResult, int, int]]:
         """The faults that were active at some point in this interval, each with its start and end time."""
@@ -182,7 +184,9 @@ class RunModel:
 
     @property
     def name(self) -> str:
-        return self.results.name if self.results else str(self.plan.get("name", self.directory.name))
+        if self.results:
+            return self.results.name
+        return str(self.plan.get("name", self.directory.name))
 
 
 def load(directory: Path) -> RunModel:
@@ -299,7 +303,8 @@ def _operations_table(history: list[Operation], started: int, duration: int, war
     ended: dict[tuple[int, int], Operation] = {}
     for row in history:
         (begun if row.type == "invoke" else ended)[row.process, row.seq] = row
-    twice, orphans = len(history) - len(begun) - len(ended), len(ended.keys() - begun.keys())
+    twice = len(history) - len(begun) - len(ended)
+    orphans = len(ended.keys() - begun.keys())
     begun |= {name: row for name, row in ended.items() if name not in begun}
     if twice:
         warnings.append(f"history/: {twice:,} events repeat an operation's (process, seq); the last of each is shown")
@@ -360,7 +365,8 @@ def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tu
         begin = begins[index].time_ns if index in begins else None
         end = ends[index].time_ns if index in ends else None
         evidence = joint_evidence(row for row in (begins.get(index), ends.get(index)) if row is not None)
-        low, high = begin or 0, end if end is not None else np.iinfo(np.int64).max
+        low = begin or 0
+        high = end if end is not None else np.iinfo(np.int64).max
         result = FaultResult(
             index=index,
             kind=edge.kind,

@@ -95,14 +95,16 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
     for row in drawn:
         op, y = table.iloc[row], _y(len(lanes))
         text = operation_text(op["f"], op["key"], op["value"], answered=outcome[row] == "ok")
-        client, node = f"client {client_name(int(op['process']))}", model.node_name(int(op["node"]))
+        client = f"client {client_name(int(op['process']))}"
+        node = model.node_name(int(op["node"]))
         lanes.append((f"{client} → {shown(node, 6)}" if node else client, y))
         right = float(WIDTH) if outcome[row] == "info" else x(ended[row])
         label = shown(text, 60)
         when = f"{invoke[row] / 1e9:.6f} s to {ended[row] / 1e9:.6f} s"
         title = f"{client}, operation {op['seq']}: {text}; {outcome[row]}; {when}"
         left = x(invoke[row])
-        width, label_x = max(4.0, right - left), _label_x(left, f"1. {label}")
+        width = max(4.0, right - left)
+        label_x = _label_x(left, f"1. {label}")
         bars.append(OperationBar(left, y, width, label, title, outcome[row], numbers.get(row, 0), label_x))
     return OperationDiagram(
         width=WIDTH,
@@ -133,14 +135,19 @@ def _context(
     bars: list[ContextBar] = []
     terms = [bar for bar in leader_lane(model).bars if bar.begin_ns < end and bar.end_ns > begin]
     for bar in terms:
-        left, width, name = x(bar.begin_ns), x(bar.end_ns) - x(bar.begin_ns), shown(joined(bar.targets), 24)
+        left = x(bar.begin_ns)
+        width = x(bar.end_ns) - x(bar.begin_ns)
+        name = shown(joined(bar.targets), 24)
         label = name if width > LETTER_WIDTH * (len(name) + 1) else ""
         bars.append(ContextBar(left, _y(0), max(2.0, width - 1), label, left, f"{name} is the leader", "leader"))
-    lanes += [("leader", _y(0))] if terms else []
+    if terms:
+        lanes.append(("leader", _y(0)))
     named = {event["fault"]: event.get("suspect", False) for event in violation.events if event["kind"] == "fault"}
     spans = sorted(model.fault_spans(begin, end), key=lambda span: -named.get(span[0].index, -1))
     for fault, start, until in sorted(spans[:MAX_FAULTS], key=lambda span: span[1]):
-        y, label, title = _y(len(lanes)), shown(fault_name(fault), 60), shown(fault.describe, 200)
+        y = _y(len(lanes))
+        label = shown(fault_name(fault), 60)
+        title = shown(fault.describe, 200)
         left, width = x(start), max(3.0, x(until) - x(start))
         lanes.append(("fault", y))
         bars.append(ContextBar(left, y, width, label, _label_x(left, label), title, device(fault.kind)))

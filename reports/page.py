@@ -213,8 +213,9 @@ def _findings(
 ) -> tuple[list[Finding], int]:
     """Returns one finding per violated rule, and the number of rules left out. The rule that shrinking preserved is first."""
     groups: dict[tuple[str, str], list[Violation]] = {}
-    for check, violation in violations(model.results) if model.results else ():
-        groups.setdefault((check, violation.rule), []).append(violation)
+    if model.results:
+        for check, violation in violations(model.results):
+            groups.setdefault((check, violation.rule), []).append(violation)
     made = []
     leading = leading_violation(model.checks)
     wanted = model.shrink.rule if model.shrink else leading.rule if leading else ""
@@ -260,7 +261,8 @@ def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
 
 def headline(model: RunModel) -> list[tuple[str, str, str]]:
     """The key figures, as (name, value, explanation)."""
-    total, latency = len(model.operations), model.succeeded["latency_ns"]
+    total = len(model.operations)
+    latency = model.succeeded["latency_ns"]
     rows = [("operations", wording.count(total), f"{wording.share(len(latency) / total if total else None)} succeeded")]
     if len(latency):
         p50, p99 = (wording.span(float(latency.quantile(at))) for at in (0.5, 0.99))

@@ -139,7 +139,8 @@ def figure_with_header(
     if model.results:
         backend = backend_name(model.results.world)
         about += f"  |  {ascii_shown(backend, 20)}, {ascii_shown(model.results.deployment, 20)}"
-        about += f"  |  bug planted: {ascii_shown(model.results.mutant, 30)}" if model.results.mutant else ""
+        if model.results.mutant:
+            about += f"  |  bug planted: {ascii_shown(model.results.mutant, 30)}"
     figure.text(0.985, 1 - 0.3 / total, about, color=QUIET, va="center", ha="right")
     figure.text(left, 1 - 0.52 / total, "\n".join(lines), color=INK, va="top", linespacing=1.35)
     top = header
@@ -184,7 +185,8 @@ def _draw_events(panel: Axes, events: list[Lane], first_row: int, duration_ns: i
             panel.vlines(times, row - 0.31, row + 0.31, color=OUTAGE if lane.device == "alarm" else INK, linewidth=1.5)
             continue
         for bar in lane.bars:
-            length_ns, name = bar.end_ns - bar.begin_ns, ascii_shown(" ".join(bar.targets), 12)
+            length_ns = bar.end_ns - bar.begin_ns
+            name = ascii_shown(" ".join(bar.targets), 12)
             panel.barh(row, length_ns / 1e9, left=bar.begin_ns / 1e9, height=0.62, color="#cfe5f3", edgecolor="white")
             if length_ns / duration_ns > 0.01 * (len(name) + 0.5):
                 panel.text((bar.begin_ns + length_ns / 2) / 1e9, row, name, ha="center", **_BAR_LABEL)
@@ -200,7 +202,8 @@ def _draw_lanes(panel: Axes, lanes: list[Lane], events: list[Lane]) -> None:
     for index, lane in enumerate(lanes):
         panel.axhline(index, color=GRID, linewidth=0.8, zorder=0)
         for bar in lane.bars:
-            begin, width = bar.begin_ns / 1e9, max(bar.end_ns - bar.begin_ns, 1) / 1e9
+            begin = bar.begin_ns / 1e9
+            width = max(bar.end_ns - bar.begin_ns, 1) / 1e9
             colour = DEVICE_COLOURS[bar.device]
             fill: dict[str, Any] = {"color": colour} if bar.landed else {"color": "white", "hatch": "////"}
             panel.barh(index, width, left=begin, height=0.62, edgecolor=colour, linewidth=0.8, **fill)
@@ -273,7 +276,8 @@ def _draw_quantiles(panel: Axes, model: RunModel) -> None:
     if table.empty:
         _empty(panel, "no operation succeeded")
         return
-    starts_ns, values = table["intended_ns"].to_numpy(np.int64), _latency_ms(table)
+    starts_ns = table["intended_ns"].to_numpy(np.int64)
+    values = _latency_ms(table)
     found = windowed_quantiles(starts_ns, values, model.duration_ns, width, list(QUANTILE_COLOURS))
     middle = (np.arange(found.shape[1]) + 0.5) * width / 1e9
     overall = np.quantile(values, list(QUANTILE_COLOURS))

@@ -57,7 +57,8 @@ def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:
     for name, draw in PICTURES.items():
         path = model.directory / name
         try:
-            if (picture := draw(model)) is None:
+            picture = draw(model)
+            if picture is None:
                 path.unlink(missing_ok=True)
             else:
                 path.write_bytes(picture)

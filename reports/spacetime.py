@@ -160,7 +160,9 @@ class Layout:
     """The pixel positions of lanes and rows. ``times``: the time of each row; ``margin``: the room right of the last lane."""
 
     def __init__(self, lanes: Sequence[str], times: Sequence[int], margin: int) -> None:
-        self.times, self.begin_ns, self.end_ns = times, times[0], times[-1]
+        self.times = times
+        self.begin_ns = times[0]
+        self.end_ns = times[-1]
         self.lane_width = max(MIN_LANE_WIDTH, min(MAX_LANE_WIDTH, (WIDTH - GUTTER - margin // 2) // len(lanes)))
         self.xs = {name: GUTTER + self.lane_width * (index + 0.5) for index, name in enumerate(lanes)}
         self.pauses = ["", *(span(late - early) if late - early > _PAUSE_NS else "" for early, late in pairwise(times))]
@@ -186,7 +188,8 @@ class Layout:
             until = self.end_ns + 1 if fault.end_ns is None else fault.end_ns
             if fault.begin_ns is None or not fault.landed or fault.begin_ns > self.end_ns or until < self.begin_ns:
                 continue
-            top, bottom = self.y_at(fault.begin_ns), self.y_at(until)
+            top = self.y_at(fault.begin_ns)
+            bottom = self.y_at(until)
             title = f"{shown(fault.describe)}, on {joined([shown(name, 16) for name in fault.targets])}"
             for left in (self.xs[name] - self.lane_width / 2 + 4 for name in fault.targets if name in self.xs):
                 yield Band(left, top, max(6.0, bottom - top), device(fault.kind), shown(fault.kind, 16), title)
@@ -211,7 +214,8 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
     total = len(wanted)
     if total > MAX_STEPS:
         kept = [*range(MAX_STEPS // 4), *range(total - 3 * MAX_STEPS // 4, total)]
-        wanted, remarks = [wanted[index] for index in kept], [remarks[index] for index in kept]
+        wanted = [wanted[index] for index in kept]
+        remarks = [remarks[index] for index in kept]
     lanes = [name for name in model.agents if name in violation.agents or any(item.agent == name for item in wanted)]
     layout = Layout(lanes, [item.time_ns for item in wanted], MARGIN)
     arrows = _arrows(model, layout, slots, {item.event.ballot for item in wanted if item.event.ballot is not None})
@@ -353,7 +357,8 @@ def _first_sent(model: RunModel) -> _SentAt | None:
             continue
         if event.kind == "message" and isinstance(event.extra, dict):
             recorded = True
-            sent, source = event.extra.get("sent_ns"), str(event.extra.get("source"))
+            sent = event.extra.get("sent_ns")
+            source = str(event.extra.get("source"))
             step = _DURABLE_BEFORE.get(str(event.extra.get("name")))
             if step is not None and isinstance(sent, int):
                 name = (source, event.ballot, event.slot if step == "accepted" else 0)
@@ -419,7 +424,9 @@ def _label(item: ProtocolEvent, slots: tuple[int, ...]) -> str:
             state += [f"vote {ballot_name(votes[slot])}" if slot in votes else "no vote" for slot in slots[-1:]]
         return f"{word}: {', '.join(state)}"
     where = f" {item.event.slot}" if len(slots) > 1 and item.event.kind in _SLOT_KINDS | {"applied"} else ""
-    return f"{word}{where} {ballot_name(item.event.ballot)}" if item.event.ballot else f"{word}{where}"
+    if item.event.ballot:
+        return f"{word}{where} {ballot_name(item.event.ballot)}"
+    return f"{word}{where}"
 
 
 def _arrows(model: RunModel, layout: Layout, slots: tuple[int, ...], ballots: set[Ballot]) -> Iterator[Arrow]:
@@ -430,7 +437,9 @@ def _arrows(model: RunModel, layout: Layout, slots: tuple[int, ...], ballots: se
         name = extra.get("name")
         if not (item.event.ballot in ballots if name in PHASE_1 else item.event.slot in slots):
             continue
-        source, target, sent = extra.get("source"), extra.get("target"), extra.get("sent_ns")
+        source = extra.get("source")
+        target = extra.get("target")
+        sent = extra.get("sent_ns")
         if source not in layout.xs or target not in layout.xs or not isinstance(sent, int):
             continue
         sent -= model.started_ns

@@ -86,7 +86,8 @@ def _draw_step(panel: Axes, step: Step, width: float) -> None:
     panel.text(76, step.y, ascii_shown(step.when, 14), ha="right", va="center", color=QUIET, fontsize=8.5)
     if step.pause:
         panel.plot([84, width], [step.y - 27, step.y - 27], color=GRID, linestyle=":", linewidth=1.5)
-    face, edge = "white" if step.mark in _HOLLOW else colour, OUTAGE if step.conflict else colour
+    face = "white" if step.mark in _HOLLOW else colour
+    edge = OUTAGE if step.conflict else colour
     panel.plot(step.x, step.y, marker=_MARKERS[step.mark], markersize=11, mfc=face, mec=edge, mew=1.6, zorder=3)
     if step.letter:
         panel.text(step.x, step.y + 0.5, step.letter, color="white", ha="center", va="center", fontsize=7.5,

@@ -114,7 +114,8 @@ def pooled_ratio(
     bootstrap is over pairs. Raises ValueError for unequal or fewer than 5 pairs, or if one side's total is 0.
     """
     _check_pairs(base, head)
-    before, after = np.array(base, dtype=np.float64), np.array(head, dtype=np.float64)
+    before = np.array(base, dtype=np.float64)
+    after = np.array(head, dtype=np.float64)
     if not before[:, 1].sum() > 0 or not after[:, 1].sum() > 0:
         raise ValueError("pooled_ratio: the total of one side is zero")
     weights = _weights(len(before), resamples, seed)
@@ -173,7 +174,8 @@ def _log_ratios(base: Sequence[float | None], head: Sequence[float | None]) -> F
 def _median_of_rows(rows: Floats) -> Floats:
     """The median of each sorted row. It may be infinite; if the two middle values are -inf and +inf, it is 0."""
     size = rows.shape[1]
-    lower, upper = rows[:, (size - 1) // 2], rows[:, size // 2]
+    lower = rows[:, (size - 1) // 2]
+    upper = rows[:, size // 2]
     with np.errstate(invalid="ignore"):
         middle = (lower + upper) / 2
     return np.where(np.isnan(middle), 0.0, middle)

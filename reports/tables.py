@@ -135,7 +135,8 @@ def coverage(model: RunModel) -> Coverage:
         for kind, row in cells
         if not all(row)
     )
-    results, done = model.results, model.completions_ns("ok")
+    results = model.results
+    done = model.completions_ns("ok")
     inside = np.zeros(len(done), dtype=np.bool_)
     for fault, begin_ns, end_ns in model.fault_spans(0, model.duration_ns):
         inside |= (fault.index >= 0) & (done >= begin_ns) & (done <= end_ns)

@@ -73,7 +73,8 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
     clients, client_ids = np.unique(part["process"].to_numpy(np.int64), return_inverse=True)
     outcome = part["outcome"].cat.codes.to_numpy(np.int64)
     ok = model.succeeded
-    starts_ns, latency_ms = ok["intended_ns"].to_numpy(np.int64), ok["latency_ns"].to_numpy(np.float64) / 1e6
+    starts_ns = ok["intended_ns"].to_numpy(np.int64)
+    latency_ms = ok["latency_ns"].to_numpy(np.float64) / 1e6
     quantiles = windowed_quantiles(starts_ns, latency_ms, model.duration_ns, model.window_ns, (0.5, 0.95, 0.99))
     lanes = fault_lanes(model.all_faults, model.duration_ns)
     unit_ns = 1000 * max(1, -(-model.duration_ns // (1000 * (2**32 - 1))))

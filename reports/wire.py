@@ -103,7 +103,10 @@ def _violation_rows(model: RunModel, violation: Violation) -> tuple[list[_Item],
     foci: list[_Focus] = []
     rows = operation_rows(model, violation)
     for event in violation.events:
-        time_ns, node, text, kind = event["time_ns"], event["node"], event["text"], event["kind"]
+        time_ns = event["time_ns"]
+        node = event["node"]
+        text = event["text"]
+        kind = event["kind"]
         if kind == "fault":
             hit = next((fault.targets for fault in model.all_faults if fault.index == event["fault"]), ())
             items.append(_Item(time_ns, hit[0] if hit else CLIENTS, "bolt", text, f"Fault: {text}."))
@@ -126,7 +129,8 @@ def _violation_rows(model: RunModel, violation: Violation) -> tuple[list[_Item],
 
 
 def _traffic(model: RunModel, near: Callable[[int], bool], mentioned: re.Pattern[str]) -> Iterator[_Item]:
-    decode, zero_ns = msgspec.json.Decoder(_Message | _Sync).decode, model.started_ns
+    decode = msgspec.json.Decoder(_Message | _Sync).decode
+    zero_ns = model.started_ns
     with (model.directory / FILE).open("rb") as file:
         for line in file:
             try:
@@ -178,10 +182,13 @@ def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
         room = int((width - x - 24) / LETTER_WIDTH)
         label = shown(item.label.replace('"', "").replace("`", ""), 400)  # JSON is shorter without its quotes
         label = label if len(label) <= room else f"{label[: room - 1]}…"
-        when, pause, sentence = f"{item.time_ns / 1e9:.6f}", layout.pauses[row], shown(item.sentence, 300)
+        when = f"{item.time_ns / 1e9:.6f}"
+        pause = layout.pauses[row]
+        sentence = shown(item.sentence, 300)
         steps.append(Step(row + 1, item.lane, x, y, item.mark, "", 0, label, when, sentence, item.conflict, pause))
         if item.target and item.target != item.lane:
-            lost, to_x = item.arrives_ns is None, layout.xs[item.target]
+            lost = item.arrives_ns is None
+            to_x = layout.xs[item.target]
             stop = x + 0.8 * (to_x - x) if lost else to_x - MARK_RADIUS / 3 * (1 if to_x > x else -1)
             to_y = y + ROW / 2 if item.arrives_ns is None else max(y + ROW / 2, layout.y_at(item.arrives_ns))
             arrows.append(Arrow(x, y, stop, to_y, lost, sentence))

@@ -46,7 +46,9 @@ def _plain(value: Any) -> str:
 
 
 def _visible(character: str) -> str:
-    return character.encode("unicode_escape").decode() if unicodedata.category(character) in _HIDDEN else character
+    if unicodedata.category(character) in _HIDDEN:
+        return character.encode("unicode_escape").decode()
+    return character
 
 
 def span(ns: float | None) -> str:
@@ -56,7 +58,9 @@ def span(ns: float | None) -> str:
     for unit, name in _STEPS:
         if abs(ns) >= 0.9995 * unit:
             number = ns / unit
-            return f"{number:,.0f} {name}" if number == int(number) else f"{_three_digits(number)} {name}"
+            if number == int(number):
+                return f"{number:,.0f} {name}"
+            return f"{_three_digits(number)} {name}"
     return f"{ns:.0f} ns" if ns else "0 s"
 
 

@@ -73,7 +73,8 @@ def _closed_loop(port: int, load: Load) -> Outcome:
     def send() -> None:
         nonlocal count
         count += 1
-        key, value = f"key{count % KEYS}".encode(), str(count).ljust(VALUE_BYTES, ".").encode()
+        key = f"key{count % KEYS}".encode()
+        value = str(count).ljust(VALUE_BYTES, ".").encode()
         sent[connection.call(bytes_field(KEY_FIELD, key) + bytes_field(VALUE_FIELD, value))] = now_ns
 
     try:

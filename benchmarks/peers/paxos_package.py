@@ -26,7 +26,9 @@ class PaxosPackage:
     name = "paxos 0.1"
 
     def missing(self) -> str:
-        return "" if importlib.util.find_spec("paxos") else f"{sys.executable} -m pip install paxos==0.1"
+        if importlib.util.find_spec("paxos"):
+            return ""
+        return f"{sys.executable} -m pip install paxos==0.1"
 
     def remark(self, load: Load) -> str:
         return "paxos 0.1: open loop, all requests sent at once; one command per instance, no batching"

@@ -15,7 +15,8 @@ class Client:
 
     def ask(self, request: str) -> str:
         self.socket.sendall(f"{request}\n".encode())
-        if (reply := self.lines.readline()) in ("", "ERROR\n"):
+        reply = self.lines.readline()
+        if reply in ("", "ERROR\n"):
             raise ConnectionError("no answer")
         return reply.removeprefix("OK").strip()
 

@@ -35,15 +35,15 @@ class PySyncObjCluster:
     name = "PySyncObj"
 
     def missing(self) -> str:
-        return "" if importlib.util.find_spec("pysyncobj") else f"{sys.executable} -m pip install pysyncobj==0.3.17"
+        if importlib.util.find_spec("pysyncobj"):
+            return ""
+        return f"{sys.executable} -m pip install pysyncobj==0.3.17"
 
     def remark(self, load: Load) -> str:
         inside = "PySyncObj 0.3.17: clients inside the leader's process, nothing recorded"
-        return (
-            inside
-            if load.place == "memory"
-            else inside + "; its journal is a mapped file, never synced before an answer"
-        )
+        if load.place == "memory":
+            return inside
+        return inside + "; its journal is a mapped file, never synced before an answer"
 
     def measure(self, load: Load, directory: Path) -> Outcome:
         addresses = [f"127.0.0.1:{port}" for port in free_ports(NODES)]

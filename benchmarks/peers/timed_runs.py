@@ -31,7 +31,8 @@ class _Campaign:
     def __init__(self, coverage: bool) -> None:
         from harness.lines.coverage import Coverage
 
-        self._known, self._coverage = Coverage(), coverage
+        self._known = Coverage()
+        self._coverage = coverage
 
     def run(self, plan: Plan, store: Path) -> Execution:
         from harness.backends.virtual.code_sites import known_coverage

@@ -198,7 +198,8 @@ class MovedMember:
     """Forwards an old member to the attribute ``name`` of the component that is stored in ``field``."""
 
     def __init__(self, field: str, name: str) -> None:
-        self.field, self.name = field, name
+        self.field = field
+        self.name = name
 
     def __get__(self, instance: object, owner: type) -> Any:
         if instance is None:
@@ -224,7 +225,8 @@ class _Override:
     """Looks the override up on each use, so that patching it still has an effect."""
 
     def __init__(self, owner: type, old: str) -> None:
-        self._owner, self._old = owner, old
+        self._owner = owner
+        self._old = old
 
     def __get__(self, instance: object, owner: type) -> Any:
         member = vars(self._owner)[self._old]
@@ -233,7 +235,8 @@ class _Override:
 
 class _RenamedMember:
     def __init__(self, old: str, new: str) -> None:
-        self._old, self._new = old, new
+        self._old = old
+        self._new = new
 
     def __get__(self, instance: object, owner: type) -> Any:
         if instance is None:

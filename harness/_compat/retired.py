@@ -143,7 +143,9 @@ def planted_bugs_page() -> str:
     from harness.devtools.documents import pages, planted_bugs
 
     path = pages.DOCS / "reference/mutants.md"
-    return pages.PAGES["reference/mutants.md"](path.read_text("utf-8")) if path.exists() else planted_bugs.tables()
+    if path.exists():
+        return pages.PAGES["reference/mutants.md"](path.read_text("utf-8"))
+    return planted_bugs.tables()
 
 
 def write_kill_matrix_page(matrix: Any, path: Path) -> Path:

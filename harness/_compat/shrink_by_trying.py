@@ -46,7 +46,10 @@ class TryingShrinker:
         tries: int = TRIES,
         wanted: Wanted | None = None,
     ) -> None:
-        self.plan, self.budget, self.keep, self.tries = plan, budget, keep, tries
+        self.plan = plan
+        self.budget = budget
+        self.keep = keep
+        self.tries = tries
         self.progress = progress or (lambda text: None)
         self._runner = RecordedRunner(named_backend(plan, None), wanted)
 

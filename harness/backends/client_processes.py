@@ -54,7 +54,10 @@ class ClientProcesses:
         self, system: System, cluster: Cluster, directory: Path, wait: Callable[[Callable[[], bool], float], bool]
     ) -> None:
         """``wait(done, timeout_s)`` advances the backend's clock until ``done()`` is true or the timeout expires."""
-        self._system, self._cluster, self._logs, self._wait = system, cluster, directory / "logs", wait
+        self._system = system
+        self._cluster = cluster
+        self._logs = directory / "logs"
+        self._wait = wait
         self.load: Helper | None = None
         self.probe: Helper | None = None
         self.nodes: dict[str, str] = {}
@@ -108,7 +111,8 @@ class ClientProcesses:
 
     def send(self, command: str) -> None:
         """See ``Backend.send_to_clients``."""
-        if (load := self.load) is None:
+        load = self.load
+        if load is None:
             return
         self._commands += 1
         try:
@@ -120,9 +124,10 @@ class ClientProcesses:
 
     def after_restart(self, started: Evidence) -> Evidence:
         """Call the system's ``after_restart`` hook for the nodes in ``started``, and return ``started``."""
-        for node in self._cluster.nodes if started and has_hook(self._system, "after_restart") else ():
-            if node.name in started:
-                self.send(f"restarted {node.number}")
+        if started and has_hook(self._system, "after_restart"):
+            for node in self._cluster.nodes:
+                if node.name in started:
+                    self.send(f"restarted {node.number}")
         return started
 
     def has_reported(self) -> bool:

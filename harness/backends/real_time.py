@@ -54,7 +54,9 @@ class Member:
 
     def begin_incarnation(self) -> None:
         self.incarnation += 1
-        self.alive, self.expected_to_die, self.exit_code = True, False, None
+        self.alive = True
+        self.expected_to_die = False
+        self.exit_code = None
 
 
 AnyMember = TypeVar("AnyMember", bound=Member)
@@ -135,12 +137,15 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def start_clock(self) -> None:
         self.started_ns = self._awake_ns = time.monotonic_ns()
-        self._clock_runs, self._suspended_ns, self._unrecorded_ns = True, 0, 0
+        self._clock_runs = True
+        self._suspended_ns = 0
+        self._unrecorded_ns = 0
 
     def now_ns(self) -> int:
         """The run's time, excluding any time for which the harness was suspended. The next ``step`` records a suspension."""
         now_ns = time.monotonic_ns()
-        gap_ns, self._awake_ns = now_ns - self._awake_ns, now_ns
+        gap_ns = now_ns - self._awake_ns
+        self._awake_ns = now_ns
         if gap_ns > STOPPED_NS:
             self._suspended_ns += gap_ns
             self._unrecorded_ns += gap_ns
@@ -152,7 +157,9 @@ class RealTimeBackend(Generic[AnyMember]):
     def step(self, longest_ns: int) -> None:
         self.listen(min(longest_ns / 1e9, STEP_S))
         self.now_ns()
-        now_ns, gap_ns, self._unrecorded_ns = self._awake_ns, self._unrecorded_ns, 0
+        now_ns = self._awake_ns
+        gap_ns = self._unrecorded_ns
+        self._unrecorded_ns = 0
         if gap_ns:
             self.note("stopped", (), {"harness_ms": gap_ns // MILLISECOND})
         if now_ns - self._probed_ns > PROBE_NS:
@@ -167,7 +174,8 @@ class RealTimeBackend(Generic[AnyMember]):
                 )
 
     def abort(self) -> None:
-        if (pid := self._root_pid()) is None:
+        pid = self._root_pid()
+        if pid is None:
             return
         with suppress(psutil.NoSuchProcess):
             root = psutil.Process(pid)

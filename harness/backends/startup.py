@@ -70,7 +70,9 @@ class SetUp:
         return UserError(f"{self.name}: {error}{self._install_advice(str(error))}")
 
     def _install_advice(self, output: str) -> str:
-        return f"; install it: {self.system.missing}" if self.system.missing and NOT_FOUND.search(output) else ""
+        if self.system.missing and NOT_FOUND.search(output):
+            return f"; install it: {self.system.missing}"
+        return ""
 
     def all_listen(self) -> bool:
         """Whether every node listens on a TCP port that others can reach, or some node has exited."""
@@ -140,11 +142,13 @@ class SetUp:
         return f"{waited}: every node refuses its clients; see {self.logs}"
 
     def _how_it_ended(self, source: str, how: Evidence) -> str:
-        node, process = source.partition(".")[0], str(how.get("process", ""))
+        node = source.partition(".")[0]
+        process = str(how.get("process", ""))
         lines = [_printable(line) for line in str(how.get("said") or "").strip().splitlines()]
         last = "".join(f"\n  {line}" for line in lines)
         last = f"; its last output:{last}" if lines else " and printed nothing"
-        if (error := self._last_error(node, process)) and error not in last:
+        error = self._last_error(node, process)
+        if error and error not in last:
             last += f"\n  its last error: {error}"
         who = f"process {process} of {node}" if process else node
         return f"{who} exited with code {how.get('code')} before it was ready{last}{self._advice(last)}"

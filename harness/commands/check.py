@@ -205,7 +205,9 @@ def _operation(operation: dict[str, Any]) -> str:
     from harness.record.rows import client_name
 
     key = "" if operation["key"] is None else f" {operation['key']}"
-    value, result, ret = operation["value"], operation["result"], operation["ret"]
+    value = operation["value"]
+    result = operation["result"]
+    ret = operation["ret"]
     argument = "" if value is None else f" {show_value(freeze(value))}"
     if ret is None:
         answer = f"no answer, called at {operation['call']}"

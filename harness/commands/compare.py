@@ -63,7 +63,8 @@ def command(
     from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs
     from harness.regression.gate import PLANS
 
-    progress, duration_ns = Terminal(quiet=as_json).step, options.pop("duration")
+    progress = Terminal(quiet=as_json).step
+    duration_ns = options.pop("duration")
     only_with("--calibrate", runs is not None, "runs_file", "comparisons")
     if runs is not None:
         if base is not None:
@@ -78,7 +79,8 @@ def command(
         raise click.UsageError("name BASE and HEAD: two revisions, baselines, or directories of runs")
     if not options["virtual"] and not options["wall"]:
         raise click.UsageError("--no-virtual and --no-wall leave nothing to compare")
-    base_record, head_record = recorded(Path(base)), recorded(Path(head))
+    base_record = recorded(Path(base))
+    head_record = recorded(Path(head))
     if base_record is not None and head_record is not None:
         result = compare_recorded(base, base_record, head, head_record, hard_wall=options["hard_wall"])
     else:

@@ -70,7 +70,8 @@ def command(
     from harness.record.store import ensure_writable
     from harness.regression import gate
 
-    mutant, salts = options["mutant"], options["salts"] or gate.SALTS
+    mutant = options["mutant"]
+    salts = options["salts"] or gate.SALTS
     if sum((write_baseline, draw_plans, calibrate)) > 1:
         raise click.UsageError("use only one of --write-baseline, --draw-plans and --calibrate")
     if options["salts"] is not None and not write_baseline:

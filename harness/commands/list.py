@@ -88,7 +88,8 @@ def _runs(store: Path) -> list[dict[str, Any]]:
             continue
         try:
             results = read_results(run)
-            verdict, sentence = str(results.verdict), results.sentence
+            verdict = str(results.verdict)
+            sentence = results.sentence
         except Exception:
             verdict, sentence = None, f"not checked yet; run `torture check {run}`"
         rows.append({"run": str(run), "verdict": verdict, "sentence": sentence})

@@ -217,9 +217,12 @@ def _run(plan: Plan, store: Path, as_json: bool, options: dict[str, Any]) -> int
     with nullcontext() if as_json else closing(_Progress(plan, options)) as progress:
         show = None if progress is None else progress.show
         run = execute(plan, store, backend=backend, adaptive=True, report=False, progress=show)
-    directory, results, warnings = run.directory, run.results, list(run.warnings)
+    directory = run.directory
+    results = run.results
+    warnings = list(run.warnings)
     shutil.rmtree(directory / "data", ignore_errors=True)
-    figures, mistakes = figures_of(directory, results), mistakes_of(directory)
+    figures = figures_of(directory, results)
+    mistakes = mistakes_of(directory)
     wanted = options["availability"]
     available = wanted is None or figures.succeeded >= wanted
     code = results.exit_code or (0 if available else 1)
@@ -280,7 +283,8 @@ class _Progress:
         self._checked = options["workload"] not in CHECKABLE_EARLY
         net = options["log_net_send"] or options["log_net_recv"]
         self._patterns = [f"{name}.*.log" for name, _ in members(plan.cluster) if options["log_stderr"]]
-        self._patterns += [MESSAGES_LOG] if net else []
+        if net:
+            self._patterns.append(MESSAGES_LOG)
         self._logs: dict[Path, int] = {}
         """Log file -> the number of bytes already printed."""
         self._directory: Path | None = None

@@ -75,9 +75,9 @@ def _settle_s(workload: str, faulted: bool) -> float:
     """How long clients may wait for an answer when the load is over."""
     from harness.systems.maelstrom import Maelstrom
 
-    return (
-        Maelstrom.recovery_s if faulted else LOCAL_SETTLE_S if workload in LOCAL_WORKLOADS else Maelstrom.recovery_s / 2
-    )
+    if faulted:
+        return Maelstrom.recovery_s
+    return LOCAL_SETTLE_S if workload in LOCAL_WORKLOADS else Maelstrom.recovery_s / 2
 
 
 def _workload_spec(name: str, options: dict[str, Any], note: Callable[[str], None]) -> str:
@@ -113,10 +113,14 @@ def _faults(options: dict[str, Any], seed: int, duration_ns: int, note: Callable
     interval_ns = min(int(options["nemesis_interval"] * 1e9), duration_ns // 3)
     faults = []
     last_ns = duration_ns - interval_ns // 2  # a later fault would be too short to have an effect
-    for at_ns in range(interval_ns, last_ns, 2 * interval_ns) if kinds else ():
-        kind, shape = choice(draw, kinds), choice(draw, PARTITIONS)
-        params: Any = {"shape": shape} if kind == "partition" and options["node_count"] > 2 else {}
-        on_messages = KINDS[kind].device == "link" and kind != "partition"
-        lasts_ns = min(interval_ns, duration_ns - at_ns)
-        faults.append(Fault(kind, "all" if on_messages else "one", at_ns=at_ns, duration_ns=lasts_ns, params=params))
+    if kinds:
+        for at_ns in range(interval_ns, last_ns, 2 * interval_ns):
+            kind = choice(draw, kinds)
+            shape = choice(draw, PARTITIONS)
+            params: Any = {"shape": shape} if kind == "partition" and options["node_count"] > 2 else {}
+            on_messages = KINDS[kind].device == "link" and kind != "partition"
+            lasts_ns = min(interval_ns, duration_ns - at_ns)
+            faults.append(
+                Fault(kind, "all" if on_messages else "one", at_ns=at_ns, duration_ns=lasts_ns, params=params)
+            )
     return faults

@@ -183,7 +183,8 @@ def _systems(
             f"{', '.join(refused)} cannot be combined with --systems --gate, which writes no results"
         )
     only_with("--ids", ids is not None, "again")
-    jobs, file = others["jobs"] if given_flags("jobs") else 1, state if given_flags("state") else None
+    jobs = others["jobs"] if given_flags("jobs") else 1
+    file = state if given_flags("state") else None
     seconds = (others["time_limit"] or math.inf) / 1e9
     return matrix_systems(
         ids, trials, file, as_gate, write, as_json, jobs, seconds, others["again"], shrink=not others["no_shrink"]

@@ -149,9 +149,11 @@ def suspected_typos(trials: Sequence[Trial]) -> list[Trial]:
 def command_for(kill: Trial) -> str:
     """The command that reproduces this kill and stores the run."""
     mutants = find(kill.mutant)
-    deployments, strategy = common_deployments(mutants), strategy_for(kill.strategy, mutants, kill.seed)
+    deployments = common_deployments(mutants)
+    strategy = strategy_for(kill.strategy, mutants, kill.seed)
     options = [f"--strategy {strategy}"] if strategy != "portfolio" else []
-    options += [f"--deployment {deployments[0]}"] if len(deployments) == 1 else []
+    if len(deployments) == 1:
+        options.append(f"--deployment {deployments[0]}")
     return " ".join(
         ["torture simulate --runs 1 --seed", str(kill.seed), *options, "--mutant", shlex.quote(kill.mutant)]
     )

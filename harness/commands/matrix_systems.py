@@ -35,7 +35,9 @@ def matrix_systems(
     shrink: bool = True,
 ) -> int:
     """Run the command and return its exit code. ``state`` is the results file, by default docs/real-bugs.jsonl."""
-    rows, file, progress = _chosen(ids), state or STATE, Terminal(quiet=as_json).step
+    rows = _chosen(ids)
+    file = state or STATE
+    progress = Terminal(quiet=as_json).step
     if as_gate:
         outcome = gate([row for row in rows if row.quick or ids], progress)
     else:

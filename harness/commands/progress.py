@@ -30,7 +30,8 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         self.warnings: list[str] = []
         self.recorded: Path | None = None
         self._quiet = quiet
-        self._runs, self._seconds = runs, seconds
+        self._runs = runs
+        self._seconds = seconds
         self._next_s = 0.0
         self._live: Live | None = None
         self._announced: set[str] = set()
@@ -118,4 +119,6 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
 
 def pace(runs: int, wall_s: float) -> str:
     rate = runs / max(wall_s, 1e-9)
-    return f"{rate:.0f}/s" if rate >= 10 else f"{rate:.1f}/s" if rate >= 1 else f"{rate * 60:.1f}/min"
+    if rate >= 10:
+        return f"{rate:.0f}/s"
+    return f"{rate:.1f}/s" if rate >= 1 else f"{rate * 60:.1f}/min"

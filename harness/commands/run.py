@@ -177,8 +177,9 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
 
     print_headline(results.verdict, shown(results.sentence, MAX_SENTENCE))
     explained = leading_violation(results.checks)
-    for event in explained.events if explained else ():
-        click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
+    if explained:
+        for event in explained.events:
+            click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
     for check in results.checks:
         mark, colour = MARKS[check.verdict]
         click.secho(f"  {mark} {check.name:24}", fg=colour, nl=False)

@@ -46,8 +46,11 @@ class Rate(msgspec.Struct, frozen=True):
 
     @property
     def interval(self) -> tuple[float, float]:
-        z, n, p = 1.96, self.of, self.share
-        middle, half = p + z * z / (2 * n), z * math.sqrt(p * (1 - p) / n + z * z / (4 * n * n))
+        z = 1.96
+        n = self.of
+        p = self.share
+        middle = p + z * z / (2 * n)
+        half = z * math.sqrt(p * (1 - p) / n + z * z / (4 * n * n))
         return max(0.0, (middle - half) / (1 + z * z / n)), min(1.0, (middle + half) / (1 + z * z / n))
 
 
@@ -101,7 +104,8 @@ def calibrate_virtual(
         unused = list(range(pool_salts))
         chosen = [unused.pop(below(draw, len(unused))) for _ in range(2 * SALTS)]
         sample = [choice(draw, range(len(plans))) for _ in plans]
-        base, head = _pooled_figures(same, sample, chosen[:SALTS]), _pooled_figures(same, sample, chosen[SALTS:])
+        base = _pooled_figures(same, sample, chosen[:SALTS])
+        head = _pooled_figures(same, sample, chosen[SALTS:])
         found = compare_virtual(base, head, resamples=RESAMPLES)
         alarms += bool(found.having("worse"))
         undecided += bool(found.having("unknown"))
@@ -139,7 +143,8 @@ def calibrate_wall(runs: Sequence[WallFigures], *, pairs: int, comparisons: int)
         undecided += bool(found.having("unknown"))
         head = [WallFigures(run.throughput_per_s / factor, run.p50_ns * factor, run.p99_ns * factor) for run in head]
         slower = compare_wall(base, head, resamples=RESAMPLES)
-        worse, size = slower.having("worse"), f"+ {MUST_DETECT:.0%}"
+        worse = slower.having("worse")
+        size = f"+ {MUST_DETECT:.0%}"
         for finding in slower.findings:
             seen[f"{finding.metric} {size}"] += finding.metric in worse
         seen[f"any metric, all {size}"] += bool(worse)

@@ -82,7 +82,10 @@ class _Comparer:
     """Runs two revisions, and collects the findings in ``result``."""
 
     def __init__(self, base: Revision, head: Revision, scratch: Path, say: Say) -> None:
-        self._base, self._head, self._scratch, self._say = base, head, scratch, say
+        self._base = base
+        self._head = head
+        self._scratch = scratch
+        self._say = say
         self.result = GateResult(f"{base.name} ({base.commit})", f"{head.name} ({head.commit})", 0, (), ())
 
     def _add(self, field: str, *items: object) -> None:
@@ -107,7 +110,9 @@ class _Comparer:
         self.result = replace(self.result, schedules=len(read_plans(plans)) * salts)
 
     def in_real_time(self, pairs: int, duration_ns: int, hard: bool) -> None:
-        base, head, plan = self._base, self._head, self._scratch / "plan.json"
+        base = self._base
+        head = self._head
+        plan = self._scratch / "plan.json"
         figures: dict[Revision, list[WallFigures]] = {base: [], head: []}
         plan.write_bytes(encode_plan(wall_plan(duration_ns)))
         for number in range(1, pairs + 1):
@@ -189,7 +194,8 @@ def compare_recorded(
         for check in run.checks
         for violation in check.violations[:1]
     )
-    before, after = _wall_figures(base_name, base), _wall_figures(head_name, head)
+    before = _wall_figures(base_name, base)
+    after = _wall_figures(head_name, head)
     both = min(len(before), len(after))
     compared = compare_wall(before[:both], after[:both], hard=hard_wall)
     notes = [

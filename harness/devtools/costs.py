@@ -156,10 +156,14 @@ def _start_node(snapshot_every: int) -> Iterator[_Node]:
 
 
 def _measure_load(node: _Node, name: str, requests: list[AnyMessage], in_flight: int = IN_FLIGHT) -> Load:
-    messages, size, stored, taken = node.messages, node.bytes, node.stored_bytes(), node.snapshots()
+    messages = node.messages
+    size = node.bytes
+    stored = node.stored_bytes()
+    taken = node.snapshots()
     cpu_ns = node.cpu_ns()
     node.request(requests, in_flight)
-    spent_ns, taken = node.cpu_ns() - cpu_ns, node.snapshots() - taken
+    spent_ns = node.cpu_ns() - cpu_ns
+    taken = node.snapshots() - taken
     # A snapshot encodes the state twice, for its checksum and for the disk, and is also logged.
     logged = taken * stored if taken else node.stored_bytes() - stored
     return Load(

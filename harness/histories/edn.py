@@ -76,7 +76,8 @@ def _character(name: str) -> str:
 def _parse_number(token: str) -> Any:
     """Integers (``-3``, ``12N``, ``0x1F``, ``017``, ``2r101``), ratios, floats, decimals (``1.5M``); all else is a symbol."""
     try:
-        if (found := _NUMBER.match(token)) is not None:
+        found = _NUMBER.match(token)
+        if found is not None:
             sign, decimal, hexadecimal, octal, base, digits = found.groups()
             value = int(
                 decimal or hexadecimal or octal or digits, int(base or (10 if decimal else 16 if hexadecimal else 8))

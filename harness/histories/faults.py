@@ -38,7 +38,8 @@ class Faults:
         for at, name in self._events:
             if _HARMLESS.match(name):
                 continue
-            if (ended := self._faults_ended_by(name, active, kills)) is None:
+            ended = self._faults_ended_by(name, active, kills)
+            if ended is None:
                 active.setdefault(name, at)
             else:
                 found += [(active.pop(kind), at, kind) for kind in ended]

@@ -77,7 +77,8 @@ def is_flat(rows: Iterable[Record]) -> bool:
 
 class _Flattener:
     def __init__(self, rows: Sequence[Record], names: FunctionNames, given: Iterable[str]) -> None:
-        self.nested, self.names = rows, names
+        self.nested = rows
+        self.names = names
         self.given = {name for listed in given for name in listed.split("+")}
         self.paths = {name[:at] for name in self.given for at, letter in enumerate(name) if letter == "."}
         values = [row["value"] for row in rows if row.get("value") is not None]
@@ -115,7 +116,8 @@ class _Flattener:
         return flat
 
     def request(self, path: str, inner: Record) -> dict[str, Any]:
-        word, parts = leaf(path), {normalize_name(part) for part in inner}
+        word = leaf(path)
+        parts = {normalize_name(part) for part in inner}
         function: Any = next(iter(inner), None)
         if word in _TAGGED_FUNCTION_FIELDS and len(inner) == 1 and self.names[function] in KNOWN_FUNCTIONS:
             arguments = self.flatten({"args": inner[function]}, "", replies=False)
@@ -183,7 +185,8 @@ def _step(step: Any) -> list[Any] | None:
     """Convert a map to ``[f key value]``. Returns None if it is not a transaction step."""
     if not isinstance(step, Mapping):
         return None
-    canonical, function = FunctionNames(), next(iter(step), None)
+    canonical = FunctionNames()
+    function = next(iter(step), None)
     if len(step) == 1 and canonical[function] in KNOWN_FUNCTIONS and isinstance(step[function], Mapping):
         step = {"f": function, **step[function]}
     words = {normalize_name(name): name for name in step}

@@ -132,7 +132,8 @@ def _without_colons(form: dict[str, Any]) -> dict[str, Any]:
 def to_event(form: dict[str, Any], line: int, place: int, key: str, task: ReadTask) -> Event | None:
     """The map as an event; None if it belongs to neither a client nor the nemesis."""
     process = form.get(":process")
-    time, index = _integer_field(form, ":time"), _integer_field(form, ":index")
+    time = _integer_field(form, ":time")
+    index = _integer_field(form, ":index")
     if not isinstance(process, int):
         if process is None and ":type" not in form:
             raise task.error(line, f"operation {place}: a map without :type and :process")
@@ -265,9 +266,11 @@ class _LineReader:
         """The events of a chunk, and the remainder that needs the full parser."""
         text = decode_utf8(data, self.task.path, line)
         if self.layout is not None:
-            if (events := self.layout.events(text, self.task.names)) is not None:
+            events = self.layout.events(text, self.task.names)
+            if events is not None:
                 return Block(events, line), b""
-            if (events := self.mostly_one_layout(self.layout, text, line)) is not None:
+            events = self.mostly_one_layout(self.layout, text, line)
+            if events is not None:
                 return Block(events), b""
         rows = self.pattern.findall(text)
         columns = list(zip(*rows, strict=True))
@@ -317,7 +320,8 @@ class _LineReader:
         """Build events from the regular expression's matches, which are given as one column of tokens per field."""
         if not columns:
             return []
-        tokens, value_of = dict(zip(self.fields, columns, strict=False)), self.values.__getitem__
+        tokens = dict(zip(self.fields, columns, strict=False))
+        value_of = self.values.__getitem__
         types = {token: _type(token) for token in set(tokens[":type"])}
         processes = {token: _process(value_of(token)) for token in set(tokens[":process"])}
         found = map(

@@ -36,7 +36,10 @@ def expect_within_limits(text: BinaryIO, name: str, stored: int, *, bracketed: b
     In ``bracketed`` text (JSON or EDN) every record opens with a brace, so the distance between braces measures a value's size.
     """
     nesting = Nesting()
-    line, size, line_bytes, value_bytes = 1, 0, 0, 0
+    line = 1
+    size = 0
+    line_bytes = 0
+    value_bytes = 0
     while piece := text.read(MB):
         size += len(piece)
         expect_unpacked_size(name, size, stored)
@@ -48,7 +51,8 @@ def expect_within_limits(text: BinaryIO, name: str, stored: int, *, bracketed: b
             value_bytes = _since(b"{", piece, value_bytes) if _NOT_BLANK.search(piece) else value_bytes
             if value_bytes > MAX_VALUE_BYTES:
                 raise FormatError(name, line, VALUE_TOO_LARGE)
-            if (at := nesting.too_deep_at(piece)) is not None:
+            at = nesting.too_deep_at(piece)
+            if at is not None:
                 raise FormatError(name, line + piece.count(b"\n", 0, at), TOO_DEEP)
         line += piece.count(b"\n")
 

@@ -97,7 +97,8 @@ class _Table:
     """The events of a history as columns. Raises _Unsupported for anything that needs the general path."""
 
     def __init__(self, in_values: bool, by_time: bool) -> None:
-        self.in_values, self.by_time = in_values, by_time
+        self.in_values = in_values
+        self.by_time = by_time
         self.kinds: list[Ints] = []
         self.writes: list[Any] = []
         self.processes: list[Ints] = []
@@ -127,7 +128,8 @@ class _Table:
 
     def columns(self, init: Any) -> tuple[Columns, dict[str, Any]]:
         """Return the input columns for the zones algorithm (Gibbons and Korach's register check), and operation counts."""
-        kinds, processes = np.concatenate(self.kinds), np.concatenate(self.processes)
+        kinds = np.concatenate(self.kinds)
+        processes = np.concatenate(self.processes)
         if not {len(self.times), len(self.indices)} <= {0, len(self.kinds)} or (self.by_time and not self.times):
             raise _Unsupported  # only some events have a time or an index
         event_times = np.concatenate(self.times) if self.by_time else np.arange(len(kinds))
@@ -182,7 +184,8 @@ class _Table:
             result = UNKNOWN if outcome != _OK else None if writes else self.values[end]
             ret = PENDING if outcome == _INFO else int(paired.event_times[end])
             value = self.values[begin] if writes else None
-            process, call = int(processes[begin]), int(paired.event_times[begin])
+            process = int(processes[begin])
+            call = int(paired.event_times[begin])
             op = Op(begin, process, "write" if writes else "read", self.keys[begin], value, result, call, ret)
             (history.failed if outcome == _FAIL else history.ops).append(op)
         return history
@@ -203,7 +206,8 @@ def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
     fits_int16 = processes.min() >= 0 and processes.max() < 1 << 15
     # Sorting int16 is much faster.
     order = np.argsort(processes.astype(np.int16) if fits_int16 else processes, kind="stable")
-    sorted_kinds, sorted_processes = kinds[order], processes[order]
+    sorted_kinds = kinds[order]
+    sorted_processes = processes[order]
     same_client_next = np.append(sorted_processes[1:] == sorted_processes[:-1], False)
     invokes = sorted_kinds == _INVOKE
     answered = invokes & same_client_next & np.append(~invokes[1:], False)

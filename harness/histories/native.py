@@ -93,7 +93,8 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
         yield from records.blocks(parse_records(itertools.chain([head], _chunks(file)), task), task)
         return
     task.clock = "time" if fields.names.get("time") == "time_ns" else "place"
-    decoder, fast_decoder = msgspec.json.Decoder(_struct(fields)), msgspec.json.Decoder(_struct(fields, plain=True))
+    decoder = msgspec.json.Decoder(_struct(fields))
+    fast_decoder = msgspec.json.Decoder(_struct(fields, plain=True))
     normalizer = _Normalizer(task, fields, head)
     line = 1
     for piece in itertools.chain([head], _chunks(file)):
@@ -346,4 +347,6 @@ _HISTORY_FIELDS = ("history", "operations", "ops", "events")
 
 
 def _is_record_list(name: str, value: list[Any]) -> bool:
-    return all(isinstance(record, dict) for record in value) if value else name in _HISTORY_FIELDS
+    if value:
+        return all(isinstance(record, dict) for record in value)
+    return name in _HISTORY_FIELDS

@@ -113,7 +113,8 @@ class Stream:
             )
         for part in stored.parts:
             part.expect_limits(bracketed=given.format in ("native", "edn", "etcd-report"))
-        self.stored, self.given = stored, given
+        self.stored = stored
+        self.given = given
         self.format = READERS[given.format]
         self.key_in_value = given.key_field == "value"
         self.general_reader = False

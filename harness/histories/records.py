@@ -127,7 +127,8 @@ class _Reader:
     """Turns records into events, given the roles of their fields, and collects the successful operations."""
 
     def __init__(self, fields: Fields, task: ReadTask, rows: list[Row]) -> None:
-        self.fields, self.task = fields, task
+        self.fields = fields
+        self.task = task
         self.get = fields.get
         self.no_process_field = "process" not in fields.names
         self.successes: list[Success] = []
@@ -257,7 +258,8 @@ class _Reader:
             unit = date_scale(times) or (scale if scale > 1 else None)
         if unit is None and all(isinstance(time, int) for time in times):
             role = "call" if "call" in self.fields.names else "ret"
-            name, option = self.fields.names[role], "start" if role == "call" else "end"
+            name = self.fields.names[role]
+            option = "start" if role == "call" else "end"
             raise self.task.error(
                 line, f"in which unit is {name!r}? Specify --fields {option}_ms={name} (or s, us, ns)"
             )
@@ -290,13 +292,16 @@ class _Reader:
             index = self.get(row, "index")
             if isinstance(index, str) and index.strip().isdecimal():
                 index = int(index)
-            applied, seen, error = None, UNKNOWN, bool(none_if_blank(self.get(row, "error")))
+            applied = None
+            seen = UNKNOWN
+            error = bool(none_if_blank(self.get(row, "error")))
             if type_ == "invoke":
                 value = self.argument(row, f)
                 invoked[process] = row, value
             elif process != NEMESIS:
                 type_, value, applied, seen = self.completion(row, f, type_, line, *invoked.get(process, ({}, None)))
-            key, index = frozen(self.get(row, "key")), index if type(index) is int else None
+            key = frozen(self.get(row, "key"))
+            index = index if type(index) is int else None
             yield Event(type_, process, f, value, line, at, key, applied, seen, error, index)
 
     def completion(
@@ -306,7 +311,8 @@ class _Reader:
         if f == "cas" and not isinstance(argument, tuple):
             argument = self.argument(row, f)
         if type_ != "ok":  # the event's type decides, unless a failed compare-and-set says that it ran
-            seen, applied = self.get(row, "seen"), self.get(row, "applied")
+            seen = self.get(row, "seen")
+            applied = self.get(row, "applied")
             differed = type_ == "fail" and f == "cas" and is_flag(applied) and not self.get(row, "error")
             seen = UNKNOWN if seen is None else frozen(seen)
             return Reply("ok", value, False, seen) if differed else Reply(type_, value, None, seen)
@@ -314,7 +320,8 @@ class _Reader:
         in_value = in_value and (argument is not None or f not in WRITES)
         if in_value and (f in RETURN_STATUS or self.replies.status_in(value, f)):
             name = next(name for name in self.fields.all("value") if row.get(name) is not None)
-            reply, answer = self.replies.parse(row, f, argument, line, name=name), None
+            reply = self.replies.parse(row, f, argument, line, name=name)
+            answer = None
         else:
             reply = self.replies.parse(row, f, argument, line)
             answer = self.answer(row, f, reply)

@@ -35,7 +35,9 @@ class ReplyParser:
     """Interprets replies. ``written`` holds all written values: a result among them is data, even if it looks like a status."""
 
     def __init__(self, fields: Fields, task: ReadTask, written: set[Any], write_results: Iterable[Any] = ()) -> None:
-        self.fields, self.task, self.written = fields, task, written
+        self.fields = fields
+        self.task = task
+        self.written = written
         self.numbers_are_statuses = _are_statuses([one for one in write_results if type(one) is int], written)
 
     def parse(self, row: Record, f: str, argument: Any, line: int, stated: Outcome = "ok", name: str = "") -> Reply:
@@ -47,7 +49,8 @@ class ReplyParser:
         result = frozen(row.get(name))
         if isinstance(result, tuple) and len(result) == 2 and (tag := self.status_in(result[0], "read")):
             # ["ok", 5], as Erlang and Go return it
-            stated, result = max(stated, tag, key=BY_SPECIFICITY.index), result[1]
+            stated = max(stated, tag, key=BY_SPECIFICITY.index)
+            result = result[1]
         status = self.status_in(result, f)
         if is_flag(result) and f == "read" and result not in self.written and self.fields.get(row, "value") is not None:
             status = "ok" if result else "no"
@@ -73,11 +76,17 @@ class ReplyParser:
         return Reply("ok", None if status or f in RETURN_STATUS else result, None, seen)
 
     def is_value(self, result: Any) -> bool:
-        return result in self.written if is_flag(result) else result is not None and not self.status_in(result, "read")
+        if is_flag(result):
+            return result in self.written
+        return result is not None and not self.status_in(result, "read")
 
     def status_in(self, result: Any, f: str) -> Outcome | None:
         if is_flag(result) and (f in RETURN_STATUS or f in ("acquire", "release")):
-            return "ok" if result else "differed" if f == "cas" else None if result in self.written else "no"
+            if result:
+                return "ok"
+            if f == "cas":
+                return "differed"
+            return None if result in self.written else "no"
         if f in RETURN_STATUS and str(result) in self.task.names.own:
             return outcome_of(result, self.task.names.own)
         if not isinstance(result, str) or result in self.written or result.isdecimal():

@@ -70,7 +70,10 @@ class Part:
     def __init__(
         self, name: str, opened: Callable[[], IO[bytes]], encoding: str | None, files: ExitStack, stored_bytes: int = 0
     ) -> None:
-        self.name, self._opened, self._files, self._stored_bytes = name, opened, files, stored_bytes
+        self.name = name
+        self._opened = opened
+        self._files = files
+        self._stored_bytes = stored_bytes
         with self._reporting_damage(), self._raw() as file:
             head = file.read(HEAD_BYTES)
         self._mark, self.encoding = detect_encoding(head, encoding)
@@ -179,7 +182,8 @@ def detect_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]
             ) from None
     sample = head[:1000]
     if b"\0" in sample and len(sample) > 3:
-        even, odd = sample[0::2].count(0), sample[1::2].count(0)
+        even = sample[0::2].count(0)
+        odd = sample[1::2].count(0)
         half = len(sample) // 2
         if odd > 0.6 * half and even < 0.1 * half:
             return 0, "utf-16-le"
@@ -202,7 +206,8 @@ class HistorySource:
     """A context manager for the text files of the history at a path. Raises FormatError if there is none, or several."""
 
     def __init__(self, path: Path, encoding: str | None = None) -> None:
-        self.path, self.encoding = path, encoding
+        self.path = path
+        self.encoding = encoding
         self._files = ExitStack()
         with ExitStack() as on_error:
             on_error.push(self._files)
@@ -264,7 +269,8 @@ class HistorySource:
             for item in archive:  # check sizes header by header: listing all members would decompress everything
                 size += item.size + tarfile.BLOCKSIZE
                 expect_unpacked_size(path, size, path.stat().st_size)
-                names += [item.name] if item.isfile() else []
+                if item.isfile():
+                    names.append(item.name)
             return [self._member_part(name, archive.extractfile) for name in choose_files(names, path, "the archive")]
         except (tarfile.TarError, EOFError, OSError) as error:
             raise FormatError(path, 1, f"the archive cannot be read: {error}") from None

@@ -35,7 +35,9 @@ def ns_per_unit(values: Iterable[Any], unit: int | None = None) -> int:
     if all(amount.denominator == 1 for amount in amounts):
         return 1
     largest = max(amounts)
-    return 10**3 if largest >= 10**14 else 10**6 if largest >= 10**11 else 10**9
+    if largest >= 10**14:
+        return 10**3
+    return 10**6 if largest >= 10**11 else 10**9
 
 
 _COMMA_AND_THREE_DIGITS = re.compile(r"[+-]?[1-9]\d{0,2},\d{3}$")

@@ -24,7 +24,8 @@ def confirm_in_lockstep(
     confirmed = []
     for task in tasks:
         plan = task.make_plan()
-        in_simulator, in_lockstep = simulated(plan), lockstep(plan)
+        in_simulator = simulated(plan)
+        in_lockstep = lockstep(plan)
         if in_simulator != in_lockstep:
             if simulated(plan) != in_simulator:
                 must_be_deterministic(plan)

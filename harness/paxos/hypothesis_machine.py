@@ -146,7 +146,8 @@ class ClusterMachine(RuleBasedStateMachine):
         assert not found, f"{found[0].rule}: {found[0].sentence}"
 
     def _disturb(self, kind: str, sender: int, receiver: int) -> None:
-        one, other = self._agent(sender).id, self._agent(receiver).id
+        one = self._agent(sender).id
+        other = self._agent(receiver).id
         if one == other:
             return
         params = {name: spec.default for name, spec in KINDS[kind].params.items()}

@@ -50,8 +50,10 @@ def simulated_tasks(given: Given) -> TaskMaker:
 
 
 def real_time_tasks(given: Given) -> TaskMaker:
-    strategy, nodes = given.get("strategy", "torture"), given.get("nodes", 3)
-    deployment, load = _deployment(given) or "collapsed", _load(given)
+    strategy = given.get("strategy", "torture")
+    nodes = given.get("nodes", 3)
+    deployment = _deployment(given) or "collapsed"
+    load = _load(given)
     base = replace(_base(given), workload=load or Workload(), cluster=Cluster(deployment, nodes, acceptors=nodes))
     frame = Frame(
         base,

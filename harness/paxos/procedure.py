@@ -34,7 +34,8 @@ class PaxosProcedure:
 
     def verify(self) -> bool:
         """Reads under a lease succeed even if nothing can be decided, so wait until the log grows."""
-        run, before = self._run, max(self._backend.applied().values(), default=0)
+        run = self._run
+        before = max(self._backend.applied().values(), default=0)
 
         def decided() -> bool:
             spent = bool(run.plan.workload.operations) and run.nothing_in_flight()

@@ -88,7 +88,8 @@ def make_parts(plan: Plan) -> Parts:
     shown, ids = {}, []
     for one in plan.mutant.id.split("+"):
         path, _, bug = one.rpartition(":")
-        if (source := plan.mutant.texts.get(path)) is not None:
+        source = plan.mutant.texts.get(path)
+        if source is not None:
             # The registered name depends on the text, so that runs with different versions do not mix.
             path = str(Path(f"{path}@{sha256(source.encode()).hexdigest()[:8]}"))
             carry(path, source)

@@ -18,7 +18,8 @@ def campaign_sentence(campaign: Any) -> str:
     runs = "1 run" if campaign.runs == 1 else f"{campaign.runs:,} runs"
     words = {"ERROR": "ended in an error", "INCONCLUSIVE": "inconclusive"}
     others = "".join(f"; {group.count:,} {words[group.rule]}" for group in campaign.undecided)
-    others += "; some faults could not be tested" if campaign.untested else ""
+    if campaign.untested:
+        others += "; some faults could not be tested"
     prefix = "interrupted: " if campaign.interrupted else ""
     if campaign.failures:
         return f"{prefix}{campaign.failures:,} of {runs} broke a rule{others}"

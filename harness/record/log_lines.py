@@ -79,7 +79,8 @@ class LogFile:
     def search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """The complete lines in which the pattern occurs. The pattern may match the line's trailing newline."""
         for stamp, text in self._rows:
-            if (match := pattern.search(text)) and text[-1:] == "\n" and len(text) < LONGEST_LINE:
+            match = pattern.search(text)
+            if match and text[-1:] == "\n" and len(text) < LONGEST_LINE:
                 yield self._line(stamp, text), match
 
 

@@ -58,7 +58,8 @@ def load_began_ns(run: RecordedRun) -> int | None:
 
 
 def _log_events(run: RecordedRun) -> Iterator[Event]:
-    if (began_ns := load_began_ns(run)) is not None:
+    began_ns = load_began_ns(run)
+    if began_ns is not None:
         for line in Logs(run.directory, began_ns).lines:
             yield Event(line.time_ns, line.source, f"logs: {line.text}", line)
 
@@ -71,7 +72,8 @@ def _node_events(run: RecordedRun, format_slot: Formatter) -> Iterator[Event]:
                 ballot = "" if row.ballot is None else f" ballot {row.ballot[0]}.{row.ballot[1]}"
                 slot = f" slot {row.slot}" if row.slot else ""
                 value = "" if row.value is None else f": {format_slot(row.value)}"
-                what, extra = row.kind, "" if row.extra is None or row.value is not None else f"  {row.extra}"
+                what = row.kind
+                extra = "" if row.extra is None or row.value is not None else f"  {row.extra}"
                 if row.kind == "message" and isinstance(row.extra, dict):
                     what = "{name} {source} → {target} {fate}:".format_map(row.extra)
                     extra = ""

@@ -64,7 +64,8 @@ def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, in
     """
     if "call_ns" not in operation:
         return operation.get("call"), operation.get("ret")
-    call_ns, ret_ns = operation["call_ns"], operation.get("ret_ns")
+    call_ns = operation["call_ns"]
+    ret_ns = operation.get("ret_ns")
     return call_ns - started_ns, None if ret_ns is None else ret_ns - started_ns
 
 

@@ -238,7 +238,8 @@ class RowWriter:
         while written < len(block):
             written += os.write(self._fd, block[written:])
         self._size += written
-        if (dirty := self._size - self._written_out) >= WRITE_OUT_BYTES and hasattr(os, "posix_fadvise"):
+        dirty = self._size - self._written_out
+        if dirty >= WRITE_OUT_BYTES and hasattr(os, "posix_fadvise"):
             os.posix_fadvise(self._fd, self._written_out, dirty, os.POSIX_FADV_DONTNEED)
             self._written_out = self._size
 

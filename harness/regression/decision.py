@@ -208,13 +208,15 @@ def _ratio_of_plans(
 ) -> Finding:
     both = [(metric.value(before), metric.value(after)) for before, after in zip(base, head, strict=True)]
     pairs = [(before, after) for before, after in both if before is not None and after is not None]
-    base_values, head_values = [before for before, _ in pairs], [after for _, after in pairs]
+    base_values = [before for before, _ in pairs]
+    head_values = [after for _, after in pairs]
     if len(pairs) < PAIRS_AT_LEAST:
         return _too_few(metric.name, len(pairs), "plan")
     interval = paired_mean_ratio(
         base_values, head_values, floor=metric.floor, confidence=confidence, resamples=resamples
     )
-    base_text, head_text = metric.written(fmean(base_values)), metric.written(fmean(head_values))
+    base_text = metric.written(fmean(base_values))
+    head_text = metric.written(fmean(head_values))
     ratios = tuple(after / before for before, after in pairs)
     return Finding(metric.name, base_text, head_text, "same", "", interval, pairs=ratios)
 
@@ -274,11 +276,13 @@ def compare_wall(
 def _ratio_of_runs(metric: Metric, base: Sequence[WallFigures], head: Sequence[WallFigures], resamples: int) -> Finding:
     if len(base) != len(head) or len(base) < PAIRS_AT_LEAST:
         return _too_few(metric.name, min(len(base), len(head)), "run")
-    base_values, head_values = [metric.value(run) for run in base], [metric.value(run) for run in head]
+    base_values = [metric.value(run) for run in base]
+    head_values = [metric.value(run) for run in head]
     interval = paired_ratio(base_values, head_values, floor=metric.floor, resamples=resamples)
     noise = _base_against_base(base_values, metric.floor, resamples)
     ratios = tuple(after / before for before, after in zip(base_values, head_values, strict=True))
-    base_text, head_text = metric.written(median(base_values)), metric.written(median(head_values))
+    base_text = metric.written(median(base_values))
+    head_text = metric.written(median(head_values))
     return Finding(metric.name, base_text, head_text, "same", "", interval, noise, ratios)
 
 
@@ -309,18 +313,23 @@ def _decide(draft: Finding, significant: bool, counted: bool) -> Finding:
         return draft
     noise = draft.noise
     beyond_noise = noise is None or interval.low > noise.high
-    limit, span_text = 1.0 + MUST_DETECT, f"{_percent(interval.low)} to {_percent(interval.high)}"
+    limit = 1.0 + MUST_DETECT
+    span_text = f"{_percent(interval.low)} to {_percent(interval.high)}"
     if interval.worse and significant and beyond_noise:
-        decision, why = "worse", f"at least {_percent(interval.low)}"
+        decision = "worse"
+        why = f"at least {_percent(interval.low)}"
     elif noise is not None and max(noise.high, 1 / max(noise.low, 1e-9)) > limit / (1.0 + interval.floor):
         decision = "unknown"
         why = f"too noisy to decide: base against base shows {_percent(noise.low)} to {_percent(noise.high)}"
     elif interval.high > limit:
-        decision, why = "unknown", f"a regression of {MUST_DETECT:.0%} cannot be ruled out: the interval is {span_text}"
+        decision = "unknown"
+        why = f"a regression of {MUST_DETECT:.0%} cannot be ruled out: the interval is {span_text}"
     elif interval.high < 1.0 - interval.floor:
-        decision, why = "better", f"at most {_percent(interval.high)}"
+        decision = "better"
+        why = f"at most {_percent(interval.high)}"
     else:
-        decision, why = "same", f"{span_text}, floor {_percent(1 + interval.floor)}"
+        decision = "same"
+        why = f"{span_text}, floor {_percent(1 + interval.floor)}"
     return msgspec.structs.replace(draft, decision=decision, sentence=f"{_percent(interval.ratio)} ({why})")
 
 

@@ -194,7 +194,9 @@ def _keep(plan: Plan, one: Measured, store: Path) -> Path:
 
 def planted(plans: Sequence[Plan], mutant: Plant | None) -> list[Plan]:
     """The plans with a bug planted, for testing the gate itself."""
-    return list(plans) if mutant is None else [msgspec.structs.replace(plan, mutant=mutant) for plan in plans]
+    if mutant is None:
+        return list(plans)
+    return [msgspec.structs.replace(plan, mutant=mutant) for plan in plans]
 
 
 def gate(

@@ -43,7 +43,8 @@ def measure(plan: Plan) -> Measured:
 def measure_recorded(plan: Plan) -> Measured:
     with tempfile.TemporaryDirectory(prefix="torture-gate-") as store:
         done = execute(plan, Path(store), backend=deterministic_backend(plan), report=False)
-        record, results = RecordedRun(done.directory), done.results
+        record = RecordedRun(done.directory)
+        results = done.results
         zero_ns = results.started_ns
         history = [
             replace(row, time_ns=row.time_ns - zero_ns, intended_ns=(row.intended_ns or row.time_ns) - zero_ns)
@@ -109,7 +110,8 @@ def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until
     """Returns the recovery times, and the number of faults without a recovery. ``successes`` must be sorted."""
     found, never = [], 0
     for begin_ns, end_ns in spans:
-        first, after = bisect_right(successes, begin_ns), bisect_right(successes, end_ns)
+        first = bisect_right(successes, begin_ns)
+        after = bisect_right(successes, end_ns)
         if after == len(successes) or successes[after] > until_ns:
             never += 1
             continue

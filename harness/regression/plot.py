@@ -39,7 +39,9 @@ def compare_png(result: GateResult) -> bytes:
     drawn = [one for one in result.comparisons if one.findings]
     lines = textwrap.wrap(ascii_shown(result.sentence, 330), 118)
     heights = [max(1, len(one.findings)) * ROW_INCHES for one in drawn] or [ROW_INCHES]
-    header, gap, below = 0.95 + 0.2 * len(lines), 0.95, 0.62
+    header = 0.95 + 0.2 * len(lines)
+    gap = 0.95
+    below = 0.62
     total = header + sum(heights) + gap * (len(heights) - 1) + below
     with matplotlib.style.context(["default", STYLE]):
         figure = Figure(figsize=(WIDTH_INCHES, total), dpi=DPI, facecolor="white")
@@ -93,7 +95,8 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
 def _axis_limits(rows: tuple[Finding, ...]) -> tuple[float, float]:
     """A range that contains every interval, and at least 0.8 to 1.35."""
     ends = [end for row in rows for part in (row.interval, row.noise) if part for end in (part.low, part.high)]
-    low, high = min(ends, default=1.0) * 0.95, max(ends, default=1.0) * 1.05
+    low = min(ends, default=1.0) * 0.95
+    high = max(ends, default=1.0) * 1.05
     return max(LOWEST, min(0.8, low)), min(HIGHEST, max(1.35, high))
 
 

@@ -60,7 +60,9 @@ def has_hook(system: System | type[System], name: str) -> bool:
 def roles_of(system: System) -> dict[str, int]:
     """Return the number of nodes in each role; empty if the system has no roles."""
     roles: Any = system.roles
-    return roles if isinstance(roles, dict) and all(type(n) is int and n > 0 for n in roles.values()) else {}
+    if isinstance(roles, dict) and all(type(n) is int and n > 0 for n in roles.values()):
+        return roles
+    return {}
 
 
 def images_of(system: System) -> dict[str, Image]:
@@ -79,7 +81,9 @@ def default_workload(system: System) -> str:
     named: Any = system.workload
     if has_hook(system, "client_command"):
         return str(named or "plain-register")
-    return named if isinstance(named, str) and "workload" not in _referenced_names(type(system)) else ""
+    if isinstance(named, str) and "workload" not in _referenced_names(type(system)):
+        return named
+    return ""
 
 
 def default_nodes(system: System) -> int:

@@ -91,7 +91,8 @@ class Client:
         self._lines.flush()
 
     def _read(self) -> dict[str, Any]:
-        if not (line := self._lines.readline()):
+        line = self._lines.readline()
+        if not line:
             raise ConnectionError("the node is gone")
         reply: dict[str, Any] = json.loads(line)
         return reply

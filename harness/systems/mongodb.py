@@ -32,7 +32,8 @@ class MongoDB(System):
 
 class Client:
     def __init__(self, mongo):
-        self._values, self.close = mongo.db.registers, mongo.close
+        self._values = mongo.db.registers
+        self.close = mongo.close
 
     def read(self, key):
         return (self._values.find_one({"_id": key}) or {}).get("value")

@@ -23,7 +23,8 @@ class Ovsdb(System):
         return {"schema": json.dumps({"name": "db", "version": "1.0.0", "tables": {"kv": table}})}
 
     def prepare(self, node, cluster):
-        own, first = f"tcp:{node.address}:6643", f"tcp:{cluster.nodes[0].address}:6643"
+        own = f"tcp:{node.address}:6643"
+        first = f"tcp:{cluster.nodes[0].address}:6643"
         how = ["join-cluster", "db", "db", own, first] if node.number else ["create-cluster", "db", "schema", own]
         return [["ovsdb-tool", *how]]
 
@@ -36,7 +37,9 @@ class Ovsdb(System):
 
 class Client:
     def __init__(self, connection, writing):
-        self._connection, self._barrier, self.close = connection, "barrier" if writing else None, connection.close
+        self._connection = connection
+        self._barrier = "barrier" if writing else None
+        self.close = connection.close
 
     def read(self, key):
         return self.write(self._barrier, "", {"op": "select", "where": [["k", "==", key]]})

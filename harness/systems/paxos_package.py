@@ -74,8 +74,10 @@ def serve(own_address: str, *addresses: str) -> None:
     from paxos import Acceptor, Learner, Proposer, SystemConfig
     from paxos.messages import ClientRequestMsg
 
-    nodes, own = len(addresses), addresses.index(own_address)
-    mailbox, decided = Mailbox(own, list(addresses)), Decided()
+    nodes = len(addresses)
+    own = addresses.index(own_address)
+    mailbox = Mailbox(own, list(addresses))
+    decided = Decided()
     roles = (Proposer, Acceptor, Learner)
     agents = [role(own + nodes * index, mailbox, decided) for index, role in enumerate(roles)]
     proposer = agents[0]

@@ -45,7 +45,8 @@ class PostgreSQL(System):
     commit waits for all standbys."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        first, data = cluster.nodes[0], str(node.folder / "data")
+        first = cluster.nodes[0]
+        data = str(node.folder / "data")
         options = ["-D", data, "-h", node.address, "-p", str(PORT), "-k", ""]
         options += ["-c", f"hba_file={node.folder / 'hba.conf'}"]
         for setting in (f"synchronous_commit={self.setting('commit')}", "shared_buffers=16MB", "max_wal_senders=20"):

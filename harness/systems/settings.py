@@ -56,7 +56,9 @@ def drawn_settings(settings: Mapping[str, tuple[str, ...]], seed: int) -> dict[s
 
 
 def allows(values: tuple[str, ...], value: str) -> bool:
-    return bool(re.fullmatch(r"-?[0-9]{1,19}", value)) if isinstance(values, Between) else value in values
+    if isinstance(values, Between):
+        return bool(re.fullmatch(r"-?[0-9]{1,19}", value))
+    return value in values
 
 
 def described(values: tuple[str, ...]) -> str:

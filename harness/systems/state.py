@@ -21,7 +21,8 @@ class StateWatcher:
         changed = {}
         for key, value in _attributes(self._system):
             old, old_data = self._before.get(key, (None, b""))
-            if (data := _pickled(value)) and data != old_data:
+            data = _pickled(value)
+            if data and data != old_data:
                 changed[key] = data
             elif not data and value is not old:
                 print(

@@ -29,14 +29,17 @@ class Interference(Steps):
         if not isinstance(nodes.backend, InterferenceHost):
             raise NotSupported(NEEDS_VIRTUAL_TIME)
         alive, evidence = nodes.running(active)
-        kind, arguments = active.fault.kind, self.arguments(active)
+        kind = active.fault.kind
+        arguments = self.arguments(active)
         return evidence | nodes.backend.interfere(active.index, kind, alive, arguments, active.seed())
 
     def arguments(self, active: Active) -> dict[str, Parameter]:
         return active.params
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
-        return nodes.backend.stop_interfering(active.index) if isinstance(nodes.backend, InterferenceHost) else {}
+        if isinstance(nodes.backend, InterferenceHost):
+            return nodes.backend.stop_interfering(active.index)
+        return {}
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         return any(name in evidence for name in targets)

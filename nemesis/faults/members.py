@@ -17,7 +17,8 @@ class ChangeMembers(Steps):
         return [view for view in agents if view.votes == (params["change"] != "add")]
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
-        change, by = str(active.params["change"]), str(active.params["by"])
+        change = str(active.params["change"])
+        by = str(active.params["by"])
         wanted = changes(change, by, nodes.backend.agents(), active.targets, active.draw)
         evidence = {"nobody": "no spare node is left to replace it"} if len(wanted) < len(active.targets) else {}
         return evidence | nodes.backend.change_members(active.index, wanted)

@@ -38,7 +38,8 @@ class Cut(OnMessages):
     ) -> tuple[list[Link], list[list[int]]]:
         if params["shape"] == "holes":
             return holes(agents, float(params["share"]), draw), []
-        shape, direction = str(params["shape"]), str(params["direction"])
+        shape = str(params["shape"])
+        direction = str(params["direction"])
         return partition(shape, direction, agents, targets, leader=leader, draw=draw, clients=clients)
 
 

@@ -98,7 +98,8 @@ def power_off_all(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
 
 def isolate_and_kill_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     """Isolate and then kill the leader, which loses writes that were acknowledged before their replication."""
-    isolated_ns, dead_ns = _ms(draw, 800, 2000), _ms(draw, 1500, 3000)
+    isolated_ns = _ms(draw, 800, 2000)
+    dead_ns = _ms(draw, 1500, 3000)
     leader, since_ns = (f"agent:{LEADER}", at_ns) if plugin_for(plan).chained_faults else ("leader", None)
     isolate = Fault(
         "partition", leader, at_ns, duration_ns=isolated_ns + 100 * MILLISECOND, params={"shape": "isolate"}

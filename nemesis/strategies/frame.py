@@ -71,7 +71,9 @@ class Frame(msgspec.Struct, frozen=True):
 
     def with_timing(self, plan: Plan, **changes: Any) -> Plan:
         """Change the plan's timing, unless the caller has fixed it."""
-        return replace(plan, timing=replace(plan.timing, **changes)) if self.base.timing == Timing() else plan
+        if self.base.timing == Timing():
+            return replace(plan, timing=replace(plan.timing, **changes))
+        return plan
 
 
 def begin(seed: int, strategy: str, frame: Frame) -> tuple[Plan, Draw]:
@@ -118,13 +120,16 @@ def cluster_of(deployment: Deployment, nodes: int) -> Cluster:
 
 def stragglers(plan: Plan, draw: Draw) -> Fault:
     """Some messages are held back for up to several election timeouts, so that they arrive during a later ballot."""
-    share, late_ns = round(0.02 + 0.2 * draw() ** 2, 3), spread(draw, plan.timing.election_timeout_ns, 0.3, 4.0)
+    share = round(0.02 + 0.2 * draw() ** 2, 3)
+    late_ns = spread(draw, plan.timing.election_timeout_ns, 0.3, 4.0)
     return Fault("reorder", "all", at_ns=0, duration_ns=-1, params={"probability": share, "jitter_ns": late_ns})
 
 
 def network_noise(plan: Plan, draw: Draw) -> list[Fault]:
     """Constant background faults of a poor network: a few lost, duplicated and late messages. Most plans have none."""
-    loss, copies, late = draw(), draw(), draw()
+    loss = draw()
+    copies = draw()
+    late = draw()
     straggling = stragglers(plan, draw)
     shares = round(0.005 + 0.045 * draw(), 3), round(0.01 + 0.09 * draw(), 3)
     faults: list[Fault] = []
@@ -147,7 +152,8 @@ def stepped(time_ns: int) -> int:
 
 
 def _workload(draw: Draw) -> Workload:
-    clients, rate = choice(draw, (1, 2, 3, 4, 5, 6, 8)), float(choice(draw, _RATES))
+    clients = choice(draw, (1, 2, 3, 4, 5, 6, 8))
+    rate = float(choice(draw, _RATES))
     return Workload(
         clients=clients,
         rate=rate,

@@ -22,7 +22,8 @@ def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/lost_disks")
     first_ns = min(WARM_UP_NS, plan.duration_ns // 2)
     latest_ns = max(plan.duration_ns - FINAL_QUIET_NS, first_ns)
-    targets, times = ("leader", "one"), range(first_ns, latest_ns + 1, SPACING_NS)
+    targets = ("leader", "one")
+    times = range(first_ns, latest_ns + 1, SPACING_NS)
     faults = [
         Fault("wipe", targets[number % 2], at_ns=at_ns, duration_ns=between(draw, 100, 1500) * MILLISECOND)
         for number, at_ns in enumerate(times, seed)

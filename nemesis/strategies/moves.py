@@ -95,7 +95,9 @@ def client_timing(plan: Plan, retry_ns: int, patience_ns: int) -> Timing:
 def with_contended_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     """Choose a load that makes slots contended: either few commands, so that several ballots compete for one slot, or many
     one-command slots in flight, so that a deposed leader leaves gaps in the log."""
-    light, clients, rate = draw() < 0.4, choice(draw, (1, 2, 3)), choice(draw, (30.0, 60.0, 100.0))
+    light = draw() < 0.4
+    clients = choice(draw, (1, 2, 3))
+    rate = choice(draw, (30.0, 60.0, 100.0))
     if light:
         return frame.with_load(plan, clients=clients, rate=rate)
     plan = frame.with_load(plan, clients=8, rate=choice(draw, (200.0, 400.0)))
@@ -106,7 +108,8 @@ def with_few_open_slots(plan: Plan, draw: Draw, frame: Frame, snapshots: tuple[i
     """Keep a few one-command slots in flight, which is enough for a gap in the log. Messages are fast compared with the
     election timeout, so that the strategy's chosen candidate wins. ``snapshots``: the choices for ``snapshot_every``."""
     plan = frame.with_load(plan, clients=choice(draw, (4, 6, 8)), rate=choice(draw, (200.0, 400.0)), settle_rate=0.1)
-    every, window = choice(draw, snapshots), choice(draw, (2, 2, 3, 4))
+    every = choice(draw, snapshots)
+    window = choice(draw, (2, 2, 3, 4))
     plan = frame.with_limits(plan, window=window, batch_commands=1, snapshot_every=every, keep_slots=0)
     plan = frame.with_timing(plan, retransmit_ns=choice(draw, (40, 150, 150)) * MILLISECOND)
     network = Network(latency_ns=choice(draw, (200, 1000, 1000)) * 1000, jitter_ns=choice(draw, (100, 1000)) * 1000)
@@ -116,7 +119,9 @@ def with_few_open_slots(plan: Plan, draw: Draw, frame: Frame, snapshots: tuple[i
 def perhaps_short_logs(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     """Sometimes compact logs aggressively, so that a new leader often has to fetch slots that it knows are chosen."""
     every = choice(draw, (2, 3, 5))
-    return frame.with_limits(plan, snapshot_every=every, keep_slots=0, window=16) if draw() < 0.3 else plan
+    if draw() < 0.3:
+        return frame.with_limits(plan, snapshot_every=every, keep_slots=0, window=16)
+    return plan
 
 
 def random_target(plan: Plan, draw: Draw) -> str:
@@ -148,7 +153,8 @@ def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
             return {"unsynced": weighted(draw, fates)}
         case "partition":
             shapes = {"isolate": 3.0, "one_way": 2.0, "halves": 1.5, "majority": 1.0, "ring": 1.0, "bridge": 1.0}
-            shape, direction = weighted(draw, shapes), choice(draw, ("deaf", "mute"))
+            shape = weighted(draw, shapes)
+            direction = choice(draw, ("deaf", "mute"))
             return {"shape": shape, "direction": direction} if shape == "one_way" else {"shape": shape}
         case "delay":
             return {"delay_ns": spread(draw, timeout, 0.05, 1.5), "jitter_ns": spread(draw, timeout, 0.0, 1.0)}

@@ -30,7 +30,8 @@ def permanent_fault(plan: Plan, draw: Draw) -> list[Fault]:
     if shape == "one_way" and kind == "partition":
         params["direction"] = choice(draw, ("deaf", "mute"))
     if draw() < _LINK_SHARE:
-        kind, (target, peer) = "drop", _link_of_a_leader(plan, draw)
+        kind = "drop"
+        target, peer = _link_of_a_leader(plan, draw)
         params = {"probability": 1.0, "peer": peer, "way": choice(draw, ("both", "in", "out"))}
     return [Fault(kind, target, at_ns=max(0, at_ns), duration_ns=-1, params=params)]
 
@@ -39,7 +40,8 @@ def _last_candidate(plan: Plan, draw: Draw) -> list[Fault]:
     """Clock jumps make a node start an election, and it fails for good during or just after its phase 1. The other nodes must
     then use a higher ballot. If they restart, they know the candidate's ballot only from their disks."""
     candidate = choice(draw, playing(plan.cluster, "proposer"))
-    target, others = f"agent:{candidate}", agents(name for name, _ in members(plan.cluster) if name != candidate)
+    target = f"agent:{candidate}"
+    others = agents(name for name, _ in members(plan.cluster) if name != candidate)
     at_ns = max(0, plan.duration_ns - timeouts(plan, draw, 0.2, 1.5))
     gone_ns = at_ns + hops(plan, draw, 1.0, 9.0)
     faults = [

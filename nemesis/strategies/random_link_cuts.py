@@ -19,7 +19,8 @@ _OTHER_KINDS = ("kill", "kill", "pause", "power", "clock_jump")
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "random-link-cuts", frame)
     faults = network_noise(plan, draw)
-    shares, pace = choice(draw, ((0.1, 0.3), (0.2, 0.5), (0.3, 0.7))), choice(draw, (0.3, 1.0, 2.0))
+    shares = choice(draw, ((0.1, 0.3), (0.2, 0.5), (0.3, 0.7)))
+    pace = choice(draw, (0.3, 1.0, 2.0))
     other_share = choice(draw, (0.2, 0.5, 0.8))
     at_ns = timeouts(plan, draw, 0.5, 2.0)
     while at_ns < plan.duration_ns:

@@ -10,4 +10,6 @@ from nemesis.strategies.frame import Frame
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = replace(storm.generate(seed, frame), strategy="rolling_upgrade")
-    return replace(plan, storm=Storm(rolling_upgrade=True)) if plugin_for(plan).chained_faults else plan
+    if plugin_for(plan).chained_faults:
+        return replace(plan, storm=Storm(rolling_upgrade=True))
+    return plan

@@ -16,7 +16,8 @@ CLIENTS, FEW_CLIENTS = (4, 8, 8, 16), (2, 3, 4, 8)
 
 
 def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:
-    draw, light = stream(f"{seed}/storm/load"), virtual and surges
+    draw = stream(f"{seed}/storm/load")
+    light = virtual and surges
     clients = choice(draw, FEW_CLIENTS if light else CLIENTS)
     return Workload(clients=clients, rate=choice(draw, LIGHT_RATES if light else VIRTUAL_RATES if virtual else RATES))
 

@@ -17,7 +17,8 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "swarm", frame)
     kept = [kind for kind in KINDS_AND_WEIGHTS if draw() < 0.35] or sample(draw, list(KINDS_AND_WEIGHTS), 1)
     weights = {kind: KINDS_AND_WEIGHTS[kind] for kind in kept}
-    pace, longest = choice(draw, (0.5, 1.0, 1.0, 2.0)), choice(draw, (1.0, 3.0, 6.0))
+    pace = choice(draw, (0.5, 1.0, 1.0, 2.0))
+    longest = choice(draw, (1.0, 3.0, 6.0))
     return with_random_faults(plan, draw, weights, pace, longest)
 
 

@@ -43,7 +43,8 @@ class CatchUpClient(Component):
     def ask_first(self, source: int, commit: int) -> None:
         """Node ``source`` has a snapshot that covers ``commit``: ask it at once, before the others."""
         if commit > self.chosen.learned:
-            self.known_commit, self.commit_source = max(self.known_commit, commit), source
+            self.known_commit = max(self.known_commit, commit)
+            self.commit_source = source
             self.asked = 0
             self.note_progress()
             self.set_timer("catch_up", 0)

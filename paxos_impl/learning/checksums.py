@@ -182,11 +182,14 @@ class Checksums(Component):
 
     def checksum_voters(self) -> Collection[int]:
         """The nodes whose checksums count: the current members (removed nodes may be gone), or all separate learners."""
-        return self.applier.machine.members.latest if self.config.collapsed else self.config.learners
+        if self.config.collapsed:
+            return self.applier.machine.members.latest
+        return self.config.learners
 
     def on_comparison_due(self) -> None:
         """Ask the silent learners until a majority agrees. If checksums differ meanwhile, the state is in doubt."""
-        reported, applied = self.reported.get(self.undecided, {}), self.applier.applied
+        reported = self.reported.get(self.undecided, {})
+        applied = self.applier.applied
         if self.node not in reported:
             return
         if len(set(reported.values())) > 1 and not self.doubted:
@@ -197,7 +200,8 @@ class Checksums(Component):
             if learner not in reported:
                 self.send(learner, StateChecksum(self.undecided, reported[self.node], asks=True))
         self.set_timer("compare", self.config.election_timeout_ns)
-        is_stalled, self.applied_when_asked = self.applied_when_asked == applied, applied
+        is_stalled = self.applied_when_asked == applied
+        self.applied_when_asked = applied
         if self.doubted and is_stalled and applied > self.undecided and self.scans.summing is None:
             self.begin_checksum()
 

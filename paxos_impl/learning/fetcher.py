@@ -41,7 +41,9 @@ class SnapshotFetcher(Component):
         if not self.same_snapshot(source, message.slot):
             if self.is_fetching() and (source != self.pages_of[0] or message.slot < self.pages_of[1]):
                 return False
-            self.pages_of, self.pages, self.pages_asked = (source, message.slot), {}, {}
+            self.pages_of = (source, message.slot)
+            self.pages = {}
+            self.pages_asked = {}
         self.pages[message.page] = message.data
         self.page_count = message.pages
         self.last_page_ns = self.context.now_ns

@@ -146,4 +146,6 @@ class Snapshots(Component):
     def chosen_in_log(self) -> int:
         """Every slot up to this is chosen, and the log of this process has its value. After a snapshot was installed
         the log lacks the slots it covers, until its checkpoint is durable."""
-        return self.chosen.learned if self.durable_slot >= self.installed_slot else self.installed_over
+        if self.durable_slot >= self.installed_slot:
+            return self.chosen.learned
+        return self.installed_over

@@ -191,7 +191,8 @@ def mutants_of(module: ModuleType) -> dict[str, Mutant]:
     kept = [value for value in vars(module).values() if isinstance(value, type)]
     for class_ in vars(module).get(MARKED, ()):
         if class_ not in kept and class_.__name__ in vars(module):
-            lost, name = vars(class_)["__mutant__"].id, class_.__name__
+            lost = vars(class_)["__mutant__"].id
+            name = class_.__name__
             raise MutantError(f"{lost}: its class {name} is replaced by a later {name}; give each its own name")
     for class_ in vars(module).values():
         made = vars(class_).get("__mutant__") if isinstance(class_, type) else None
@@ -325,7 +326,9 @@ def _released_hashes(name: str, mutants: list[Mutant]) -> Iterator[str]:
 
 
 def _combine(hashes: list[str]) -> str:
-    return hashes[0] if len(hashes) == 1 else hashlib.sha256("".join(hashes).encode()).hexdigest()
+    if len(hashes) == 1:
+        return hashes[0]
+    return hashlib.sha256("".join(hashes).encode()).hexdigest()
 
 
 def plant(mutants: Iterable[Mutant], parts: Parts = CORRECT) -> Parts:

@@ -117,7 +117,8 @@ class RealFiles:
         self.limbo.mkdir(parents=True, exist_ok=True)
         self.record = read_disk_record(panel)
         drop_padding(directory, panel)
-        self._padded, self._padded_to = "", 0
+        self._padded = ""
+        self._padded_to = 0
         self._directory_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._open: dict[str, int] = {}
         self._sizes: dict[str, int] = {}
@@ -237,7 +238,8 @@ class RealFiles:
         end, words = self._sizes[name], self.panel.words
         words[Word.PADDED_FROM] = end
         words[Word.PADDED_INODE] = self._inodes[name]
-        self._padded, self._padded_to = name, end + PADDING_BYTES
+        self._padded = name
+        self._padded_to = end + PADDING_BYTES
         with suppress(OSError):  # if the disk is full, the next append reports it
             for start in range(end, self._padded_to, len(_PAGE)):
                 os.pwrite(self._open[name], _PAGE, start)

@@ -149,8 +149,12 @@ class Host:
         self.mailbox.report("ready", self.mailbox.incarnation, os.getpid())
 
     def _loop(self) -> None:
-        node, mailbox, now_ns = self.node, self.mailbox, self.panel.now_ns
-        receive, receive_all, gate = node.receive, mailbox.receive_all, node.gate
+        node = self.node
+        mailbox = self.mailbox
+        now_ns = self.panel.now_ns
+        receive = node.receive
+        receive_all = mailbox.receive_all
+        gate = node.gate
         now, deadline = now_ns(), node.deadline_ns()
         while True:
             frames = receive_all(FRAMES_AT_ONCE, self._timeout_ms(now, deadline))

@@ -95,11 +95,15 @@ class Mailbox:
         self._waiting: deque[bytes] = deque()
         """Packets that wait for space in the network."""
         self._waiting_bytes = 0
-        readable, writable, either = select.poll(), select.poll(), select.poll()
+        readable = select.poll()
+        writable = select.poll()
+        either = select.poll()
         readable.register(queue_, select.POLLIN)
         writable.register(queue_, select.POLLOUT)
         either.register(queue_, select.POLLIN | select.POLLOUT)
-        self._poll, self._await_room, self._await_any = readable.poll, writable.poll, either.poll
+        self._poll = readable.poll
+        self._await_room = writable.poll
+        self._await_any = either.poll
 
     def send_all(self, outbox: Sequence[tuple[int, AnyMessage]]) -> None:
         """Send (target, message) pairs in as few frames as possible. What the network cannot take now is buffered, or

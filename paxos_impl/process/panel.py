@@ -137,7 +137,9 @@ class Panel:
             real_ns = time.monotonic_ns()
             if not version:
                 return real_ns
-            since_ns, read_ns, rate = words[Word.CLOCK_SINCE_NS], words[Word.CLOCK_READ_NS], words[Word.CLOCK_RATE]
+            since_ns = words[Word.CLOCK_SINCE_NS]
+            read_ns = words[Word.CLOCK_READ_NS]
+            rate = words[Word.CLOCK_RATE]
             if not version & 1 and words[Word.CLOCK_VERSION] == version:
                 return read_ns + (real_ns - since_ns) * rate // RATE_ONE
 

@@ -92,7 +92,8 @@ class Changes(Component):
                 del self.asked_after[next(iter(self.asked_after))]
         status, why = self.change_members(message)
         if status in (OK, MALFORMED) and not self.has_led_since_asked(message):
-            status, why = BUSY, why or "no quorum has confirmed this leader yet"
+            status = BUSY
+            why = why or "no quorum has confirmed this leader yet"
         if status == OK and self.unanswered is not None and self.unanswered[0].client == message.client:
             self.unanswered = None
         leader = self.leadership.other_leader() if status == NOT_LEADER else -1
@@ -122,7 +123,9 @@ class Changes(Component):
         if self.is_done(message, members.latest):
             if self.slots.commit < members.last_change - 1:
                 return BUSY, f"in force from slot {members.last_change} on"
-            return (OK, "") if self.new_members_know_change() else (BUSY, "too few of the new members know of it yet")
+            if self.new_members_know_change():
+                return (OK, "")
+            return (BUSY, "too few of the new members know of it yet")
         change = Change(message.add, self.newcomers.get(message.add, 0), message.remove, message.of)
         if not members.is_current(change):
             return BUSY, f"the latest members are those since slot {members.last_change}"

@@ -49,8 +49,11 @@ class PromiseCollector(Component):
         if acceptor in self.received:
             resume_at = first_unreported(self.received[acceptor].pages, first_slot)
         elif acceptor in self.earlier_pages:
-            since, resume_at = self.earlier_pages[acceptor].ballot, self.earlier_pages[acceptor].told
-        return Prepare(ballot, first_slot, since, resume_at) if resume_at > first_slot else Prepare(ballot, first_slot)
+            since = self.earlier_pages[acceptor].ballot
+            resume_at = self.earlier_pages[acceptor].told
+        if resume_at > first_slot:
+            return Prepare(ballot, first_slot, since, resume_at)
+        return Prepare(ballot, first_slot)
 
     def add(self, source: int, message: Promise) -> None:
         if self.config.by_decree:

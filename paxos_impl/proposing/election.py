@@ -81,7 +81,8 @@ class Election(Component):
                 return
             self.step_down(f"ballot {ballot} leads")
         leadership.note_round(ballot)
-        leadership.leader, leadership.leader_ballot = ballot[1], ballot
+        leadership.leader = ballot[1]
+        leadership.leader_ballot = ballot
         if leadership.state == FOLLOWING:
             self.failures = 0
             self.await_leader()

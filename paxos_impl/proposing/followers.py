@@ -44,7 +44,8 @@ class Followers(Component):
 
     def hears_quorum(self) -> bool:
         """Check-quorum: a leader that can send but not hear must step down."""
-        since_ns, voters = self.context.now_ns - self.config.election_timeout_ns, self.quorums.voters()
+        since_ns = self.context.now_ns - self.config.election_timeout_ns
+        voters = self.quorums.voters()
         heard = [node for node, heard_ns in self.heard_ns.items() if heard_ns >= since_ns and node in voters]
         return self.quorums.is_quorum(heard, self.quorums.voters_needed())
 

@@ -170,7 +170,8 @@ class Phases(Component):
     def retransmit(self) -> None:
         """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer. Large values
         are more often delayed than lost, and resending all of them would delay them further."""
-        before_ns, room = self.context.now_ns - self.config.retransmit_ns, REPEATED_BYTES
+        before_ns = self.context.now_ns - self.config.retransmit_ns
+        room = REPEATED_BYTES
         for slot, proposal in self.slots.proposals.items():
             if proposal.sent_ns <= before_ns and room > 0:
                 room -= proposal.size_bytes

@@ -71,10 +71,14 @@ class Quorums(Component):
 
     def voters(self) -> Collection[int]:
         """A leader must hear from the members of its first open slot."""
-        return self.config.acceptors if self.fixed else self.local.members().at(self.slots.commit + 1)
+        if self.fixed:
+            return self.config.acceptors
+        return self.local.members().at(self.slots.commit + 1)
 
     def voters_needed(self) -> int:
-        return self.fixed_size if self.fixed else self.majority_of(self.local.members().at(self.slots.commit + 1))
+        if self.fixed:
+            return self.fixed_size
+        return self.majority_of(self.local.members().at(self.slots.commit + 1))
 
     # -- phase 1 ------------------------------------------------------------------------------------------------------
 

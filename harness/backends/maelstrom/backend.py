@@ -68,7 +68,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
     nodes_listen = False
 
     def __init__(self, plan: Plan, system: System, directory: Path, data: Path, note: Note) -> None:
-        self.plan, self.system = plan, system
+        self.plan = plan
+        self.system = system
         self._socket_directory = Path(tempfile.mkdtemp(prefix="torture-"))  # the path of a socket must be short
         clients = str(self._socket_directory / "clients")
         names = members(plan.cluster)
@@ -99,7 +100,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / "trace").mkdir(exist_ok=True)
-        (near, far), (load, far_load) = SeqQueue.pair(), SeqQueue.pair()
+        near, far = SeqQueue.pair()
+        load, far_load = SeqQueue.pair()
         with (logs / self.switch_log).open("wb") as log:
             fds = (far.fileno(), far_load.fileno())
             command = [*python("harness.backends.maelstrom.host"), *map(str, fds)]
@@ -224,7 +226,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
                 return  # it exited at once, and its exit notice follows
             self._on_event(number, "started", incarnation)
         elif word == "failed":
-            member.alive, self.clients.nodes[member.name] = False, rest[0]
+            member.alive = False
+            self.clients.nodes[member.name] = rest[0]
         elif word == "ready":
             self.clients.nodes[member.name] = "ready"
         elif word == "mistake":
@@ -233,7 +236,9 @@ class MaelstromBackend(RealTimeBackend[Member]):
             if rest[0] == "init" or ignored:
                 self.clients.nodes[member.name] = rest[1]
         elif word == "exited":
-            member.alive, member.victim, member.exit_code = False, None, rest[0]
+            member.alive = False
+            member.victim = None
+            member.exit_code = rest[0]
             self.clients.nodes[member.name] = SILENT
             if not member.expected_to_die:
                 output = last_output(self.directory / "logs" / f"{member.name}.{incarnation}.log")

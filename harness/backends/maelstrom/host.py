@@ -143,7 +143,8 @@ class Host:
 
     def __init__(self, line: SeqQueue, setup: Setup) -> None:
         plan = decode_plan(setup.plan)
-        self.control, self.setup = line, setup
+        self.control = line
+        self.setup = setup
         self.setting = read_setting(system_used(plan).arguments)
         self.names = [node.name for node in setup.cluster.nodes]
         self.numbers = {name: number for number, name in enumerate(self.names)}
@@ -183,7 +184,10 @@ class Host:
         self._watch(line.fileno(), self._on_command)
 
     def run(self) -> None:
-        poll, on, due, clock = self._epoll.poll, self._handlers, self._timers, time.monotonic_ns
+        poll = self._epoll.poll
+        on = self._handlers
+        due = self._timers
+        clock = time.monotonic_ns
         while True:
             before_ns = clock()
             events = poll(max(0.0, (due[0][0] - before_ns) / 1e9) if due else -1, EVENTS_AT_ONCE)

@@ -38,7 +38,9 @@ class Program:
     def __init__(
         self, number: int, name: str, incarnation: int, command: tuple[str, ...], log: Path, since_ns: int
     ) -> None:
-        self.number, self.name, self.incarnation = number, name, incarnation
+        self.number = number
+        self.name = name
+        self.incarnation = incarnation
         self.initialized = False
         """Whether the node has answered ``init``."""
         self.ready = False

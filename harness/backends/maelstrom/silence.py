@@ -46,7 +46,9 @@ class IdleDetector:
                 busy |= is_busy(process.pid)
         now_s = time.monotonic()
         if busy or used_s - self._used_s > BUSY_SHARE * max(now_s - self._since_s, IDLE_S):
-            self._who, self._since_s, self._used_s = who, now_s, used_s
+            self._who = who
+            self._since_s = now_s
+            self._used_s = used_s
         self.used_s, self.idle_s = used_s, now_s - self._since_s
         return self.idle_s > IDLE_S
 
@@ -64,14 +66,17 @@ def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: fl
     """Return what the copy writes in reply to ``init`` before it goes idle."""
     assert copy.stdin is not None and copy.stdout is not None
     copy.stdin.write(init)
-    detector, until_s = IdleDetector(), time.monotonic() + limit_s
+    detector = IdleDetector()
+    until_s = time.monotonic() + limit_s
     while not select.select([copy.stdout], [], [], 0.1)[0]:
         process = psutil.Process(copy.pid)
         if detector.poll("copy", [process, *process.children(recursive=True)]):
             break  # it may have replied and gone idle since the last poll
         if time.monotonic() > until_s:
             raise subprocess.TimeoutExpired(copy.args, limit_s)
-    return os.read(copy.stdout.fileno(), 1 << 16) if select.select([copy.stdout], [], [], 0)[0] else b""
+    if select.select([copy.stdout], [], [], 0)[0]:
+        return os.read(copy.stdout.fileno(), 1 << 16)
+    return b""
 
 
 def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> str:

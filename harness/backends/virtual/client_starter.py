@@ -64,8 +64,10 @@ def _serve(requests: socket.socket) -> NoReturn:
     os.closerange(3, requests.fileno())
     os.closerange(requests.fileno() + 1, 2**31 - 1)
     while fds := socket.recv_fds(requests, 1, 16)[1]:
-        if (parent := os.fork()) == 0:
-            if (client := os.fork()) == 0:
+        parent = os.fork()
+        if parent == 0:
+            client = os.fork()
+            if client == 0:
                 _become_client(*fds)
             os._exit(0 if requests.send(b"%d" % client) else 1)
         os.waitpid(parent, 0)

@@ -55,7 +55,9 @@ class NodeClock:
         return self._since_ns + int((reading_ns - self._reading_ns) / self.rate) + 1
 
     def set_rate(self, rate: float, now_ns: int) -> None:
-        self._reading_ns, self._since_ns, self.rate = self.monotonic(now_ns), now_ns, rate
+        self._reading_ns = self.monotonic(now_ns)
+        self._since_ns = now_ns
+        self.rate = rate
         self.ahead_ns = self._reading_ns - now_ns
 
 
@@ -65,7 +67,8 @@ class ClockPages:
     def __init__(self, path: Path) -> None:
         self._path = os.fsencode(path)
         self._vdso, image = _own_vdso()
-        patched, entries = bytearray(image), _entry_points(image)
+        patched = bytearray(image)
+        entries = _entry_points(image)
         for offset, name in entries.items():
             jump = x86_64.jump(ADDRESSES[name if name in VDSO_FUNCTIONS else "not_implemented"])
             patched[offset : offset + len(jump)] = jump
@@ -124,7 +127,8 @@ def _own_vdso() -> tuple[int, bytes]:
 
 def _entry_points(image: bytes) -> dict[int, str]:
     """Offset and name of each function in the ELF image."""
-    table, count = struct.unpack_from("Q", image, 0x28)[0], struct.unpack_from("H", image, 0x3C)[0]
+    table = struct.unpack_from("Q", image, 0x28)[0]
+    count = struct.unpack_from("H", image, 0x3C)[0]
     sections = [struct.unpack_from("IIQQQQI", image, table + 64 * number) for number in range(count)]
     *_, start, size, strings = next(section for section in sections if section[1] == _DYNAMIC_SYMBOLS)
     entries = {}

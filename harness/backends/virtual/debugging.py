@@ -62,7 +62,8 @@ class CallPrinter:
             self._print(thread, f"signal {number} ({signal.strsignal(number)})")
 
     def _print(self, thread: Thread, text: str) -> None:
-        machine, started_ns = thread.machine, self._started_ns()
+        machine = thread.machine
+        started_ns = self._started_ns()
         time = "start-up" if started_ns is None else f"{(machine.scheduler.now - started_ns) / 1e9:.6f}"
         print(f"{time:>10} {machine.name} [{thread.tid}] {text}")
 

@@ -122,7 +122,8 @@ class Stream(Description):
 
     def wait(self, thread: Thread, fd: int, event: int) -> Waiting:
         """Returns None when the descriptor is ready, and otherwise the error with which the call ends."""
-        if (own_fd := thread.process.borrow(fd)) < 0:
+        own_fd = thread.process.borrow(fd)
+        if own_fd < 0:
             return -errno.EBADF
         try:
             return (yield from self._wait(thread, own_fd, event))
@@ -151,10 +152,12 @@ class Stream(Description):
         return None
 
     def _read_when_ready(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
-        if (own_fd := thread.process.borrow(fd)) < 0:
+        own_fd = thread.process.borrow(fd)
+        if own_fd < 0:
             return -errno.EBADF
         try:
-            if (error := (yield from self._wait(thread, own_fd, select.POLLIN))) is not None:
+            error = yield from self._wait(thread, own_fd, select.POLLIN)
+            if error is not None:
                 return error
             if flags & WAIT_FOR_ALL and 0 < queued_bytes(own_fd) < total(spans) and _is_byte_stream(own_fd):
                 return thread.scatter(spans, (yield from self._collect(thread, own_fd, total(spans), flags)))
@@ -227,7 +230,9 @@ class Epoll(Description):
 
     def wait(self, thread: Thread, timeout_ns: int | None, mask: int | None) -> Waiting:
         """Returns None if the kernel's call will return at once, and 0 after the timeout."""
-        machine, poll, waiters = thread.machine, self._poll.poll, self._waiters
+        machine = thread.machine
+        poll = self._poll.poll
+        waiters = self._waiters
         deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
         waiters.append(thread)
         try:
@@ -363,9 +368,11 @@ def total(spans: Spans) -> int:
 def describe(thread: Thread, fd: int) -> Description:
     """Return the object that the thread's descriptor refers to. Raises OSError (EBADF)."""
     process, machine = thread.process, thread.machine
-    if (found := process.files.get(fd)) is not None:
+    found = process.files.get(fd)
+    if found is not None:
         return found
-    if (own_fd := process.borrow(fd)) < 0:
+    own_fd = process.borrow(fd)
+    if own_fd < 0:
         raise OSError(errno.EBADF, "bad descriptor")
     status = os.fstat(own_fd)
     kind = stat.S_IFMT(status.st_mode)

@@ -96,7 +96,8 @@ def reset(machine: Machine, params: Params, seed: int) -> Injection:
 
 
 def hold(machine: Machine, params: Params, seed: int) -> Injection:
-    if (connection := _recent_connection(machine, seed)) and (peer := connection.peer):
+    connection = _recent_connection(machine, seed)
+    if connection and (peer := connection.peer):
         connection.hold(1)
         peer.hold(1)
         yield _connection_evidence(connection)

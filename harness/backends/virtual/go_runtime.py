@@ -98,7 +98,8 @@ def _patches_for(program: str) -> list[tuple[int, bytes]]:
     """The program's patches, as (distance from the entry point, code)."""
     with suppress(OSError), open(program, "rb") as file:  # noqa: PTH123
         status = os.fstat(file.fileno())
-        if (key := (status.st_dev, status.st_ino, status.st_mtime_ns)) not in _patches:
+        key = (status.st_dev, status.st_ino, status.st_mtime_ns)
+        if key not in _patches:
             _patches[key] = []
             with suppress(struct.error, ValueError), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as image:
                 _patches[key] = _find_patches(image)
@@ -113,9 +114,12 @@ def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:
     section = section or (b".go.buildinfo" in sections and sections.get(b".data.rel.ro")) or None
     if section is None or b".text" not in sections or (table := _TABLE.search(image, section[1])) is None:
         return []
-    text, to_offset = sections[b".text"][0], sections[b".text"][1] - sections[b".text"][0]
+    text = sections[b".text"][0]
+    to_offset = sections[b".text"][1] - sections[b".text"][0]
     lock = b"runtime.lock2\0" if image.find(b"runtime.lock2\0", table.start()) > 0 else b"runtime.lock\0"
-    check, call, futex = None, -1, -1
+    check = None
+    call = -1
+    futex = -1
     for name, start, end in _functions(image, table.start(), text):
         if check is None and image[name : name + len(lock)] == lock:
             check = _STACK_CHECK.search(image, start + to_offset, start + to_offset + _PROLOGUE_BYTES)

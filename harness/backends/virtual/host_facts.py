@@ -105,7 +105,8 @@ def _processor_list(count: int) -> str:
 
 
 def _statistics(thread: Thread) -> str:
-    count, boot_s = thread.machine.virtual.processors, (thread.machine.clock.epoch_ns - BOOT_NS) // 10**9
+    count = thread.machine.virtual.processors
+    boot_s = (thread.machine.clock.epoch_ns - BOOT_NS) // 10**9
     idle = [("cpu ", count), *((f"cpu{number}", 1) for number in range(count))]
     return "".join(f"{name} 0 0 0 {100_000 * share} 0 0 0 0 0 0\n" for name, share in idle) + (
         f"intr 0\nctxt 0\nbtime {boot_s}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"

@@ -27,9 +27,11 @@ def limit_message(machine: str, what: str, size: int) -> str:
 
 def check_limits(machine: Machine) -> None:
     """Raises LimitExceeded."""
-    if (disk := machine.disk) is None or not machine.processes:
+    disk = machine.disk
+    if disk is None or not machine.processes:
         return
-    size, on_disk = machine.virtual.memory_mb << 20, disk.space.occupied()
+    size = machine.virtual.memory_mb << 20
+    on_disk = disk.space.occupied()
     if disk.mappings.copies and on_disk > disk.space.size and on_disk - disk.space.reclaimable(set) > disk.space.size:
         # The node has filled the disk through a mapping; Linux would send SIGBUS.
         raise LimitExceeded(limit_message(machine.name, "disk", disk.space.size))
@@ -42,6 +44,7 @@ def _memory(machine: Machine, file: str, on_disk: int) -> int:
     """Return the node's resident private and shared memory, less its disk usage, since mapped files count as shared."""
     used = {b"Anon": 0, b"Shmem": 0}
     for process in machine.processes:
-        for kind, kilobytes in _KILOBYTES.findall(process.threads[0].proc_file(file)) if process.threads else ():
-            used[kind] += int(kilobytes) << 10
+        if process.threads:
+            for kind, kilobytes in _KILOBYTES.findall(process.threads[0].proc_file(file)):
+                used[kind] += int(kilobytes) << 10
     return used[b"Anon"] + max(0, used[b"Shmem"] - on_disk)

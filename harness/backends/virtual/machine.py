@@ -102,9 +102,10 @@ class Machine:
     def change_flags(self, *, may_block: bool) -> None:
         """Note that the flags of an open file are about to change. Any of the node's processes may share that file."""
         self.flags_changed += 1
-        for process in self.processes if may_block else ():
-            for fd in list(process.shortcuts):
-                process.set_shortcuts(fd, 0)
+        if may_block:
+            for process in self.processes:
+                for fd in list(process.shortcuts):
+                    process.set_shortcuts(fd, 0)
 
     def log_data(self, thread: Thread, data: bytes) -> None:
         """Add a checksum of the program's output to the call log, so that the run's digest depends on it."""

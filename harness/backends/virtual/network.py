@@ -53,7 +53,8 @@ class Network:
         self.sockets: dict[InetSocket, None] = {}
         """All open sockets, the oldest first."""
         self.messages = self.bytes = 0
-        self.split_share, self.buffer_bytes = 0.0, 0
+        self.split_share = 0.0
+        self.buffer_bytes = 0
         self._draw_split = scheduler.stream("splits").random
         self._next_port: dict[Machine, int] = {}
         self._jitter_ns = scheduler.stream("network").choice(MEAN_JITTERS_NS)
@@ -175,7 +176,8 @@ class InetSocket(Queue):
 
     def bind(self, address: Address) -> None:
         """Bind the socket as bind(2) does; port 0 picks a free port. Raises OSError."""
-        ip, port = address[0], address[1] or self.network.free_port(self.machine, self.kind)
+        ip = address[0]
+        port = address[1] or self.network.free_port(self.machine, self.kind)
         if self.local[1]:
             raise OSError(errno.EINVAL, "already bound")
         own = ip.startswith("127.") or ip in ("::1", self.machine.address, *WILDCARDS)
@@ -220,7 +222,9 @@ class InetSocket(Queue):
     def source_for(self, ip: str) -> str:
         if self.local[0] not in WILDCARDS:
             return self.local[0]
-        return ip if ip == "::1" else "127.0.0.1" if ip.startswith("127.") else self.machine.address
+        if ip == "::1":
+            return ip
+        return "127.0.0.1" if ip.startswith("127.") else self.machine.address
 
     def release_port(self) -> None:
         key = (self.machine, self.kind, self.local[1])
@@ -243,7 +247,8 @@ class InetSocket(Queue):
     def read_address(self, thread: Thread, address: int, size: int) -> Address:
         """Read a struct sockaddr. Raises OSError."""
         data = thread.read(address, min(max(size, 0), 28)).ljust(28, b"\0")
-        family, port = int.from_bytes(data[:2], "little"), int.from_bytes(data[2:4])
+        family = int.from_bytes(data[:2], "little")
+        port = int.from_bytes(data[2:4])
         takes_ipv4 = self.family == socket.AF_INET or self.kind == socket.SOCK_DGRAM
         if size < (16 if takes_ipv4 else 24):
             raise OSError(errno.EINVAL, "the address is too short")
@@ -259,7 +264,8 @@ class InetSocket(Queue):
     def write_address(self, thread: Thread, address: int, size_at: int, what: Address) -> None:
         if not address:
             return
-        data, ip = struct.pack("H", self.family) + what[1].to_bytes(2), self.packed(what[0])
+        data = struct.pack("H", self.family) + what[1].to_bytes(2)
+        ip = self.packed(what[0])
         data += ip + bytes(8) if self.family == socket.AF_INET else bytes(4) + ip + bytes(4)
         thread.write(address, data[: max(0, thread.read_int(size_at))])
         thread.write_int(size_at, len(data))

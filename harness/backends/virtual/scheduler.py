@@ -63,8 +63,13 @@ class Scheduler:
 
     def run(self, until_ns: int) -> None:
         """Run threads and timers until that time, or until there is a watched event."""
-        timers, runnable, events, draw = self._timers, self.runnable, self.events, self._draw
-        poll, on_ready, pop = self.ready.poll, self.on_ready, heapq.heappop
+        timers = self._timers
+        runnable = self.runnable
+        events = self.events
+        draw = self._draw
+        poll = self.ready.poll
+        on_ready = self.on_ready
+        pop = heapq.heappop
         if len(timers) > self._sweep_at:
             self._sweep()
         if self.suspended is not None:
@@ -119,7 +124,8 @@ class Scheduler:
 
     def wake_monitor(self, process: Process) -> None:
         """Wake Go's monitor thread (sysmon), because a thread is about to block and may hold a Go processor (P)."""
-        if (monitor := process.monitor) is not None:
+        monitor = process.monitor
+        if monitor is not None:
             monitor.short_sleeps = 0
             if monitor.number == _NANOSLEEP:
                 self.wake(monitor)

@@ -64,17 +64,22 @@ Python getsockopt, so even the first read and write take a shortcut."""
 def complete_deferred(thread: Thread) -> int:
     """Carry out the calls that the thread has deferred since it was resumed. Returns their number."""
     machine, files = thread.machine, thread.process.files
-    supervisor, scheduler, pages = machine.supervisor, machine.scheduler, machine.supervisor.pages
+    supervisor = machine.supervisor
+    scheduler = machine.scheduler
+    pages = machine.supervisor.pages
     place, count = DEFERRED - DATA, 0
-    end, pages.words[DEFERRED_BYTES] = place + pages.words[DEFERRED_BYTES], 0
+    end = place + pages.words[DEFERRED_BYTES]
+    pages.words[DEFERRED_BYTES] = 0
     while place < end:
         target, result = DEFERRED_CALL.unpack_from(pages.shared, place)
         place += DEFERRED_CALL.size
         if result < 0:
-            thread.number, arguments = _FUTEX, (target, WAKE | PRIVATE, 1)
+            thread.number = _FUTEX
+            arguments = (target, WAKE | PRIVATE, 1)
             result = wake_waiters(thread, target, PRIVATE, 1)
         else:
-            thread.number, arguments = _WRITE, (target, DATA + place, result)
+            thread.number = _WRITE
+            arguments = (target, DATA + place, result)
             data = pages.shared[place : (place := place + result)]
             if type(found := files.get(target)) is TcpSocket:
                 found.queue(thread, target, data)
@@ -96,7 +101,8 @@ def socket_module_patches() -> list[tuple[int, bytes]]:
 
     The launcher caches the result: a client's memory map differs between runs, so reading it would change the client's heap.
     """
-    module, patches = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe")), []
+    module = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe"))
+    patches = []
     regions = (line.split(maxsplit=5) for line in Path("/proc/self/maps").read_text().splitlines())
     spans = [region[0].split("-") for region in regions if region[-1] == module and region[1] in ("r--p", "rw-p")]
     data = {int(start, 16): ctypes.string_at(int(start, 16), int(end, 16) - int(start, 16)) for start, end in spans}

@@ -27,7 +27,8 @@ _FIRST_FIREWALL_OPTION = 64
 
 class Options:
     def __init__(self, family: int, kind: int) -> None:
-        self._family, self._kind = family, kind
+        self._family = family
+        self._kind = kind
         self.values: dict[Key, bytes] = {}
         """The option values that the program has set."""
 

@@ -25,11 +25,13 @@ class Diagnostics(KernelSocket):
 
 
 def table(family: int, kind: int, thread: Thread) -> str:
-    machine, lines = thread.machine, [_HEADING.format("rem" if family == socket.AF_INET else "remote")]
+    machine = thread.machine
+    lines = [_HEADING.format("rem" if family == socket.AF_INET else "remote")]
     sockets = [one for one in machine.network.sockets if one.machine is machine]
     for one in (one for one in sockets if (one.family, one.kind) == (family, kind)):
         one.notice_close()
-        state, (unsent, unread) = one.linux_state(), one.queued()
+        state = one.linux_state()
+        unsent, unread = one.queued()
         if one in machine.network.sockets and one.local[1] and (state != CLOSE or kind == socket.SOCK_DGRAM):
             inode = 0 if one.identity is None else machine.stable_number(*one.identity)
             lines.append(

@@ -40,7 +40,8 @@ def detect_spin(thread: Thread, longest: int) -> int:
             if states[0] == states[half] and states[:half] == states[half:]:
                 place = min(states)  # always stop the thread at the same point in the loop
                 while _step(thread) != place:
-                    if (half := half - 1) < 0:
+                    half = half - 1
+                    if half < 0:
                         return HARMLESS_STOP
                 thread.loop = len(states) // 2
                 return SPINS

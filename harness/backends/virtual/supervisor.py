@@ -121,7 +121,8 @@ class Supervisor:
         self.on_end: Callable[[Process, int], None] = lambda process, code: None
         self.print_call: CallPrinter | None = None
         self._clock_of: Machine | None = None
-        self._response, self._received = bytearray(RESPONSE.size), bytearray(NOTIFICATION.size)
+        self._response = bytearray(RESPONSE.size)
+        self._received = bytearray(NOTIFICATION.size)
 
     # -- starting and ending processes
 
@@ -165,7 +166,9 @@ class Supervisor:
 
     def reap(self, process: Process) -> None:
         """The process is dying: wait until it is gone, and notify its parent, its children and the harness."""
-        machine, status, before_s = process.machine, 0, processor_s(resource.RUSAGE_CHILDREN)
+        machine = process.machine
+        status = 0
+        before_s = processor_s(resource.RUSAGE_CHILDREN)
         threads, process.threads = process.threads, []
         for tid in [thread.tid for thread in threads if thread.tid != process.pid] + [process.pid]:
             while os.WIFSTOPPED(status := os.waitpid(tid, ALL_CHILDREN)[1]):
@@ -270,10 +273,20 @@ class Supervisor:
 
     def _run_thread(self, thread: Thread) -> Waiting:
         """The thread's coroutine: resume it, handle its next call or stop, and repeat. This hot path uses local variables."""
-        machine, scheduler, watchdog, listener = thread.machine, self.scheduler, self.watchdog, thread.process.listener
-        words, events, log, clock = self.pages.words, scheduler.events, self.log.rows.append, machine.clock
-        pack_response, unpack, ioctl = RESPONSE.pack_into, NOTIFICATION.unpack, fcntl.ioctl
-        response, received, process = self._response, self._received, thread.process
+        machine = thread.machine
+        scheduler = self.scheduler
+        watchdog = self.watchdog
+        listener = thread.process.listener
+        words = self.pages.words
+        events = scheduler.events
+        log = self.log.rows.append
+        clock = machine.clock
+        pack_response = RESPONSE.pack_into
+        unpack = NOTIFICATION.unpack
+        ioctl = fcntl.ioctl
+        response = self._response
+        received = self._received
+        process = thread.process
         result: Any = None
         logged = unlogged = 0
         preempt_at = self._next_preemption(machine, logged)
@@ -331,7 +344,9 @@ class Supervisor:
                     wait_count = thread.wait_count
                     result = yield from result
                     if thread.wait_count != wait_count:
-                        preempt_at, logged, unlogged = max(1, preempt_at - logged), 0, 0
+                        preempt_at = max(1, preempt_at - logged)
+                        logged = 0
+                        unlogged = 0
             except OSError as error:
                 result = self._error_result(thread, error)
             if not thread.alive:

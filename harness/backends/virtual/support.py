@@ -25,7 +25,9 @@ def why_not() -> str:
             f"virtual time needs Linux {OLDEST_KERNEL[0]}.{OLDEST_KERNEL[1]} or newer, and this is {platform.release()}"
         )
     tried = subprocess.run(python(__name__), capture_output=True, text=True, check=False)  # runs _probe
-    return (tried.stdout.strip() or f"the probe has failed: {tried.stderr.strip()[-300:]}") if tried.returncode else ""
+    if tried.returncode:
+        return tried.stdout.strip() or f"the probe has failed: {tried.stderr.strip()[-300:]}"
+    return ""
 
 
 def must_be_supported() -> None:
@@ -47,7 +49,8 @@ def _probe() -> str:
             f"user namespaces are forbidden ({error.strerror}). In Docker, add --security-opt seccomp=unconfined; on Ubuntu, "
             "set kernel.apparmor_restrict_unprivileged_userns=0"
         )
-    if (first := os.fork()) != 0:
+    first = os.fork()
+    if first != 0:
         os._exit(os.waitstatus_to_exitcode(os.waitpid(first, 0)[1]))
     try:
         mount("proc", Path("/proc"), "proc")
@@ -57,7 +60,8 @@ def _probe() -> str:
         make_box(node_address(0))
     except OSError as error:
         return f"network interfaces cannot be created ({error.strerror}). Load the kernel module: modprobe veth"
-    if (child := os.fork()) == 0:
+    child = os.fork()
+    if child == 0:
         signal.pause()
     if tracee.ptrace(tracee.SEIZE, child, None, tracee.OPTIONS):
         return f"ptrace is forbidden ({seccomp.last_error().strerror}). Set kernel.yama.ptrace_scope to 2 or less"

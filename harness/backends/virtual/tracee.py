@@ -110,7 +110,8 @@ class Process:
     @contextmanager
     def borrowed(self, fd: int) -> Iterator[int]:
         """``borrow`` for the length of a block. Raises OSError (EBADF)."""
-        if (own_fd := self.borrow(fd)) < 0:
+        own_fd = self.borrow(fd)
+        if own_fd < 0:
             raise OSError(errno.EBADF, "bad descriptor")
         try:
             yield own_fd
@@ -274,7 +275,8 @@ class Thread:
     def inject(self, wait: Callable[[Thread], int], calls: Iterable[tuple[Any, ...]]) -> list[int]:
         """Execute calls that the program did not make. ``wait`` lets the thread run to its next ptrace stop."""
         self.load_registers()
-        saved, place = self.registers[:], self.registers[INSTRUCTION]
+        saved = self.registers[:]
+        place = self.registers[INSTRUCTION]
         code = self.read(place, len(x86_64.SYSCALL))
         self.write(place, x86_64.SYSCALL)
         results: list[int] = []

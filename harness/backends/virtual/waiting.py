@@ -82,7 +82,8 @@ def until_ready(
     borrowed: dict[int, int] = {}
     try:
         for fd, events in wanted.items():
-            if (own_fd := thread.process.borrow(fd)) < 0:
+            own_fd = thread.process.borrow(fd)
+            if own_fd < 0:
                 return BAD_DESCRIPTOR
             borrowed[own_fd] = events
         return (yield from until_events(thread, borrowed, timeout_ns, mask, hang_ups))

@@ -39,7 +39,9 @@ class Watchdog:
 
     def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
         """``heartbeats``: a pipe that gets a byte each second in which a thread runs or virtual time passes."""
-        self._heartbeats, self._now_ns, self._beat_ns = heartbeats, now_ns, 0
+        self._heartbeats = heartbeats
+        self._now_ns = now_ns
+        self._beat_ns = 0
         os.set_blocking(heartbeats, False)
         signal.signal(signal.SIGCHLD, self._on_child)
         signal.signal(signal.SIGALRM, self._on_tick)
@@ -65,11 +67,14 @@ class Watchdog:
         fields = thread.proc_file("stat").rpartition(b")")[2].split()
         used_s = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
         if self._suspect != (thread, thread.calls):
-            self._suspect, self._asleep_ticks, self._used_before_s = (thread, thread.calls), 0, used_s
+            self._suspect = (thread, thread.calls)
+            self._asleep_ticks = 0
+            self._used_before_s = used_s
             self._examine_at_s, self._resident_pages, self._grew_at_s = TICK_S / 2, int(fields[21]), used_s
         self._asleep_ticks = self._asleep_ticks + 1 if fields[0] == b"S" else 0
         if int(fields[21]) > self._resident_pages + GROWTH_PAGES:  # it is filling memory, which has its own limit
-            self._resident_pages, self._grew_at_s = int(fields[21]), used_s
+            self._resident_pages = int(fields[21])
+            self._grew_at_s = used_s
         if used_s - self._grew_at_s > SPIN_S:
             what = f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time"
             hint = ". If it busy-waits for another thread, try processors = (1,) in your system"

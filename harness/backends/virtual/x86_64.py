@@ -90,7 +90,8 @@ def near_call(place: int, target: int, size: int) -> bytes:
 
 def branch_stub(place: int, above: int, otherwise: int) -> bytes:
     """Called in place of ``jbe otherwise``. If that branch is not taken, it runs the function ``above``."""
-    first, second = struct.pack("i", above - place - 6), struct.pack("i", otherwise - place - STUB_BYTES)
+    first = struct.pack("i", above - place - 6)
+    second = struct.pack("i", otherwise - place - STUB_BYTES)
     return b"\x0f\x87" + first + b"\x48\x83\xc4\x08\xe9" + second  # ja above; add rsp, 8; jmp otherwise
 
 
@@ -121,5 +122,7 @@ def censor_cpuid(leaf: int, subleaf: int, result: tuple[int, ...]) -> tuple[int,
     elif leaf in (0xB, 0x1F, 0x80000026):
         edx = 0
     elif leaf == 0x8000001E:
-        eax, ebx, ecx = 0, ebx & ~0xFF, ecx & ~0xFF
+        eax = 0
+        ebx = ebx & ~0xFF
+        ecx = ecx & ~0xFF
     return eax, ebx, ecx, edx

@@ -64,7 +64,9 @@ def _run_engines(
     """Run the model's fast engine, if it has one, and search the keys that remain. Adds to ``stats``."""
     if engine != "search" and type(model) is SetModel:
         return _sets_result(history, model) or Result.linearizable(history, "levels")
-    remaining, engines, certificate = history.ops, [], None
+    remaining = history.ops
+    engines = []
+    certificate = None
     if engine != "search" and zones_apply(model):
         encoded, zones = _check_zones(history.ops, model)
         if encoded.ops or not encoded.unsuitable:
@@ -140,7 +142,8 @@ def _register_result(history: History, model: MultiRegister) -> Result | None:
         found = check(part, register_model, engine="zones")
         if found.legal is False:
             return found
-    if (lost := lost_append(lists)) is None:
+    lost = lost_append(lists)
+    if lost is None:
         return None
     append, read = lost
     because = (
@@ -185,14 +188,17 @@ def _zones_result(zones: Zones, encoded: Encoded, history: History) -> Result | 
         key = encoded.keys[zones.finding.key]
         rule, ops, because, sentence = explain.zones_violation(zones.finding, encoded, history.times_are_ns)
     elif encoded.findings:
-        rule, key = encoded.findings[0].rule, encoded.findings[0].key
+        rule = encoded.findings[0].rule
+        key = encoded.findings[0].key
         ops, because, sentence = explain.encoding_violation(encoded.findings[0])
     else:
         return None
     writers = (op for op in history.failed if op.key == key and _produces(op, ops[0]))
     if rule == "phantom-read" and (aborted := next(writers, None)):
         why = f"the only operation that could have written this value is {show(aborted)}, which was reported as failed"
-        rule, ops, because = "aborted-read", (ops[0], aborted), (why,)
+        rule = "aborted-read"
+        ops = (ops[0], aborted)
+        because = (why,)
         sentence = explain.sentence(rule, key, ops)
     return Result(False, sentence, "zones", rule, key, ops, because)
 

@@ -157,7 +157,9 @@ class FifoQueue(_Queue):
         if op.result is UNKNOWN:
             return state[1:]
         if not state:
-            return state if op.result is None else Illegal(f"cannot dequeue {op.result!r}: the queue is empty")
+            if op.result is None:
+                return state
+            return Illegal(f"cannot dequeue {op.result!r}: the queue is empty")
         if op.result == state[0]:
             return state[1:]
         return Illegal(f"cannot dequeue {op.result!r}: {state[0]!r} is first in the queue")

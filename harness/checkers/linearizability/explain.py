@@ -104,7 +104,8 @@ def zones_violation(
 def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
     """Explain two groups of operations that each precede the other. A group is a value with its appends or compare-and-sets."""
     ends = [[encoded.ops[at] if at >= 0 else None for at in (a, b)] for a, b, _ in finding.edges]
-    (first_a, first_b), (last_b, last_a) = ends[0], ends[-1]
+    first_a, first_b = ends[0]
+    last_b, last_a = ends[-1]
     names, because = [], []
     for cluster, group in zip(finding.clusters, ((last_a, first_a), (first_b, last_b)), strict=True):
         root = encoded.values[cluster]
@@ -121,7 +122,8 @@ def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
 
 def _type_mismatch_hint(cluster: int, encoded: Encoded) -> list[str]:
     """A hint if the same value was written as a number and read as a string or keyword, or the reverse."""
-    value, key_of = encoded.values[cluster], encoded.columns.key_of
+    value = encoded.values[cluster]
+    key_of = encoded.columns.key_of
     plain = str(value).removeprefix(":")
     for number, other in enumerate(encoded.values):
         if other != value and str(other).removeprefix(":") == plain and key_of[number] == key_of[cluster]:

@@ -137,7 +137,9 @@ def show_value(value: Any) -> str:
     if value is UNKNOWN:
         return "unknown"
     text = _text(value)
-    return text if len(text) <= MAX_CHARACTERS_SHOWN else f"{text[:MAX_CHARACTERS_SHOWN]}… ({len(text)} characters)"
+    if len(text) <= MAX_CHARACTERS_SHOWN:
+        return text
+    return f"{text[:MAX_CHARACTERS_SHOWN]}… ({len(text)} characters)"
 
 
 def _text(value: Any) -> str:

@@ -77,7 +77,8 @@ def _levels(numbered: list[tuple[int, Op]], adds: list[Op], level_of: dict[Any, 
             added[number].append(op)
         if number < count and op.call < earliest[number].setdefault(op.value, op).call:
             earliest[number][op.value] = op
-    first, last = partial(min, key=attrgetter("ret"), default=None), partial(max, key=attrgetter("call"), default=None)
+    first = partial(min, key=attrgetter("ret"), default=None)
+    last = partial(max, key=attrgetter("call"), default=None)
     return [
         _Level(first(reads[n]), last(reads[n]), first(added[n]), last(earliest[n].values())) for n in range(count + 1)
     ]

@@ -24,7 +24,9 @@ def to_check_result(
         stats["notes"] = history.notes
     name, about = NAME, ABOUT
     if model.consistency in WEAK:
-        name, about, stats["level"] = consistency.NAME, consistency.ABOUT, model.consistency
+        name = consistency.NAME
+        about = consistency.ABOUT
+        stats["level"] = model.consistency
     if result.legal is not False:
         verdict = Verdict.PASS if result.legal else Verdict.INCONCLUSIVE
         return CheckResult(name, verdict, result.sentence, (), stats, about)
@@ -53,7 +55,9 @@ def to_check_result(
 
 def _time(result: Result, history: History) -> int:
     """When the last of the operations that force the violation returned."""
-    return max((op.ret for op in result.ops if not op.pending), default=0) if history.times_are_ns else 0
+    if history.times_are_ns:
+        return max((op.ret for op in result.ops if not op.pending), default=0)
+    return 0
 
 
 def op_dict(op: Op) -> dict[str, Any]:

@@ -12,12 +12,14 @@ from harness.checkers.linearizability.registers import READS, WRITES, MultiRegis
 
 def projections(history: History, model: MultiRegister) -> tuple[History, History]:
     """The histories of the append-only and of the write-only registers. Those with an initial value are omitted."""
-    ops, failed = list(_steps(history.ops)), list(_steps(history.failed))
+    ops = list(_steps(history.ops))
+    failed = list(_steps(history.failed))
     written = {op.key for op in ops if op.f == "write"}
     appended = {op.key for op in ops if op.f == "append"}
     initialized = {key for key, _ in model.init}
     not_lists = {op.key for op in ops if op.f == "read" and op.result is not None and not isinstance(op.result, tuple)}
-    lists, registers = appended - written - initialized - not_lists, written - appended - initialized
+    lists = appended - written - initialized - not_lists
+    registers = written - appended - initialized
 
     def only(keys: set[object]) -> History:
         kept, aborted = ([op for op in some if op.key in keys] for some in (ops, failed))

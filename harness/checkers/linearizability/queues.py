@@ -173,7 +173,8 @@ def _impossible_empty(
         end = dequeued[value].call if value in dequeued else NEVER
         if begin < end:
             spans[value] = begin, end
-    begins, ends = sorted(begin for begin, _ in spans.values()), sorted(end for _, end in spans.values())
+    begins = sorted(begin for begin, _ in spans.values())
+    ends = sorted(end for _, end in spans.values())
 
     def may_be_empty(time: int) -> bool:
         present = bisect.bisect_left(begins, time) - bisect.bisect_right(ends, time)

@@ -64,7 +64,9 @@ class CasRegister(Model):
             return new if fits else state
         applied, found = op.result
         if applied:
-            return new if fits else Illegal(f"cannot set from {expected!r} to {new!r}: the register holds {state!r}")
+            if fits:
+                return new
+            return Illegal(f"cannot set from {expected!r} to {new!r}: the register holds {state!r}")
         if state == expected or found == expected:
             return Illegal(f"a compare-and-set from {expected!r} cannot fail: the register holds that value")
         if found is UNKNOWN:
@@ -137,7 +139,9 @@ class VersionedRegister(Model):
         expected, new = new
         if value == expected:
             return version + 1, new
-        return state if op.result is UNKNOWN else Illegal(f"cannot set from {expected!r}: the register holds {value!r}")
+        if op.result is UNKNOWN:
+            return state
+        return Illegal(f"cannot set from {expected!r}: the register holds {value!r}")
 
     def hopeless(self, state: Any, op: Op) -> bool:
         if op.f == "read":

@@ -88,7 +88,9 @@ def search(
     at = 0
     resumed: Configs | None = None
     last = len(events) - 1
-    tried_at, try_from, window_steps = -1, 0, WINDOW_STEPS
+    tried_at = -1
+    try_from = 0
+    window_steps = WINDOW_STEPS
     try:
         while at <= last:
             _, is_return, position = events[at]

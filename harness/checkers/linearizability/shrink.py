@@ -126,7 +126,9 @@ def _drop_prefix(ops: list[Op], model: Model, still_illegal: IsIllegal) -> tuple
     """Drop everything before the latest suitable write, found in a few checks. Also returns that write."""
     writes = [op for op in sorted(ops, key=lambda op: op.call) if op.f in model.overwrites and not op.pending]
 
-    found, too_late, stride = -1, len(writes), 1
+    found = -1
+    too_late = len(writes)
+    stride = 1
     while too_late - found > 1:  # go back in growing strides until a suffix is illegal, and then bisect
         position = max(too_late - stride, 0) if found < 0 else (found + too_late) // 2
         if still_illegal(from_write(writes[position], ops, model)):

@@ -70,7 +70,8 @@ def check_witness(columns: Columns, place: Ints) -> WitnessFinding | None:
 
 def _omit_unapplied(columns: Columns, order: Ints, key: Ints, written: NDArray[np.bool_], initial: Ints) -> None:
     """Replay the writes, and clear ``written`` for each pending compare-and-set that finds another value."""
-    current, writes = initial.tolist(), np.flatnonzero(written)
+    current = initial.tolist()
+    writes = np.flatnonzero(written)
     ops = order[writes]
     expected = np.where(columns.ret[ops] < NEVER, -1, columns.source[ops])
     rows = (column.tolist() for column in (writes, key[writes], expected, columns.cluster[ops]))
@@ -96,9 +97,11 @@ def _place_local(columns: Columns, place: Ints, writes: Ints) -> WitnessFinding 
     local = np.flatnonzero(place == LOCAL)
     if not len(local):
         return None
-    local, logged = local[np.argsort(columns.call[local], kind="stable")], np.flatnonzero(place >= 0)
+    local = local[np.argsort(columns.call[local], kind="stable")]
+    logged = np.flatnonzero(place >= 0)
     # A read follows all that had returned when it was called, and precedes all that was called after it had returned.
-    by_ret, by_call = logged[np.argsort(columns.ret[logged])], logged[np.argsort(columns.call[logged])]
+    by_ret = logged[np.argsort(columns.ret[logged])]
+    by_call = logged[np.argsort(columns.call[logged])]
     highest = np.maximum.accumulate(np.append(-1, place[by_ret]))
     lowest = np.minimum.accumulate(np.append(place[by_call], NEVER)[::-1])[::-1]
     lows = highest[np.searchsorted(columns.ret[by_ret], columns.call[local], side="left")]
@@ -123,7 +126,8 @@ def _current_ranges(columns: Columns, place: Ints, writes: Ints) -> dict[int, li
     spans: dict[int, list[list[int]]] = defaultdict(list)
     open_span: dict[int, list[int]] = {}
     for cluster, position in [*initial, *zip(columns.cluster[writes].tolist(), place[writes].tolist(), strict=True)]:
-        if (key := int(columns.key_of[cluster])) in open_span:
+        key = int(columns.key_of[cluster])
+        if key in open_span:
             open_span[key][1] = position - 1
         open_span[key] = [position, NEVER]
         spans[cluster].append(open_span[key])

@@ -103,7 +103,10 @@ def ambiguous(columns: Columns) -> Ints:
 
 def check_columns(columns: Columns) -> Zones:
     """Check all keys. The columns must not be ambiguous."""
-    kind, cluster, call, ret = columns.kind, columns.cluster, columns.call, columns.ret
+    kind = columns.kind
+    cluster = columns.cluster
+    call = columns.call
+    ret = columns.ret
     clusters = len(columns.key_of)
     producing = kind != READ
     producer = np.full(clusters, -1, np.int64)
@@ -161,7 +164,10 @@ def check_columns(columns: Columns) -> Zones:
     depth = np.zeros(clusters, np.int64)
     if finding := _chains(result, producer, first, last, chain, depth, cas_at[kept[cas_at]]):
         return Zones(finding, columns, kept)
-    result.chain, result.depth, result.first, result.last = chain, depth, first, last
+    result.chain = chain
+    result.depth = depth
+    result.first = first
+    result.last = last
     result.finding = _overlap(result, alive & (chain == np.arange(clusters)), producer)
     return result
 
@@ -184,7 +190,8 @@ def _chains(
     columns = result.columns
     if not len(cas_at):
         return None
-    target, source = columns.cluster[cas_at], columns.source[cas_at]
+    target = columns.cluster[cas_at]
+    source = columns.source[cas_at]
     orphan = (producer[source] < 0) & ~columns.initial[source]
     if orphan.any():
         at = _earliest(cas_at[orphan], columns.ret)
@@ -207,9 +214,11 @@ def _chains(
     broken = ~is_start & (first[linked] < before)
     if broken.any():
         at = int(np.argmax(broken))
-        late, earlier = int(linked[at]), linked[:at][number[:at] == number[at]]
+        late = int(linked[at])
+        earlier = linked[:at][number[:at] == number[at]]
         early = int(earlier[np.argmax(last[earlier])])
-        returned, called = _locate(result, late, columns.ret, first), _locate(result, early, columns.call, last)
+        returned = _locate(result, late, columns.ret, first)
+        called = _locate(result, early, columns.call, last)
         edges = ((returned, called, "real time"), (called, returned, "chain"))
         operations = (returned, called, int(producer[late]), int(producer[early]))
         return _finding(columns, "chain-order", operations, edges, (early, late))
@@ -305,7 +314,9 @@ def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
     zones = np.flatnonzero(heads)
     if not len(zones):
         return None
-    first, last, key = result.first[zones], result.last[zones], columns.key_of[zones]
+    first = result.first[zones]
+    last = result.last[zones]
+    key = columns.key_of[zones]
     # Put the times of all keys on one axis, key after key.
     latest = int(last.max())
     width = max(latest, int(first[first < NEVER].max(initial=0))) + 3

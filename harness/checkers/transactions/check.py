@@ -29,7 +29,8 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
     known = {key: value for key, value in initial.items() if value is not UNKNOWN}
     result = _check_by_dependencies(history, model, known, steps)
     if result.legal is False and UNKNOWN in initial.values():
-        assumed, result = result, _check_by_dependencies(history, model, initial, steps)
+        assumed = result
+        result = _check_by_dependencies(history, model, initial, steps)
         if result.legal is None:
             result.sentence = (
                 "the verdict depends on the initial values; give them with --init. Assuming that no initial value is "
@@ -39,7 +40,9 @@ def check_level(history: History, model: MultiRegister, steps: int = DEFAULT_STE
         return result
     if model.level == Level.STRICT_SERIALIZABLE.value:
         return result if model.init_unknown and any(map(has_append, history.ops)) else None
-    return result if model.init_unknown or not steps else _check_by_search(history, model, steps) or result
+    if model.init_unknown or not steps:
+        return result
+    return _check_by_search(history, model, steps) or result
 
 
 def _check_by_dependencies(history: History, model: MultiRegister, initial: dict[Any, Any], steps: int) -> Result:
@@ -47,7 +50,8 @@ def _check_by_dependencies(history: History, model: MultiRegister, initial: dict
     level = Level.READ_COMMITTED if weakest else Level(model.level)
     levels = check_levels(history.ops, history.failed, initial, wanted=level, steps=steps)
     stats = {"levels": {one.value: levels.holds[one] for one in reversed(LEVELS)}}
-    holds, unsuitable = levels.holds[level], levels.found.unsuitable
+    holds = levels.holds[level]
+    unsuitable = levels.found.unsuitable
     if weakest and not holds:
         holds = None if unsuitable else True
         if reason := uncommitted.violation(levels.found):
@@ -79,7 +83,9 @@ def _check_by_search(history: History, model: MultiRegister, steps: int) -> Resu
         if legal is False and model.level == Level.SERIALIZABLE.value:
             why = f"no serial order of the {len(ops)} transactions explains what they read"
             return Result(False, f"not serializable: {why}", NAME, "no-write-order", None, tuple(ops[:6]), (why,))
-    return Result(True, f"{len(ops)} transactions have a serial order", "search") if legal else None
+    if legal:
+        return Result(True, f"{len(ops)} transactions have a serial order", "search")
+    return None
 
 
 def _is_transaction(op: Op) -> bool:
@@ -95,6 +101,7 @@ def _violation(levels: LevelResults, history: History, stats: dict[str, Any]) ->
     """Report the anomaly of the weakest violated level, which is the most serious one."""
     level = levels.weakest_broken
     assert level is not None
-    ops, because = tuple(operations(levels, level)), tuple(reasons(levels, level, history.times_are_ns))
+    ops = tuple(operations(levels, level))
+    because = tuple(reasons(levels, level, history.times_are_ns))
     rule = levels.broken_by[level].name
     return Result(False, sentence(levels, level), NAME, rule, None, ops, because, stats=stats)

@@ -112,7 +112,9 @@ def shortest_nonadjacent(graph: Graph, kinds: int, nodes: Sequence[int]) -> Cycl
             doubled.edge(at, kind, copy)
             doubled.edge(at + shift, kind, copy + target_shift if kind == ON else copy)
     found = shortest(doubled, kinds, range(len(origin)))
-    return None if found is None else Cycle([origin[node_copy] for node_copy in found.transactions], found.kinds)
+    if found is None:
+        return None
+    return Cycle([origin[node_copy] for node_copy in found.transactions], found.kinds)
 
 
 def _shortest_through(graph: Graph, kinds: int, start: int, inside: set[int], limit: int) -> tuple[Cycle | None, int]:

@@ -49,7 +49,9 @@ def _ambiguity(key: Key) -> str:
     if key.is_list and key.first is not None and not isinstance(key.first, tuple):
         return "it is appended to, but its initial value is not a list"
     initial = (key.first or ()) if key.is_list else (key.first,)
-    return "its initial value was written again" if any(value in key.writer for value in initial) else ""
+    if any(value in key.writer for value in initial):
+        return "its initial value was written again"
+    return ""
 
 
 class _Builder:
@@ -153,7 +155,9 @@ class _Builder:
         in_longest = set(longest)
         edge = self.graph.edge
         for at in range(len(first), len(longest)):
-            value, after, before = longest[at], writers[at], writers[at - 1] if at else -1
+            value = longest[at]
+            after = writers[at]
+            before = writers[at - 1] if at else -1
             if before != after and before >= 0 <= after:
                 edge(before, WW, after)
             missing = value in key.earlier and key.earlier[value] not in in_longest

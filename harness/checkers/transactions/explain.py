@@ -93,9 +93,11 @@ class _Transaction(NamedTuple):
 
 
 def _describe_edge(observed: Observed, a: _Transaction, kind: int, b: _Transaction, in_ns: bool) -> str:
-    first, second = observed.ops[a.number], observed.ops[b.number]
+    first = observed.ops[a.number]
+    second = observed.ops[b.number]
     if kind in (PROCESS, TIME):
-        end, begin = format_time(first.ret, in_ns), format_time(second.call, in_ns)
+        end = format_time(first.ret, in_ns)
+        begin = format_time(second.call, in_ns)
         client = ", both of one client" if kind == PROCESS else ""
         return f"{a.name} returned at {end}, {b.name} was called at {begin}{client}"
     keys = (observed.keys[step[1]] for step in steps_of(first))
@@ -104,7 +106,8 @@ def _describe_edge(observed: Observed, a: _Transaction, kind: int, b: _Transacti
 
 def _reasons_on_key(key: Key, a: _Transaction, kind: int, b: _Transaction) -> Iterator[str]:
     """What the steps on one key show about an edge from ``a`` to ``b``."""
-    name, both_write = show_value(key.name), a.number in key.final and b.number in key.final
+    name = show_value(key.name)
+    both_write = a.number in key.final and b.number in key.final
     if kind == NEXT and both_write:
         yield f"{a.name} read and overwrote {name} before {b.name} wrote to it"
     elif kind == WW and both_write and not key.is_list:

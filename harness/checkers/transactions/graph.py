@@ -123,7 +123,9 @@ def nodes_behind_cycles(graph: Graph, kinds: int) -> list[int]:
                 in_degree[target] -= 1
                 if not in_degree[target]:
                     ready.append(target)
-    return [] if len(ready) == len(out) else [node for node, count in enumerate(in_degree) if count]
+    if len(ready) == len(out):
+        return []
+    return [node for node, count in enumerate(in_degree) if count]
 
 
 def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]]:

@@ -133,7 +133,9 @@ def _read(number: int, key: Key, view: _View, version: Any) -> str:
     """Record every read, since a later one can be dirty too. Returns any conflict with the transaction's earlier steps."""
     if version == () and version not in key.writer:
         version = None
-    own, expected, external = view.own, view.expected, version
+    own = view.own
+    expected = view.expected
+    external = version
     because = ""
     if expected is not UNKNOWN and version != expected and (version, expected) != (None, ()):
         because = f"it read {show_value(version)} from {key.name}, but its earlier steps imply {show_value(expected)}"

@@ -61,7 +61,8 @@ class _Decision(msgspec.Struct):
 
 class _Search:
     def __init__(self, found: Dependencies, kinds: int, snapshots: bool, steps: int) -> None:
-        self.ops, self.steps = found.observed.ops, steps
+        self.ops = found.observed.ops
+        self.steps = steps
         self.size = len(found.graph.out)
         self.start = self.size if snapshots else 0
         """The offset of the start nodes: transaction n has the start node ``n + start`` and the commit node ``n``."""
@@ -169,7 +170,8 @@ class _Search:
         return None
 
     def _try(self, decision: _Decision, choice: _Choice) -> bool:
-        depth, decision.current = len(self.decisions) - 1, choice
+        depth = len(self.decisions) - 1
+        decision.current = choice
         for source, target in self._edges(choice):
             path = self._reorder(source, target)
             if path:

@@ -11,7 +11,8 @@ def main() -> None:
     for name, generate in PAGES.items():
         path = DOCS / name
         old = path.read_text(encoding="utf-8") if path.exists() else ""
-        if (new := generate(old)) != old:
+        new = generate(old)
+        if new != old:
             path.write_text(new, encoding="utf-8")
             print(f"written: docs/{name}")
 

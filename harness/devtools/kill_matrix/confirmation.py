@@ -70,8 +70,11 @@ def confirm(
     shrunk = shrink(original, budget=SHRINK_BUDGET)
     if shrunk.rule is None:
         raise UserError(f"{trial.mutant}: seed {trial.seed} no longer finds this bug; run the matrix again")
-    in_simulator, on_processes = simulated(shrunk.plan), in_lockstep(shrunk.plan)
-    why_not, tries_made, rule = why_not_in_real_time(trial.mutant), 0, ""
+    in_simulator = simulated(shrunk.plan)
+    on_processes = in_lockstep(shrunk.plan)
+    why_not = why_not_in_real_time(trial.mutant)
+    tries_made = 0
+    rule = ""
     if tries and not why_not:
         tries_made, rule = _try_in_real_time(*plans_for_real_time(trial, shrunk), tries, freely)
     return Confirmation(
@@ -173,7 +176,8 @@ def table(confirmations: Sequence[Confirmation]) -> str:
     in_lockstep = sum(one.lockstep for one in confirmations) / max(1, len(confirmations))
     in_real_time = "none was tried in real time"
     if tried := [one for one in confirmations if one.free_tries]:
-        share, tries = sum(bool(one.free_rule) for one in tried) / len(tried), max(one.free_tries for one in tried)
+        share = sum(bool(one.free_rule) for one in tried) / len(tried)
+        tries = max(one.free_tries for one in tried)
         in_real_time = (
             f"of the {len(tried)} that were also tried in real time, {share:.0%} failed there too, within {tries} tries"
         )

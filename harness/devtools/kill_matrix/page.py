@@ -44,7 +44,9 @@ class BugRow:
     def found(self) -> str:
         if self.killed == self.trials:
             return ALWAYS
-        return SOMETIMES if self.killed else NOT_YET if self.unfinished else NEVER
+        if self.killed:
+            return SOMETIMES
+        return NOT_YET if self.unfinished else NEVER
 
     @property
     def bar(self) -> float:

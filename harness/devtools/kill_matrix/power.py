@@ -126,7 +126,8 @@ def _events_to_kill(trials: Sequence[Trial]) -> float:
 
 
 def _ratio(mutant: str, both: dict[str, list[Trial]], rival: str) -> Ratio:
-    portfolio_events, rival_events = _events_to_kill(both[PORTFOLIO]), _events_to_kill(both[rival])
+    portfolio_events = _events_to_kill(both[PORTFOLIO])
+    rival_events = _events_to_kill(both[rival])
     kills = sum(trial.killed for trial in both[rival])
     return Ratio(mutant, portfolio_events, rival_events, rival_events / portfolio_events, kills, len(both[rival]))
 

@@ -124,7 +124,8 @@ class _Measurement:
         for number in range(wanted):
             for row in self.rows:
                 if len(done[row.id]) <= number:
-                    seed, version = unused[row.id].pop(0), self.versions[row.id]
+                    seed = unused[row.id].pop(0)
+                    version = self.versions[row.id]
                     yield row, partial(run_trial, row, seed, version, deadline=self.deadline), self.store
             yield from self.shrinks()
 
@@ -179,7 +180,8 @@ def gate(rows: Sequence[Row], tell: Progress) -> Outcome:
     not_found = []
     for row in (row for row in rows if row.id in versions):
         if row.kind == "control":
-            duration_s, search_s = min(row.duration_s, GATE_CONTROL_S), min(row.search_s, GATE_CONTROL_S)
+            duration_s = min(row.duration_s, GATE_CONTROL_S)
+            search_s = min(row.search_s, GATE_CONTROL_S)
             row = replace(row, duration_s=duration_s, search_s=search_s)
         with tempfile.TemporaryDirectory(prefix="torture-real-bugs-") as store:
             trial, _ = run_trial(row, 1, versions[row.id], Path(store))

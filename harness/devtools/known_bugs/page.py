@@ -122,7 +122,8 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
 
 def _control_cells(row: Row, state: State) -> tuple[object, ...]:
     trials = [trial for trial in state.trials[row.id] if trial.verdict in ("PASS", "FAIL")]
-    runs, minutes = sum(trial.runs for trial in trials), round(sum(trial.load_s for trial in trials) / 60)
+    runs = sum(trial.runs for trial in trials)
+    minutes = round(sum(trial.load_s for trial in trials) / 60)
     figures = (runs, minutes, sum(trial.verdict == "FAIL" for trial in trials)) if trials else (NOT_MEASURED, "", "")
     return f"[{row.id}](#{row.id})", _system(row, state), row.promised, *figures
 

@@ -113,7 +113,8 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
         words += ["--workload", self.workload]
         words += [] if self.clients is None else ["--clients", str(self.clients)]
         words += [] if self.rate is None else ["--rate", f"{self.rate:g}"]
-        words += ["--duration", f"{self.duration_s}s"] if self.duration_s else []
+        if self.duration_s:
+            words += ["--duration", f"{self.duration_s}s"]
         return shlex.join([*words, *(["--jobs", "1", "--for", f"{self.search_s}s"] if self.search_s else [])])
 
 

@@ -58,7 +58,9 @@ class Smallest(msgspec.Struct, frozen=True, tag="smallest", omit_defaults=True):
         """Either "no fault", "one fault" or "a schedule". A single fault with a trigger also counts as a schedule."""
         count = len(self.faults) + self.last_cut
         timed = any(re.match(r"(#\d+ )?(when |.{1,12} after )", fault) for fault in self.faults)
-        return "a schedule" if count > 1 or timed else "one fault" if count else "no fault"
+        if count > 1 or timed:
+            return "a schedule"
+        return "one fault" if count else "no fault"
 
 
 class State:

@@ -88,7 +88,9 @@ def _search(row: Row, number: int, version: str, store: Path, deadline: float) -
     """Run plans until one reproduces the row, or until the row's budget is used up."""
     size = SEEDS_PER_TRIAL if row.search_s else 1 if row.kind == "control" else REAL_TIME_RUNS
     first_seed = number * size if row.search_s else (number - 1) * size + 1
-    began_s, backend_s, load_s = sum(os.times()[:4]), 0.0, 0.0
+    began_s = sum(os.times()[:4])
+    backend_s = 0.0
+    load_s = 0.0
     memory = CampaignMemory()
     for runs, seed in enumerate(range(first_seed, first_seed + size), 1):
         _check_deadline(deadline)

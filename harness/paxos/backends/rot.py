@@ -78,7 +78,8 @@ def is_still_damaged(node: Node, found: Evidence) -> bool:
     if learner is None:
         return False
     if "key" in found:
-        now, left = learner.machine.store.data.get(found["key"]), found["value"]
+        now = learner.machine.store.data.get(found["key"])
+        left = found["value"]
         if isinstance(now, list) and isinstance(left, list):
             now = now[: len(left)]  # later appends leave the damaged items in place
         return bool(now == left)

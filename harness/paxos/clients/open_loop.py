@@ -193,7 +193,9 @@ class OpenLoop:
     def _complete(self, client: LogicalClient, finished: Finished, now_ns: int) -> None:
         intent, session = client.intent, client.session
         assert intent is not None
-        value, applied, seen = _argument(intent), None, None
+        value = _argument(intent)
+        applied = None
+        seen = None
         if finished.type == "ok":
             client.ok_count += 1
             if intent.f == "read":
@@ -236,7 +238,9 @@ class OpenLoop:
 
 def _cas_answer(result: Any) -> tuple[Any, Any]:
     """(swapped, value found). A malformed result is recorded as it is, for the checkers to see."""
-    return tuple(result) if isinstance(result, list | tuple) and len(result) == 2 else (None, result)
+    if isinstance(result, list | tuple) and len(result) == 2:
+        return tuple(result)
+    return (None, result)
 
 
 def _argument(intent: Intent) -> object:

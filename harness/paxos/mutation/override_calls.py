@@ -44,7 +44,9 @@ class CallCounter:
         self._runs = 0
 
     def wrap(self, method: str, function: Callable[..., Any]) -> Callable[..., Any]:
-        calls, otherwise, aside = self._calls, self._differences, self._ignoring
+        calls = self._calls
+        otherwise = self._differences
+        aside = self._ignoring
 
         rule = self._rules.get(method)
 
@@ -141,7 +143,8 @@ def total(many: Iterable[tuple[MethodCalls, ...]]) -> tuple[MethodCalls, ...]:
     for one in (one for trial in many for one in trial):
         old = sums.get(one.method, MethodCalls(one.method, 0, 0, 0, 0))
         otherwise = None if old.otherwise is None or one.otherwise is None else old.otherwise + one.otherwise
-        calls, schedules = old.calls + one.calls, old.schedules + one.schedules
+        calls = old.calls + one.calls
+        schedules = old.schedules + one.schedules
         sums[one.method] = MethodCalls(one.method, calls, schedules, old.of + one.of, otherwise)
     return tuple(sums.values())
 

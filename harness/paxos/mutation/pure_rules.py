@@ -37,7 +37,9 @@ def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None
     rule: Any = inspect.getattr_static(base, name, None)
     if not _is_pure(override, class_, base) or not _is_pure(rule, base, base):
         return None
-    return (name, rule) if get_type_hints(rule).get("return") in COMPARABLE_RETURN_TYPES else None
+    if get_type_hints(rule).get("return") in COMPARABLE_RETURN_TYPES:
+        return (name, rule)
+    return None
 
 
 def _is_pure(found: Any, class_: type, base: type, callers: tuple[Any, ...] = ()) -> bool:

@@ -78,7 +78,9 @@ class Answers(BaseOracle):
         if slot < seen.first_new:
             seen.inherited.update(map(_key_of, value))
             return
-        proposed, slot_of, latest = seen.proposed, seen.slot_of, seen.latest
+        proposed = seen.proposed
+        slot_of = seen.slot_of
+        latest = seen.latest
         for command in value:
             client, seq = key = _key_of(command)
             if key in slot_of and seq == latest[client] and key not in seen.inherited:
@@ -114,7 +116,9 @@ class Answers(BaseOracle):
                 self._check_handled_once(seen, agent, time_ns, extra, f'refuses it ("{value}")')
 
     def _check_handled_once(self, seen: _Requests, agent: int, time_ns: int, key: Key, what: str) -> None:
-        requests, proposed, refused = seen.requests.get(key, 0), seen.proposed[key], seen.refused[key]
+        requests = seen.requests.get(key, 0)
+        proposed = seen.proposed[key]
+        refused = seen.refused[key]
         if proposed + refused > requests:
             sentence = (
                 f"handles command {key[1]} of client {key[0]} more often than it was requested ({requests} requests, "

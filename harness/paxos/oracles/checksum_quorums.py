@@ -74,7 +74,8 @@ class Comparisons(BaseOracle):
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
         self.sees_messages = True
-        view, (sender, checksum) = self.views[agent, inc], extra
+        view = self.views[agent, inc]
+        sender, checksum = extra
         self._check_doubt_ended(agent, time_ns, view)
         view.received[slot, checksum] = view.received.get((slot, checksum), 0) | 1 << sender
         if slot > view.latest:
@@ -91,7 +92,9 @@ class Comparisons(BaseOracle):
 
     def on_doubt_over(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         view = self.views[agent, inc]
-        view.doubts, view.confirmed, view.agree = False, None, 0
+        view.doubts = False
+        view.confirmed = None
+        view.agree = 0
 
     def _check_doubt_ended(self, agent: int, time_ns: int, view: _LearnerView) -> None:
         if view.confirmed is not None and time_ns > view.confirmed[0]:

@@ -42,7 +42,8 @@ class Confirmations(BaseOracle):
     ) -> None:
         promised = self.memory.promises.get(agent, ballot)
         if promised > ballot:
-            rule, why = "leader/confirmed-deposed", f"though it has promised {show(promised)}"
+            rule = "leader/confirmed-deposed"
+            why = f"though it has promised {show(promised)}"
         elif agent in self.votes_from and self.commit.get((ballot, value), END) + 1 < self.votes_from[agent]:
             rule = "leader/confirmed-by-new"
             why = f"which has not reached its first slot as a member, {self.votes_from[agent]}"

@@ -54,8 +54,10 @@ class CountedVotes(BaseOracle):
                 received |= tally.durable & 1 << agent
             if self.votes.electorate.is_quorum(slot, received):
                 return
-            votes, quorum = count(received.bit_count(), "vote"), self.votes.electorate.at(slot).quorum
-            rule, why = "decision/not-heard", f"has received {votes} for it; a quorum is {quorum}"
+            votes = count(received.bit_count(), "vote")
+            quorum = self.votes.electorate.at(slot).quorum
+            rule = "decision/not-heard"
+            why = f"has received {votes} for it; a quorum is {quorum}"
         elif tally is None or not tally.ever >> agent & 1 or (tally.value is not value and tally.value != value):
             rule, why = "decision/not-voted", "did not vote for it in that ballot"
         else:

@@ -133,7 +133,8 @@ class Elections(BaseOracle):
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.acted_ns[agent] = time_ns
-        covers_earlier_slots, self.first_slot[agent] = slot < self.first_slot.get(agent, 0), slot
+        covers_earlier_slots = slot < self.first_slot.get(agent, 0)
+        self.first_slot[agent] = slot
         if (self.electorate.last_change or covers_earlier_slots) and self.led_until_ns.get(agent) == time_ns:
             return
         members = self.electorate.at(slot)

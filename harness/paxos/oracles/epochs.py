@@ -41,7 +41,9 @@ class Epochs(BaseOracle):
             if not any(command.f == "epoch" for command in value):
                 self.sink.blame("epoch/not-begun", agent, f"begins no epoch at {show(ballot)}", time_ns, slot)
         for command in value:
-            client, seq, epoch = command.client, command.seq, _epoch_of(command)
+            client = command.client
+            seq = command.seq
+            epoch = _epoch_of(command)
             if epoch is not None and (first := self.bound.setdefault((client, seq), epoch)) != epoch:
                 what = f"command {seq} of client {client} was bound to epoch {first}, and now to {epoch}"
                 self.sink.add("epoch/bound-anew", what, time_ns, (agent,), slot)

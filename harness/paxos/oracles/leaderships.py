@@ -91,7 +91,9 @@ class Leaderships(BaseOracle):
     def _skippable(self, agent: int, inc: int) -> int | None:
         """The last slot that the agent's phase 1 may skip; None if unknown."""
         if agent not in self.snapshots.learners:
-            return max(self.snapshots.stable(), self.applied.get(agent, 0)) if self.snapshots.are_reported else None
+            if self.snapshots.are_reported:
+                return max(self.snapshots.stable(), self.applied.get(agent, 0))
+            return None
         return self.decisions.learned_by(agent, inc)
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:

@@ -138,7 +138,8 @@ class MemberChanges(BaseOracle):
                     self._check_proposed_change(agent, time_ns, slot, command.key)
 
     def _check_members_known(self, agent: int, inc: int, time_ns: int, slot: int) -> None:
-        learned, window = self.decisions.learned_by(agent, inc), self.electorate.window
+        learned = self.decisions.learned_by(agent, inc)
+        window = self.electorate.window
         if learned is not None and slot > learned + window:
             what = (
                 f"proposes in slot {slot} but has learned only up to slot {learned}, so it knows the members of just "
@@ -197,7 +198,8 @@ class MemberChanges(BaseOracle):
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
-        heard, caught_up = extra[1], (self.decisions.learned_by(agent, inc) or 0) >= slot
+        heard = extra[1]
+        caught_up = (self.decisions.learned_by(agent, inc) or 0) >= slot
         self.fault_free[agent] = heard is not None
         if heard is not None:
             if agent in self.pending:

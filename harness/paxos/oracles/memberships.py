@@ -129,7 +129,8 @@ class Memberships(BaseOracle):
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if not self.electorate.last_change or slot < self.readmitted_at:
             return
-        counted, promised = self.promises.counted.get(ballot), self.promises.promised_by.get(ballot, 0)
+        counted = self.promises.counted.get(ballot)
+        promised = self.promises.promised_by.get(ballot, 0)
         if counted is not None:
             promised &= counted
         if not self.electorate.is_quorum(slot, promised):

@@ -41,7 +41,8 @@ class Sink:
         **details: Any,
     ) -> None:
         if len(self.violations) < MAX_VIOLATIONS:
-            names, shown = tuple(map(self.name, agents)), tuple(map(brief, values))
+            names = tuple(map(self.name, agents))
+            shown = tuple(map(brief, values))
             self.violations.append(
                 Violation(rule, sentence, time_ns, slot, agents=names, values=shown, details=details)
             )
@@ -75,7 +76,9 @@ def handlers_of(oracle: object, **shared: Handler) -> dict[str, Handler]:
 
 
 def show(ballot: Ballot | None) -> str:
-    return "no ballot" if ballot is None or ballot == NO_BALLOT else f"ballot {ballot[0]}.{ballot[1]}"
+    if ballot is None or ballot == NO_BALLOT:
+        return "no ballot"
+    return f"ballot {ballot[0]}.{ballot[1]}"
 
 
 def ignore(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:

@@ -67,11 +67,14 @@ class Reads(BaseOracle):
             self.arrived[agent][client, seq] = latest
         last_open = self.first_new.get(agent, 1) - 1
         if slot < applied:
-            rule, why = "read/old", f"when the read arrived, slot {applied} had already been applied"
+            rule = "read/old"
+            why = f"when the read arrived, slot {applied} had already been applied"
         elif slot < last_open:
-            rule, why = "read/inherited", f"its phase 1 found slots up to {last_open}"
+            rule = "read/inherited"
+            why = f"its phase 1 found slots up to {last_open}"
         elif proof != "lease" and not self._is_confirmed(agent, ballot, max(index, slot) + 1, arrived_ns):
-            rule, why = "read/not-confirmed", "no quorum has confirmed that ballot since the read arrived"
+            rule = "read/not-confirmed"
+            why = "no quorum has confirmed that ballot since the read arrived"
         else:
             return
         what = f"answers read {seq} of client {client} at {show(ballot)} from its state after slot {slot}; {why}"

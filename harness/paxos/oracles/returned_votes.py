@@ -45,7 +45,8 @@ class ReturnedVotes(BaseOracle):
         if promised is not None and ballot is not None and ballot > promised:
             self._returned(agent, time_ns, ballot, None, f"a promise of {show(ballot)}")
             return
-        previous, floor = self.votes.latest[agent], self.votes.floor[agent]
+        previous = self.votes.latest[agent]
+        floor = self.votes.floor[agent]
         for at, voted in extra or ():
             vote = int(voted[0]), int(voted[1])
             if at > floor and (at not in previous or previous[at] < vote):

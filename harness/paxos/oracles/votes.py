@@ -198,7 +198,8 @@ class Votes(BaseOracle):
                     f"{verb} {brief(value)} in slot {slot} at {show(ballot)}, though a quorum voted for "
                     f"{brief(tally.value)} at {show(lower)}"
                 )
-                rule, values = "vote/contradicts-quorum", (tally.value, value)
+                rule = "vote/contradicts-quorum"
+                values = (tally.value, value)
                 self.sink.blame(rule, agent, what, time_ns, slot, values, ballot=ballot, chosen_at=lower)
                 return
 
@@ -209,7 +210,8 @@ class Votes(BaseOracle):
                     f"completes a quorum for {brief(value)} in slot {slot} at {show(ballot)}, though "
                     f"{brief(tally.value)} was already proposed at {show(higher)}"
                 )
-                rule, values = "vote/contradicts-quorum", (value, tally.value)
+                rule = "vote/contradicts-quorum"
+                values = (value, tally.value)
                 self.sink.blame(rule, agent, what, time_ns, slot, values, ballot=higher, chosen_at=ballot)
                 return
 
@@ -222,8 +224,10 @@ class Votes(BaseOracle):
         """
         if slot in self.chosen and (self.chosen[slot] is value or self.chosen[slot] == value):
             return
-        tallies, promised = self.slots[slot], self.promises.promised_by.get(ballot, 0)
-        counted, members = self.promises.counted.get(ballot), self.electorate.at(slot)
+        tallies = self.slots[slot]
+        promised = self.promises.promised_by.get(ballot, 0)
+        counted = self.promises.counted.get(ballot)
+        members = self.electorate.at(slot)
         highest: list[tuple[Ballot, Any]] = []
         others: list[tuple[Ballot, Any]] = []
         for acceptor in self.voters:

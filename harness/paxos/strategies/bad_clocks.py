@@ -23,7 +23,9 @@ _SET_BACK = (8.0, 16.0)
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "bad-clocks", frame)
     lost = draw() < 0.6
-    clients, rate, one_proposer = choice(draw, (1, 2)), choice(draw, (15.0, 30.0)), draw() < 0.7
+    clients = choice(draw, (1, 2))
+    rate = choice(draw, (15.0, 30.0))
+    one_proposer = draw() < 0.7
     plan = frame.with_load(plan, clients=clients, rate=rate, settle_rate=1.0)
     if one_proposer and frame.nodes is None and plan.cluster.deployment == "classic":
         plan = replace(plan, cluster=replace(plan.cluster, proposers=1))
@@ -36,9 +38,11 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def _lost_elections(plan: Plan, draw: Draw) -> Faults:
     """Every candidate gets its pre-votes and then loses phase 1 to lost or slow promises, so backoffs grow."""
-    first, way = choice(draw, (1, 1, 2)), choice(draw, ("in", "in", "out"))
+    first = choice(draw, (1, 1, 2))
+    way = choice(draw, ("in", "in", "out"))
     begin_ns = before_end(plan, timeouts(plan, draw, 1.0, 3.0))
-    kind, length_ns = choice(draw, ("partition", "partition", "pause", "kill")), timeouts(plan, draw, 1.0, 4.0)
+    kind = choice(draw, ("partition", "partition", "pause", "kill"))
+    length_ns = timeouts(plan, draw, 1.0, 4.0)
     if first == 2:
         yield inject(kind, "leader", begin_ns, length_ns)
     slow_ns = timeouts(plan, draw, 1.0, 2.5)
@@ -54,7 +58,8 @@ def _lost_elections(plan: Plan, draw: Draw) -> Faults:
 
 def _clocks_set_back(plan: Plan, draw: Draw) -> Faults:
     """Most clocks jump ahead by more than the settle time. The leader fails, and they jump back before the next election."""
-    names, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
+    names = playing(plan.cluster, "proposer")
+    voters = playing(plan.cluster, "acceptor")
     offset_ns = stepped(int(timeout_ns(plan) * 5 * 20 ** draw()))
     set_back_ns = plan.duration_ns - timeouts(plan, draw, 0.0, choice(draw, (0.5, 4.0)))
     begin_ns = max(0, set_back_ns - timeouts(plan, draw, 3.0, 6.0))

@@ -50,7 +50,8 @@ def can_compare(plan: Plan) -> bool:
 
 def with_checksums(plan: Plan, *, damages: bool = True) -> Plan:
     draw = stream(f"{plan.seed}/checksums")
-    often, seldom = choice(draw, (1, 2, 5, 10)), choice(draw, (20, 50))
+    often = choice(draw, (1, 2, 5, 10))
+    seldom = choice(draw, (20, 50))
     # Checksums are rarer where they are expensive: if the plan models processing costs, or each checksum fills a slot.
     expensive = plan.costs is not None or plan.limits.batch_commands == 1
     limits = replace(plan.limits, checksum_every=seldom if expensive else often)

@@ -36,15 +36,18 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def scenario(plan: Plan, draw: Draw) -> list[Fault]:
     """Return the faults for all three leaders. The contested slot is one of the first in the log."""
-    proposers, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
+    proposers = playing(plan.cluster, "proposer")
+    voters = playing(plan.cluster, "acceptor")
     first, second, other = (sample(draw, proposers, 3) * 3)[:3]
-    third, slot = choice(draw, (first, second, other)), between(draw, 1, choice(draw, (2, 6)))
+    third = choice(draw, (first, second, other))
+    slot = between(draw, 1, choice(draw, (2, 6)))
     first_accept, second_accept = (f"agent {name} sent_accept slot {slot}" for name in (first, second))
     without_second = [name for name in voters if name != second]
     reached_first = _reached(draw, first, without_second, between(draw, 1, len(voters) // 2))
     reached_second = _reached(draw, second, [name for name in voters if name not in reached_first], 1)
     gone = [first, *(name for name in reached_first if name != first)]
-    quorum, election_ns = bare_quorum(plan, draw, second, gone), hops(plan, draw, 2.0, 4.0)
+    quorum = bare_quorum(plan, draw, second, gone)
+    election_ns = hops(plan, draw, 2.0, 4.0)
     sees_a_gap = [name for name in quorum if name != second][:1] if draw() < _OVER_A_GAP else []
     faults = [
         campaign_first(plan, first),
@@ -92,7 +95,8 @@ def _isolate(names: list[str], trigger: str, after_ns: int, until_ns: int) -> Fa
 
 def _leader_fails(plan: Plan, draw: Draw, leader: str, trigger: str) -> Fault:
     """The leader crashes or steps down, soon after its Accepts were sent."""
-    kind, after_ns = choice(draw, ("kill", "kill", "power", "clock_jump")), hops(plan, draw, 2.0, 4.0)
+    kind = choice(draw, ("kill", "kill", "power", "clock_jump"))
+    after_ns = hops(plan, draw, 2.0, 4.0)
     length_ns = hops(plan, draw, 2.0, 4.0) if kind == "clock_jump" else DOWN_NS
     params = {"offset_ns": 2 * timeout_ns(plan)} if kind == "clock_jump" else if_power(kind, "lost")
     return inject(kind, f"agent:{leader}", trigger, length_ns, after_ns=after_ns, **params)

@@ -28,7 +28,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _many_writes(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     """Write one record per command, most of the same length, and keep writing during syncs."""
     mix = dict(choice(draw, ({"write": 1.0}, {"append": 1.0}, plan.workload.mix)))
-    clients, rate = choice(draw, (4, 8, 8)), choice(draw, (200.0, 400.0))
+    clients = choice(draw, (4, 8, 8))
+    rate = choice(draw, (200.0, 400.0))
     plan = frame.with_load(plan, clients=clients, rate=rate, mix=mix, value_bytes=16)
     plan = frame.with_limits(plan, window=choice(draw, (4, 16, 16)), batch_commands=choice(draw, (1, 1, 1, 4)))
     return replace(plan, disk=replace(plan.disk, sync_blocks=False))

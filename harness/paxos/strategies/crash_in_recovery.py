@@ -30,9 +30,13 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def _bare_quorum_period(plan: Plan, draw: Draw, at_ns: int, lasts_ns: int) -> Faults:
     slow_ns = timeouts(plan, draw, 0.05, 1.2)
-    probability, jitter_ns = round(0.2 + 0.7 * draw(), 2), timeouts(plan, draw, 0.0, 1.0)
-    away, slowed, duplicated = draw() < 0.8, draw() < 0.7, draw() < 0.5
-    kind, target = choice(draw, ("kill", "pause", "partition")), choice(draw, ("all", "one", "leader", "majority"))
+    probability = round(0.2 + 0.7 * draw(), 2)
+    jitter_ns = timeouts(plan, draw, 0.0, 1.0)
+    away = draw() < 0.8
+    slowed = draw() < 0.7
+    duplicated = draw() < 0.5
+    kind = choice(draw, ("kill", "pause", "partition"))
+    target = choice(draw, ("all", "one", "leader", "majority"))
     if away:
         yield inject(kind, "minority", at_ns, lasts_ns)
     if slowed:
@@ -46,10 +50,12 @@ def _bare_quorum_period(plan: Plan, draw: Draw, at_ns: int, lasts_ns: int) -> Fa
 
 def _crash(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> Faults:
     """One crash, at a fixed time or just after some step of that node."""
-    kind, target = choice(draw, ("kill", "power", "power")), choice(draw, (f"agent:{agent}", "leader", "all"))
+    kind = choice(draw, ("kill", "power", "power"))
+    target = choice(draw, (f"agent:{agent}", "leader", "all"))
     begin_ns = before_end(plan, at_ns + spread(draw, lasts_ns, 0.0, 1.0))
     after_ns = choice(draw, (0, timeouts(plan, draw, 0.0, 0.3)))
-    trigger, length_ns = _moment(draw, agent, _MOMENTS), random_length(plan, draw, "power")
+    trigger = _moment(draw, agent, _MOMENTS)
+    length_ns = random_length(plan, draw, "power")
     params = if_power(kind, random_unsynced(draw))
     start, after_ns = (trigger, after_ns) if draw() < 0.5 else (begin_ns, 0)
     yield inject(kind, target, start, length_ns, after_ns=after_ns, **params)
@@ -60,7 +66,8 @@ def _two_crashes(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) 
     between must have been durable."""
     trigger = _moment(draw, agent, ("appended", "appended", "accepted", "promised", "prepare", "snapshot", "installed"))
     again_ns = SHORTEST_NS + timeouts(plan, draw, 0.06, 1.2)
-    first, second = choice(draw, ("kill", "kill", "power")), choice(draw, ("power", "power", "power", "kill"))
+    first = choice(draw, ("kill", "kill", "power"))
+    second = choice(draw, ("power", "power", "power", "kill"))
     for kind, after_ns in ((first, 0), (second, again_ns)):
         params = {"unsynced": random_unsynced(draw)} if kind == "power" else {}
         length_ns = SHORTEST_NS if after_ns == 0 else random_length(plan, draw, "power")

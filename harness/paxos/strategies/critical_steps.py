@@ -51,7 +51,8 @@ def between_append_and_sync(plan: Plan, draw: Draw) -> list[Fault]:
 def after_a_promise_or_vote(plan: Plan, draw: Draw) -> list[Fault]:
     """An acceptor crashes right after a promise or vote, which it must not forget."""
     event = choice(draw, ("promised", "accepted", "sent_promise", "sent_accepted"))
-    kind, unsynced = choice(draw, ("power", "power", "kill")), random_unsynced(draw)
+    kind = choice(draw, ("power", "power", "kill"))
+    unsynced = random_unsynced(draw)
     trigger = f"{_nth(draw, 150)} {event}"
     return [inject(kind, "it", trigger, random_length(plan, draw, kind), **if_power(kind, unsynced))]
 
@@ -70,7 +71,8 @@ def leader_in_mid_proposal(plan: Plan, draw: Draw) -> list[Fault]:
 def value_at_one_acceptor(plan: Plan, draw: Draw) -> list[Fault]:
     """Only one message of a broadcast arrives, and its sender fails. The next leader may or may not find the value."""
     event = choice(draw, ("sent_accept", "sent_accept", "sent_prepare"))
-    number, lost = between(draw, 1, choice(draw, (4, 150))), between(draw, 1, 3)
+    number = between(draw, 1, choice(draw, (4, 150)))
+    lost = between(draw, 1, 3)
     kind = choice(draw, ("kill", "pause", "partition", "power"))
     return [
         drop_all("it", f"{ordinal(number)} {event}", timeout_ns(plan), "out", limit=lost),
@@ -92,7 +94,8 @@ def edge_of_the_quorum(plan: Plan, draw: Draw) -> list[Fault]:
     away_ns = timeouts(plan, draw, 3.0, 8.0)
     kind = choice(draw, ("kill", "pause", "power"))
     second_ns = before_end(plan, at_ns + timeouts(plan, draw, 0.5, 4.0))
-    voter, down_ns = choice(draw, ("role:acceptor", "leader")), random_length(plan, draw, "power")
+    voter = choice(draw, ("role:acceptor", "leader"))
+    down_ns = random_length(plan, draw, "power")
     return [
         inject(kind, "minority", at_ns, away_ns),
         inject("power", voter, second_ns, down_ns, unsynced=random_unsynced(draw)),
@@ -132,7 +135,8 @@ def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
 def corrupt_log(plan: Plan, draw: Draw) -> list[Fault]:
     """Old records of an acceptor are corrupted while it is down, and it must refuse to start. A power cut first removes the
     newest lines of its marker file (``paxos_impl/marker.py``), so only the log itself can reveal the damage."""
-    at_ns, length_ns = spread(draw, plan.duration_ns, 0.2, 0.9), random_length(plan, draw, "kill")
+    at_ns = spread(draw, plan.duration_ns, 0.2, 0.9)
+    length_ns = random_length(plan, draw, "kill")
     target = choice(stream(f"{plan.seed}/rotten disk"), playing(plan.cluster, "acceptor"))
     return [inject(kind, f"agent:{target}", at_ns, length_ns) for kind in ("power", "corrupt")]
 

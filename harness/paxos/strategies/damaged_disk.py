@@ -75,7 +75,8 @@ def _faults_during_rejoin(plan: Plan, draw: Draw) -> Faults:
         if draw() < 0.4:
             yield inject("kill", "it", trigger, after_ns=timeouts(plan, draw, 0.0, 1.5))
     if draw() < 0.3:
-        after_ns, length_ns = timeouts(plan, draw, 0.6, 1.0), timeouts(plan, draw, 1.0, 3.0)
+        after_ns = timeouts(plan, draw, 0.6, 1.0)
+        length_ns = timeouts(plan, draw, 1.0, 3.0)
         mute = {"shape": "one_way", "direction": "mute"}
         yield inject("partition", "leader", "first memory_lost", length_ns, after_ns=after_ns, **mute)
 
@@ -86,9 +87,12 @@ def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
     voters = playing(plan.cluster, "acceptor")
     shuffled = sample(draw, voters, len(voters))
     quorum = len(voters) // 2 + 1
-    victim, others, cut_off = shuffled[0], shuffled[1:quorum], shuffled[quorum:]
+    victim = shuffled[0]
+    others = shuffled[1:quorum]
+    cut_off = shuffled[quorum:]
     at_ns = spread(draw, plan.duration_ns, 0.1, 0.6)
-    length_ns, away_ns = timeouts(plan, draw, 1.0, 4.0), timeouts(plan, draw, 2.0, 5.0)
+    length_ns = timeouts(plan, draw, 1.0, 4.0)
+    away_ns = timeouts(plan, draw, 2.0, 5.0)
     gone_ns = min(at_ns + length_ns, plan.duration_ns) - 2 * DOWN_NS
     return [
         inject("partition", agents(cut_off), at_ns, length_ns),

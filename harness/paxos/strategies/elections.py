@@ -55,9 +55,12 @@ def jump_past_timeout(plan: Plan, draw: Draw) -> Params:
 def reelect_leader(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None = None) -> list[Fault]:
     """Make the leader step down and win the next election, so that replies to its old ballot arrive during its new one.
     One clock jump makes it step down, and a second ends its backoff. Starts at ``at_ns``, or at the trigger."""
-    steps_down_ns, again_ns = hops(plan, draw, 0.0, 3.0), hops(plan, draw, 4.0, 7.0)
-    probability, jitter_ns = choice(draw, (0.3, 0.6, 0.9)), hops(plan, draw, 6.0, 24.0)
-    leader, short_ns = "leader" if trigger is None else "it", hops(plan, draw, 2.0, 6.0)
+    steps_down_ns = hops(plan, draw, 0.0, 3.0)
+    again_ns = hops(plan, draw, 4.0, 7.0)
+    probability = choice(draw, (0.3, 0.6, 0.9))
+    jitter_ns = hops(plan, draw, 6.0, 24.0)
+    leader = "leader" if trigger is None else "it"
+    short_ns = hops(plan, draw, 2.0, 6.0)
     steps: list[tuple[str, str, int, int, Params]] = [
         ("reorder", leader, 0, again_ns, {"probability": probability, "jitter_ns": jitter_ns, "way": "in"}),
         ("clock_jump", leader, steps_down_ns, short_ns, {"offset_ns": 2 * timeout_ns(plan)}),

@@ -32,11 +32,14 @@ def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/margins")
     left_out = (released("extreme-sizes"), released("no-faults"))
     weights = {name: one.weight for name, one in STRATEGIES.items() if name not in left_out}
-    name, nodes = weighted(draw, weights), choice(draw, _NODES)
-    timing, full_list = _timing(draw), draw() < _FULL_LIST and not (frame.limits or frame.workload)
+    name = weighted(draw, weights)
+    nodes = choice(draw, _NODES)
+    timing = _timing(draw)
+    full_list = draw() < _FULL_LIST and not (frame.limits or frame.workload)
     base = frame.base if frame.base.timing != Timing() else replace(frame.base, timing=timing)
     plan = generate_by_name(name, seed, replace(frame, base=base, nodes=frame.nodes or (3 if full_list else nodes)))
-    limits, workload = _limits(plan.limits, draw), _workload(plan.workload, draw)
+    limits = _limits(plan.limits, draw)
+    workload = _workload(plan.workload, draw)
     crowd = stream(f"{seed}/margins/crowd")
     if crowd() < _CROWDED:
         limits, workload = _crowded(limits, workload, crowd)
@@ -74,7 +77,9 @@ def _limits(limits: Limits, draw: Draw) -> Limits:
         rounds_kept=choice(draw, (1, 2, 4)),
     )
     short = limits.queue_commands < _SHORT
-    return replace(limits, window=16, batch_commands=64, batch_bytes=65_536) if short else limits
+    if short:
+        return replace(limits, window=16, batch_commands=64, batch_bytes=65_536)
+    return limits
 
 
 def _crowded(limits: Limits, workload: Workload, draw: Draw) -> tuple[Limits, Workload]:
@@ -90,7 +95,8 @@ def _crowded(limits: Limits, workload: Workload, draw: Draw) -> tuple[Limits, Wo
 
 
 def _workload(workload: Workload, draw: Draw) -> Workload:
-    mixed, mix = draw() < 0.4, choice(draw, (workload.mix, dict(DEFAULT_MIX), _EVEN_MIX))
+    mixed = draw() < 0.4
+    mix = choice(draw, (workload.mix, dict(DEFAULT_MIX), _EVEN_MIX))
     mix = mix if mixed else workload.mix
     size = choice(draw, (workload.value_bytes, workload.value_bytes, 1, 512 if "append" in mix else 2000))
     return replace(workload, value_bytes=size, mix=mix, lists_apart=not mixed)
@@ -105,5 +111,6 @@ def _with_full_list(plan: Plan) -> Plan:
     load = Workload(8, rate, 0.02, keys=1, mix={"read": 0.04, "append": 0.96}, lists_apart=False, value_bytes=8)
     limits = replace(plan.limits, window=16, batch_commands=64, batch_bytes=65_536, snapshot_every=100)
     limits = replace(limits, queue_commands=4096, page_bytes=4096, max_sessions=4096)
-    network, disk = Network(latency_ns=200_000, jitter_ns=100_000), Disk(sync_ns=100_000, jitter_ns=100_000)
+    network = Network(latency_ns=200_000, jitter_ns=100_000)
+    disk = Disk(sync_ns=100_000, jitter_ns=100_000)
     return replace(plan, workload=load, limits=limits, network=network, disk=disk)

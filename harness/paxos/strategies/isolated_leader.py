@@ -35,7 +35,8 @@ def generate(seed: int, frame: Frame) -> Plan:
         away_ns = timeouts(plan, draw, 1.2, choice(draw, (2.0, 4.0)))
         if draw() < _VOTERS_DOWN:
             away_ns = timeouts(plan, draw, 2.5, 5.0)
-            kind, target = choice(draw, ("kill", "pause", "partition", "power")), choice(draw, ("majority", "minority"))
+            kind = choice(draw, ("kill", "pause", "partition", "power"))
+            target = choice(draw, ("majority", "minority"))
             faults.append(inject(kind, target, at_ns, away_ns))
         else:
             faults += _isolate_leader(plan, draw, at_ns, away_ns, deaf)
@@ -49,8 +50,10 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _many_slots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     """Use one command per slot and frequent snapshots, so that slots are soon compacted."""
     plan = frame.with_load(plan, rate=choice(draw, (100.0, 200.0, 400.0)), clients=choice(draw, (4, 8)), value_bytes=16)
-    every, kept = choice(draw, (1, 3, 5, 10)), choice(draw, (0, 0, 1, 100))
-    window, page = choice(draw, (4, 16, 16)), choice(draw, (64, 512, 4096))
+    every = choice(draw, (1, 3, 5, 10))
+    kept = choice(draw, (0, 0, 1, 100))
+    window = choice(draw, (4, 16, 16))
+    page = choice(draw, (64, 512, 4096))
     return frame.with_limits(
         plan, snapshot_every=every, keep_slots=kept, window=window, batch_commands=1, page_bytes=page
     )

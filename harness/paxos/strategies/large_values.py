@@ -30,8 +30,10 @@ def draws_heavy(seed: int, frame: Frame) -> bool:
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    draw, plan = stream(f"{seed}/heavy"), framed(seed, "large-values", frame)
-    rate, (keys, value_bytes) = choice(draw, (60.0, 120.0)), choice(draw, ((8, 65_536), (20, 30_000), (40, 30_000)))
+    draw = stream(f"{seed}/heavy")
+    plan = framed(seed, "large-values", frame)
+    rate = choice(draw, (60.0, 120.0))
+    keys, value_bytes = choice(draw, ((8, 65_536), (20, 30_000), (40, 30_000)))
     settle_rate = choice(draw, (settle_share(rate), settle_share(rate), 1.0))
     mix = choice(stream(f"{seed}/heavy mix"), _MIXES)
     workload = Workload(clients=8, rate=rate, settle_rate=settle_rate, keys=keys, mix=mix, value_bytes=value_bytes)
@@ -63,7 +65,8 @@ def _full_window(plan: Plan, draw: Draw) -> Faults:
     """The leader's Accepts or their votes are lost until its window is full, perhaps until it steps down."""
     at_ns = 2 * timeout_ns(plan)
     while at_ns < plan.duration_ns:
-        way, length_ns = choice(draw, ("in", "out")), timeouts(plan, draw, 0.3, choice(draw, (0.7, 1.5)))
+        way = choice(draw, ("in", "out"))
+        length_ns = timeouts(plan, draw, 0.3, choice(draw, (0.7, 1.5)))
         yield drop_all("others", at_ns, length_ns, way)
         at_ns += length_ns + timeouts(plan, draw, 1.0, 4.0)
 
@@ -71,14 +74,16 @@ def _full_window(plan: Plan, draw: Draw) -> Faults:
 def _crashes_between_pieces(plan: Plan, draw: Draw) -> Faults:
     sync_ns = plan.disk.sync_ns + plan.disk.jitter_ns
     for count in range(between(draw, 2, 5), 16):
-        kind, after_ns = choice(draw, ("kill", "power")), spread(draw, sync_ns, 0, 9)
+        kind = choice(draw, ("kill", "power"))
+        after_ns = spread(draw, sync_ns, 0, 9)
         yield inject(kind, "it", f"{ordinal(count)} snapshot", after_ns=after_ns)
 
 
 def _sender_fails(plan: Plan, draw: Draw) -> Faults:
     """A returning learner needs a snapshot, and its peer fails after a few round trips."""
     learners = playing(plan.cluster, "learner")
-    away, back_ns = f"agent:{choice(draw, learners)}", spread(draw, plan.duration_ns, 0.5, 0.7)
+    away = f"agent:{choice(draw, learners)}"
+    back_ns = spread(draw, plan.duration_ns, 0.5, 0.7)
     sender = "leader" if plan.cluster.deployment == "collapsed" else "role:learner"
     gone_ns = back_ns + spread(draw, timeout_ns(plan) + 4 * hop(plan), 0.5, 0.9)
     yield inject("kill", away, 0, back_ns)
@@ -96,7 +101,8 @@ def _answers_lost(plan: Plan, draw: Draw) -> Faults:
 def _learners_away(plan: Plan, draw: Draw) -> Faults:
     """Learners are down or partitioned for so long that the leader compacts the log without them."""
     one = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
-    early_ns, late_ns = timeouts(plan, draw, 2, 3), timeouts(plan, draw, 3, 6)
+    early_ns = timeouts(plan, draw, 2, 3)
+    late_ns = timeouts(plan, draw, 3, 6)
     gone, at_ns = choice(draw, ((agents(playing(plan.cluster, "learner")), late_ns), (one, early_ns), (one, 0)))
     return [inject(choice(draw, ("kill", "partition")), gone, at_ns, -1)]
 

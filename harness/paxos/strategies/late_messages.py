@@ -20,7 +20,8 @@ _MESSAGES = ("sent_accept", "sent_accept", "sent_accepted", "sent_prepare", "sen
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "late-messages", frame)
     faults = [_one_message(plan, draw) for _ in range(between(draw, 1, 4))]
-    faults += _loss_with_clock_set_back(plan, draw) if draw() < 0.4 else []
+    if draw() < 0.4:
+        faults += _loss_with_clock_set_back(plan, draw)
     for at_ns in random_times(plan, draw, first=(1.0, 4.0), gap=(3.0, 8.0)):
         kind = choice(draw, ("pause", "kill", "partition"))
         faults.append(inject(kind, "leader", at_ns, random_length(plan, draw, kind)))
@@ -30,7 +31,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _one_message(plan: Plan, draw: Draw) -> Fault:
     """Affect the first one or two messages that a node sends after the trigger."""
     trigger = f"{nth(draw, 3, 20, 100)} {choice(draw, _MESSAGES)}"
-    limit, late_ns = choice(draw, (1, 1, 2)), timeouts(plan, draw, 0.5, 8.0)
+    limit = choice(draw, (1, 1, 2))
+    late_ns = timeouts(plan, draw, 0.5, 8.0)
     kind = choice(draw, ("delay", "delay", "duplicate", "drop"))
     params: dict[str, Params] = {
         "delay": {"delay_ns": late_ns, "jitter_ns": 0},

@@ -39,9 +39,12 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _small_snapshots(plan: Plan, draw: Draw, frame: Frame, kept: int) -> Plan:
-    clients, rate = choice(draw, (1, 1, 2, 4)), choice(draw, (30.0, 60.0, 120.0))
+    clients = choice(draw, (1, 1, 2, 4))
+    rate = choice(draw, (30.0, 60.0, 120.0))
     plan = frame.with_load(plan, clients=clients, rate=rate, settle_rate=max(0.1, 10.0 / rate))
-    every, window, batch = choice(draw, (1, 1, 2, 3)), choice(draw, (1, 1, 2, 16)), choice(draw, (1, 4))
+    every = choice(draw, (1, 1, 2, 3))
+    window = choice(draw, (1, 1, 2, 16))
+    batch = choice(draw, (1, 4))
     plan = frame.with_limits(plan, snapshot_every=every, keep_slots=kept, window=window, batch_commands=batch)
     plan = frame.with_timing(plan, retransmit_ns=choice(draw, (40, 150)) * MILLISECOND)
     plan = with_random_duration(plan, draw, frame, *_RUN)
@@ -77,8 +80,10 @@ def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> 
     voter = informed if plan.cluster.deployment == "collapsed" else others.pop()
     election_ns = hops(plan, draw, 3.0, 8.0)
     silent_ns = election_ns + hops(plan, draw, 2.0, 6.0)
-    lost_ns, after_ns = hops(plan, draw, 0.5, 2.5), hops(plan, draw, 0.3, 4.0)
-    kind, elected = choice(draw, ("kill", "kill", "power")), f"first agent {leader} leader"
+    lost_ns = hops(plan, draw, 0.5, 2.5)
+    after_ns = hops(plan, draw, 0.3, 4.0)
+    kind = choice(draw, ("kill", "kill", "power"))
+    elected = f"first agent {leader} leader"
     yield _mute(informed, trigger, silent_ns)
     yield from force_election(plan, draw, leader, others[: _voters_needed(plan, leader)], trigger, election_ns)
     yield drop_all(f"agent:{leader}", f"first agent {leader} prepare", lost_ns, "out", peer=voter)
@@ -90,7 +95,9 @@ def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) 
     trigger = f"{nth(draw, 4, 12)} agent {informed} {choice(draw, ('applied', 'snapshot'))}"
     others = _others(plan, draw, informed, leader)
     election_ns = hops(plan, draw, 3.0, 8.0)
-    delay_ns, lost_ns, slow_ns = hops(plan, draw, 1.0, 8.0), hops(plan, draw, 0.5, 2.0), hops(plan, draw, 8.0, 20.0)
+    delay_ns = hops(plan, draw, 1.0, 8.0)
+    lost_ns = hops(plan, draw, 0.5, 2.0)
+    slow_ns = hops(plan, draw, 8.0, 20.0)
     yield _mute(informed, trigger, election_ns + hops(plan, draw, 1.0, 4.0))
     yield from force_election(plan, draw, leader, others[: _voters_needed(plan, leader)], trigger, election_ns)
     yield drop_all(f"agent:{leader}", f"first agent {leader} prepare", lost_ns, "out", peer=informed)
@@ -106,7 +113,8 @@ def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> Fault
     silent_ns = hops(plan, draw, 3.0, 10.0)
     quorum = [voter, *others[: _voters_needed(plan, leader) - 1]]
     rest = others[_voters_needed(plan, leader) - 1 :]
-    kind, after_ns = choice(draw, ("kill", "pause", "partition")), choice(draw, (0, 0, hops(plan, draw, 0.0, 2.0)))
+    kind = choice(draw, ("kill", "pause", "partition"))
+    after_ns = choice(draw, (0, 0, hops(plan, draw, 0.0, 2.0)))
     yield _mute(informed, trigger, silent_ns)
     yield from _cut_off(rest, trigger, max(0, silent_ns - hop(plan)), hops(plan, draw, 5.0, 15.0))
     yield from force_election(plan, draw, leader, quorum, trigger, silent_ns)

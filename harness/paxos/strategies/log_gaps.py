@@ -38,7 +38,8 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = with_random_duration(plan, draw, frame, *_RUN)
     proposers = playing(plan.cluster, "proposer")
     first, second, other = (sample(draw, proposers, 3) * 3)[:3]
-    third, slot = choice(draw, (first, first, other)), between(draw, 1, choice(draw, (4, 12)))
+    third = choice(draw, (first, first, other))
+    slot = between(draw, 1, choice(draw, (4, 12)))
     faults, reached = _leave_gap(plan, draw, first, slot)
     trigger = f"agent {first} propose slot {slot + between(draw, 1, 2)}"
     unreached = [name for name in playing(plan.cluster, "acceptor") if name not in reached]
@@ -53,7 +54,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _leave_gap(plan: Plan, draw: Draw, leader: str, slot: int) -> tuple[list[Fault], list[str]]:
     """The leader's value in ``slot`` reaches no other node, and its next values reach only a few. Returns the faults and
     those nodes."""
-    target, voters = f"agent:{leader}", playing(plan.cluster, "acceptor")
+    target = f"agent:{leader}"
+    voters = playing(plan.cluster, "acceptor")
     accept, next_accept = (f"agent {leader} sent_accept slot {number}" for number in (slot, slot + 1))
     instant_ns = max(100_000, stepped(hop(plan) // 4))
     faults = [drop_all(target, accept, instant_ns, "out", limit=len(voters))] if draw() < 0.9 else []
@@ -67,7 +69,8 @@ def _next_leader_campaigns(
     plan: Plan, draw: Draw, trigger: str, leader: str, successor: str, without: Sequence[str]
 ) -> Faults:
     """The leader is isolated, and the next one campaigns. Often the voters outside its quorum are isolated too."""
-    kind, after_ns = choice(draw, ("partition", "partition", "kill", "power")), hops(plan, draw, 0.1, 3.0)
+    kind = choice(draw, ("partition", "partition", "kill", "power"))
+    after_ns = hops(plan, draw, 0.1, 3.0)
     waits_ns = after_ns + BACK_NS + hops(plan, draw, 1.0, 12.0)
     away_ns = waits_ns + hops(plan, draw, 4.0, choice(draw, (12.0, 40.0)))
     quorum = bare_quorum(plan, draw, successor, (leader, *without))
@@ -108,5 +111,6 @@ def _second_leader_stays(plan: Plan, draw: Draw, trigger: str, who: Sequence[str
 
 
 def _crash(plan: Plan, draw: Draw, who: str, trigger: str, most_hops: float) -> Fault:
-    kind, after_ns = choice(draw, ("kill", "kill", "power")), hops(plan, draw, 0.0, most_hops)
+    kind = choice(draw, ("kill", "kill", "power"))
+    after_ns = hops(plan, draw, 0.0, most_hops)
     return inject(kind, f"agent:{who}", trigger, timeouts(plan, draw, 0.1, 1.0), after_ns=after_ns)

@@ -30,7 +30,8 @@ def generate(seed: int, frame: Frame) -> Plan:
     draw = stream(f"{seed}/long promise")
     plan = with_few_open_slots(framed(seed, "long_promise", frame), draw, frame, snapshots=(0,))
     limits = replace(plan.limits, page_bytes=choice(draw, (64, 256)), keep_slots=1000)
-    cluster, duration_ns = replace(plan.cluster, proposers=2), frame.duration_ns or _TIMEOUTS * timeout_ns(plan)
+    cluster = replace(plan.cluster, proposers=2)
+    duration_ns = frame.duration_ns or _TIMEOUTS * timeout_ns(plan)
     plan = replace(plan, cluster=cluster, duration_ns=duration_ns, limits=frame.limits or limits, heal="majority")
     if len(playing(plan.cluster, "acceptor")) < 3:
         return plan
@@ -38,7 +39,8 @@ def generate(seed: int, frame: Frame) -> Plan:
     quorum = bare_quorum(plan, draw, candidate, (leader,))
     gone = sorted({leader, *playing(plan.cluster, "acceptor")} - {*quorum})
     gone_ns = before_end(plan, timeouts(plan, draw, 1.0, 2.0))
-    prepare, after_ns = f"first agent {candidate} prepare", between(draw, 2, 8) * hop(plan)
+    prepare = f"first agent {candidate} prepare"
+    after_ns = between(draw, 2, 8) * hop(plan)
     needed = choice(draw, [one for one in quorum if one != candidate])
     interruptions = (
         inject("drop", "it", prepare, 2 * timeout_ns(plan), after_ns=after_ns, probability=1.0, way="in"),

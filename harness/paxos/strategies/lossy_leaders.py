@@ -34,8 +34,10 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def _late_prepare(plan: Plan, draw: Draw, number: int) -> Fault:
     """The Prepares of the ``number``-th candidate arrive when another one with the same round may already lead."""
-    trigger, limit = f"{ordinal(number)} prepare", between(draw, 1, 5)
-    late_ns, jitter_ns = timeouts(plan, draw, 0.03, 0.6), timeouts(plan, draw, 0.0, 0.3)
+    trigger = f"{ordinal(number)} prepare"
+    limit = between(draw, 1, 5)
+    late_ns = timeouts(plan, draw, 0.03, 0.6)
+    jitter_ns = timeouts(plan, draw, 0.0, 0.3)
     return inject(
         "delay", "it", trigger, timeout_ns(plan), delay_ns=late_ns, jitter_ns=jitter_ns, way="out", limit=limit
     )
@@ -45,7 +47,8 @@ def _leader_faults(plan: Plan, draw: Draw, number: int, loss: float, term: float
     """Drop messages of the ``number``-th leader, and replace or crash it within ``term`` election timeouts."""
     trigger = f"{ordinal(number)} leader"
     yield inject("drop", "it", trigger, timeouts(plan, draw, term, 2 * term), probability=round(loss, 2), way="out")
-    after_ns, offset_ns = timeouts(plan, draw, 0.02, term), timeouts(plan, draw, 1.0, 2.5)
+    after_ns = timeouts(plan, draw, 0.02, term)
+    offset_ns = timeouts(plan, draw, 1.0, 2.5)
     kind = choice(draw, ("clock_jump", "clock_jump", "clock_jump", "clock_jump", "kill", "power", "pause"))
     length_ns = random_length(plan, draw, "kill", 1.0)
     if kind == "clock_jump":

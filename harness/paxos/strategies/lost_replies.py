@@ -34,7 +34,8 @@ def generate(seed: int, frame: Frame) -> Plan:
         return _evicted_sessions(plan, draw, frame)
     faults = network_noise(plan, draw)
     for at_ns in random_times(plan, draw, first=(0.5, 2.0), gap=(0.5, 2.5)):
-        faults += _client_link_faults(plan, draw, at_ns) if links else []
+        if links:
+            faults += _client_link_faults(plan, draw, at_ns)
         if draw() < 0.6:
             faults.append(_leader_change(plan, draw, at_ns))
     return with_faults(plan, draw, faults)
@@ -44,9 +45,12 @@ def _short_client_timeouts(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     """Clients time out soon and reconnect as new clients, often with only as many sessions as clients."""
     retry_ms, timeout_ms = choice(draw, ((15, 200), (30, 300), (60, 500)))
     plan = frame.with_timing(plan, **asdict(client_timing(plan, retry_ms * MILLISECOND, timeout_ms * MILLISECOND)))
-    clients, rate, keys = choice(draw, (1, 2, 3, 4, 8)), choice(draw, (50.0, 100.0, 200.0)), choice(draw, (1, 2))
+    clients = choice(draw, (1, 2, 3, 4, 8))
+    rate = choice(draw, (50.0, 100.0, 200.0))
+    keys = choice(draw, (1, 2))
     plan = frame.with_load(plan, clients=clients, rate=rate, keys=keys, mix=dict(choice(draw, _MIXES)))
-    sessions, every = choice(draw, (1, 1, 4096)), choice(draw, (0, 5, 30))
+    sessions = choice(draw, (1, 1, 4096))
+    every = choice(draw, (0, 5, 30))
     return frame.with_limits(plan, window=16, batch_commands=64, max_sessions=sessions, snapshot_every=every)
 
 
@@ -55,7 +59,8 @@ def _evicted_sessions(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     timing = client_timing(plan, 15 * MILLISECOND, choice(draw, (100, 150, 300)) * MILLISECOND)
     plan = frame.with_load(plan, clients=choice(draw, (1, 1, 2)), rate=30.0)
     plan = frame.with_limits(frame.with_timing(plan, **asdict(timing)), max_sessions=1)
-    probability, jitter_ns = choice(draw, (0.3, 1.0)), spread(draw, timing.operation_timeout_ns, 2.0, 8.0)
+    probability = choice(draw, (0.3, 1.0))
+    jitter_ns = spread(draw, timing.operation_timeout_ns, 2.0, 8.0)
     late = inject("duplicate", "all", 0, -1, probability=probability, jitter_ns=jitter_ns, way="in", peer=ALL_CLIENTS)
     lost = inject("drop", "all", 0, -1, probability=round(0.4 + 0.5 * draw(), 2), way="out", peer=ALL_CLIENTS)
     return with_faults(plan, draw, [late, *_leaderless(plan, draw)] if draw() < 0.4 else [late, lost])

@@ -50,7 +50,8 @@ def can_change(plan: Plan) -> bool:
 def with_changes(plan: Plan, frame: Frame) -> Plan:
     """Add membership changes. Drop memory corruption, because two remaining members could not tell whose state is right."""
     draw = stream(f"{plan.seed}/members")
-    spares, kept = choice(draw, (1, 1, 2)), choice(draw, _KEPT)
+    spares = choice(draw, (1, 1, 2))
+    kept = choice(draw, _KEPT)
     others = tuple(fault for fault in plan.faults[:-1] if draw() < kept and fault.kind != "rot")
     wipes = draw() < _WIPED or any(fault.kind == "wipe" for fault in others)
     faults: list[Fault] = []
@@ -79,7 +80,8 @@ def _change_request(plan: Plan, draw: Draw, start: int | str) -> Fault:
 def _fault_before_change_takes_effect(plan: Plan, draw: Draw) -> Faults:
     """A node fails just after applying the decree. The leader is the first to apply it."""
     kind = choice(draw, ("kill", "pause", "partition", "power"))
-    target, params = choice(draw, ("it", "it", "leader", "others", "minority")), _params(draw, kind)
+    target = choice(draw, ("it", "it", "leader", "others", "minority"))
+    params = _params(draw, kind)
     trigger = f"{nth(draw, 2, 12)} members"
     after_ns = choice(draw, (0, 0, timeouts(plan, draw, 0.0, 0.5)))
     length_ns = timeouts(plan, draw, 0.5, 6.0)
@@ -88,9 +90,11 @@ def _fault_before_change_takes_effect(plan: Plan, draw: Draw) -> Faults:
 
 def _removed_while_away(plan: Plan, draw: Draw) -> Faults:
     """A member is removed while isolated, and returns unaware just after the leader has failed."""
-    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.4), timeouts(plan, draw, 4.0, 9.0)
+    at_ns = spread(draw, plan.duration_ns, 0.02, 0.4)
+    away_ns = timeouts(plan, draw, 4.0, 9.0)
     name = f"agent:{choice(draw, playing(plan.cluster, 'acceptor'))}"
-    change, kind = choice(draw, ("remove", "replace")), choice(draw, ("kill", "pause", "partition"))
+    change = choice(draw, ("remove", "replace"))
+    kind = choice(draw, ("kill", "pause", "partition"))
     gone_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.5, 1.5))
     yield inject("partition", name, at_ns, away_ns)
     yield inject("members", name, at_ns, away_ns, change=change)
@@ -99,8 +103,10 @@ def _removed_while_away(plan: Plan, draw: Draw) -> Faults:
 
 def _added_while_away(plan: Plan, draw: Draw) -> Faults:
     """A node that is to be added is down, or hears nothing. It must not count towards a quorum before it is back."""
-    name, kind = f"agent:r{plan.cluster.nodes}", choice(draw, ("kill", "pause", "partition"))
-    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.3), timeouts(plan, draw, 6.0, 10.0)
+    name = f"agent:r{plan.cluster.nodes}"
+    kind = choice(draw, ("kill", "pause", "partition"))
+    at_ns = spread(draw, plan.duration_ns, 0.02, 0.3)
+    away_ns = timeouts(plan, draw, 6.0, 10.0)
     asked_ns = before_end(plan, at_ns + away_ns - timeouts(plan, draw, 0.5, 2.0))
     yield inject(kind, name, at_ns, away_ns)
     yield inject("members", name, asked_ns, timeouts(plan, draw, 3.0, 9.0), change="add")
@@ -108,7 +114,8 @@ def _added_while_away(plan: Plan, draw: Draw) -> Faults:
 
 def _needed_member_removed(plan: Plan, draw: Draw) -> Faults:
     """Some members are down, and the operator removes one that the quorum needs."""
-    at_ns, away_ns = spread(draw, plan.duration_ns, 0.02, 0.5), timeouts(plan, draw, 4.0, 9.0)
+    at_ns = spread(draw, plan.duration_ns, 0.02, 0.5)
+    away_ns = timeouts(plan, draw, 4.0, 9.0)
     asked_ns = before_end(plan, at_ns + timeouts(plan, draw, 2.2, 3.5))
     yield inject(choice(draw, ("kill", "pause")), "minority", at_ns, away_ns)
     yield inject("members", "one", asked_ns, timeout_ns(plan), change="remove")
@@ -117,7 +124,8 @@ def _needed_member_removed(plan: Plan, draw: Draw) -> Faults:
 def _overlapping_changes(plan: Plan, draw: Draw) -> Faults:
     """Two operators request changes at once, and slow disks delay the point at which the first change takes effect."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
-    slow_ns, trigger = timeouts(plan, draw, 0.2, 0.7), f"{nth(draw, 1, 6)} members"
+    slow_ns = timeouts(plan, draw, 0.2, 0.7)
+    trigger = f"{nth(draw, 1, 6)} members"
     yield from (_change_request(plan, draw, at_ns) for _ in range(2))
     yield inject("slow_sync", "all", trigger, timeouts(plan, draw, 1.0, 3.0), delay_ns=slow_ns)
 
@@ -126,7 +134,8 @@ def _leader_fails_after_proposing(plan: Plan, draw: Draw) -> Faults:
     """With two operators, the leader fails just after proposing a change, which the next leader may or may not find."""
     at_ns = spread(draw, plan.duration_ns, 0.1, 0.8)
     gone_ns = before_end(plan, at_ns + hops(plan, draw, 1.0, 7.0))
-    kind, length_ns = choice(draw, ("kill", "pause", "partition")), timeouts(plan, draw, 0.5, 4.0)
+    kind = choice(draw, ("kill", "pause", "partition"))
+    length_ns = timeouts(plan, draw, 0.5, 4.0)
     yield from (_change_request(plan, draw, at_ns) for _ in range(2))
     yield inject(kind, "leader", gone_ns, length_ns)
 
@@ -134,14 +143,16 @@ def _leader_fails_after_proposing(plan: Plan, draw: Draw) -> Faults:
 def _alone_with_spares(plan: Plan, draw: Draw) -> Faults:
     """A leader can reach only non-members."""
     name = choice(draw, playing(plan.cluster, "acceptor"))
-    at_ns, length_ns = timeouts(plan, draw, 2.0, 5.0), timeouts(plan, draw, 3.0, 6.0)
+    at_ns = timeouts(plan, draw, 2.0, 5.0)
+    length_ns = timeouts(plan, draw, 3.0, 6.0)
     yield campaign_first(plan, name)
     yield inject("partition", f"agent:{name},r{plan.cluster.nodes}", at_ns, length_ns)
 
 
 def _undo_at_stale_leader(plan: Plan, draw: Draw) -> Faults:
     """A leader is paused through a change while its clock hardly moves. Then an operator asks it to undo that change."""
-    spare, at_ns = f"agent:r{plan.cluster.nodes}", timeouts(plan, draw, 1.0, 2.0)
+    spare = f"agent:r{plan.cluster.nodes}"
+    at_ns = timeouts(plan, draw, 1.0, 2.0)
     away_ns = timeouts(plan, draw, 5.0, 8.0)
     longer_ns = away_ns + timeout_ns(plan)
     yield campaign_first(plan, "r0")
@@ -154,14 +165,17 @@ def _undo_at_stale_leader(plan: Plan, draw: Draw) -> Faults:
 
 def _all_power_fails(plan: Plan, draw: Draw) -> Faults:
     """After a power cut of all nodes, each must still know the membership."""
-    trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", timeouts(plan, draw, 0.0, 2.0)
-    length_ns, params = timeouts(plan, draw, 0.0, 1.0), _params(draw, "power")
+    trigger = f"{ordinal(between(draw, 1, 6))} members"
+    after_ns = timeouts(plan, draw, 0.0, 2.0)
+    length_ns = timeouts(plan, draw, 0.0, 1.0)
+    params = _params(draw, "power")
     return [inject("power", "all", trigger, length_ns, after_ns=after_ns, **params)]
 
 
 def _lost_disk(plan: Plan, draw: Draw) -> Fault:
     """A node loses its disk at about the time when the members change."""
-    trigger, after_ns = f"{ordinal(between(draw, 1, 6))} members", timeouts(plan, draw, 0.0, 2.0)
+    trigger = f"{ordinal(between(draw, 1, 6))} members"
+    after_ns = timeouts(plan, draw, 0.0, 2.0)
     return inject("wipe", "it", trigger, timeouts(plan, draw, 0.0, 1.0), after_ns=after_ns)
 
 

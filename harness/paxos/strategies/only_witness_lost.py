@@ -23,9 +23,12 @@ _RUN = (8.0, 14.0)
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "only-witness-lost", frame)
-    rate, every, kept = choice(draw, (200.0, 400.0)), choice(draw, (1, 2, 5, 10)), choice(draw, (0, 0, 1))
+    rate = choice(draw, (200.0, 400.0))
+    every = choice(draw, (1, 2, 5, 10))
+    kept = choice(draw, (0, 0, 1))
     plan = frame.with_load(plan, clients=choice(draw, (3, 8)), rate=rate, settle_rate=0.1)
-    window, batch = choice(draw, (4, 16)), choice(draw, (1, 4))
+    window = choice(draw, (4, 16))
+    batch = choice(draw, (1, 4))
     plan = frame.with_limits(plan, snapshot_every=every, keep_slots=kept, window=window, batch_commands=batch)
     duration_ns = timeouts(plan, draw, *_RUN)
     plan = replace(plan, duration_ns=frame.duration_ns or duration_ns, heal="majority")
@@ -43,8 +46,10 @@ def _silence(plan: Plan, draw: Draw, informed: str, away: str) -> Faults:
     """Silence the informed node from some step on. Another node is isolated at about the same time."""
     event = choice(draw, ("chosen", "snapshot", "cut", "applied"))
     trigger = f"{nth(draw, 5, 20, 60)} agent {informed} {event}"
-    lasts_ns, before_ns = timeouts(plan, draw, 1.0, 4.0), timeouts(plan, draw, 0.5, 2.5)
-    shape, length_ns = choice(draw, ("one_way", "one_way", "isolate")), timeouts(plan, draw, 2.0, 8.0)
+    lasts_ns = timeouts(plan, draw, 1.0, 4.0)
+    before_ns = timeouts(plan, draw, 0.5, 2.5)
+    shape = choice(draw, ("one_way", "one_way", "isolate"))
+    length_ns = timeouts(plan, draw, 2.0, 8.0)
     yield inject("partition", f"agent:{informed}", trigger, lasts_ns, shape=shape, direction="mute")
     yield inject("partition", f"agent:{away}", before_end(plan, before_ns), length_ns, shape="isolate")
 

@@ -38,8 +38,11 @@ def sweep(
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "power_sweep", frame)
     agent = choice(draw, [name for name, role in members(plan.cluster) if role != "learner"])
-    event, which, target = choice(draw, BOUNDARIES), nth(draw, 5, 30, 150), choice(draw, ("it", "it", "all"))
-    unsynced, length_ns = choice(draw, UNSYNCED), random_length(plan, draw, "power")
+    event = choice(draw, BOUNDARIES)
+    which = nth(draw, 5, 30, 150)
+    target = choice(draw, ("it", "it", "all"))
+    unsynced = choice(draw, UNSYNCED)
+    length_ns = random_length(plan, draw, "power")
     faults = [inject("power", target, f"{which} agent {agent} {event}", length_ns, unsynced=unsynced)]
     for _ in range(between(draw, 0, 3)):
         at_ns = spread(draw, plan.duration_ns, 0.05, 0.9)

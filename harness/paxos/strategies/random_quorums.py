@@ -35,25 +35,31 @@ _ELECTIONS = 12
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "random-quorums", frame)
     plan = with_contended_slots(plan, draw, frame)
-    every, kept, page = choice(draw, (0, 1, 2, 5)), choice(draw, (0, 2, 10)), choice(draw, (64, 512))
-    lossy_share, term_hops = choice(draw, (0.3, 0.6, 0.9)), choice(draw, (1.0, 4.0, 12.0))
+    every = choice(draw, (0, 1, 2, 5))
+    kept = choice(draw, (0, 2, 10))
+    page = choice(draw, (64, 512))
+    lossy_share = choice(draw, (0.3, 0.6, 0.9))
+    term_hops = choice(draw, (1.0, 4.0, 12.0))
     window = choice(draw, (2, 3, 4, 16))
     plan = frame.with_limits(
         plan, snapshot_every=every, keep_slots=kept, page_bytes=page, window=window, batch_commands=1
     )
     enough_ns = timeouts(plan, draw, 1.0, 2.0) + _ELECTIONS * int((_HOPS + term_hops) * hop(plan))
     plan = replace(plan, duration_ns=frame.duration_ns or min(plan.duration_ns, stepped(enough_ns)))
-    retry_ms, retransmit_ms = choice(draw, (20, 60)), choice(draw, (40, 150))
+    retry_ms = choice(draw, (20, 60))
+    retransmit_ms = choice(draw, (40, 150))
     plan = frame.with_timing(plan, client_retry_ns=retry_ms * MILLISECOND, retransmit_ns=retransmit_ms * MILLISECOND)
     repeat_share = choice(draw, (0.1, 0.4, 0.7))
     faults: list[Fault] = []
     elections: list[tuple[int, str]] = []
-    at_ns, candidates = timeouts(plan, draw, 0.2, 1.0), _candidates(plan, draw)
+    at_ns = timeouts(plan, draw, 0.2, 1.0)
+    candidates = _candidates(plan, draw)
     while at_ns < plan.duration_ns:
         elections.append((at_ns, candidates[0]))
         faults += _election(plan, draw, at_ns, candidates)
         faults += _leader_faults(plan, draw, len(elections), lossy_share)
-        others, same = _candidates(plan, draw), draw() < repeat_share
+        others = _candidates(plan, draw)
+        same = draw() < repeat_share
         candidates = candidates if same else others
         at_ns += hops(plan, draw, _HOPS, _HOPS + 2 * term_hops)
     faults += _old_answers(plan, stream(f"{seed}/coup/answers"), elections)
@@ -72,7 +78,8 @@ def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> Faul
     others = sample(draw, [name for name in voters if name not in candidates], len(voters))
     needed = len(voters) // 2 + 1 - sum(name in voters for name in candidates[:1])
     quorum, away = others[:needed], others[needed:]
-    short_ns, lasts_ns = hops(plan, draw, 2.0, 6.0), hops(plan, draw, 4.0, 12.0)
+    short_ns = hops(plan, draw, 2.0, 6.0)
+    lasts_ns = hops(plan, draw, 4.0, 12.0)
     yield from clock_jumps(plan, quorum, candidates, at_ns, short_ns)
     delay_ns = hops(plan, draw, 2.0, 8.0)
     if len(candidates) > 1:
@@ -87,8 +94,10 @@ def _old_answers(plan: Plan, draw: Draw, elections: list[tuple[int, str]]) -> Fa
     share = choice(draw, (0.0, 0.4, 0.8))
     voters = playing(plan.cluster, "acceptor")
     for later, (at_ns, candidate) in enumerate(elections[:-1], 1):
-        voter, begin_ns = choice(draw, voters), at_ns + hops(plan, draw, 1.5, 3.0)
-        spared_ns, jitter_ns = hops(plan, draw, 0.0, 2.5), hops(plan, draw, 0.0, 2.0)
+        voter = choice(draw, voters)
+        begin_ns = at_ns + hops(plan, draw, 1.5, 3.0)
+        spared_ns = hops(plan, draw, 0.0, 2.5)
+        jitter_ns = hops(plan, draw, 0.0, 2.0)
         again_ns = next((then_ns for then_ns, name in elections[later:] if name == candidate), None)
         if again_ns is None or voter == candidate or draw() >= share:
             continue
@@ -104,16 +113,20 @@ def _leader_faults(plan: Plan, draw: Draw, number: int, share: float) -> Faults:
         _lost_messages(plan, draw, trigger, name) for name in playing(plan.cluster, "acceptor") if draw() < share
     )
     if draw() < 0.3:
-        way, delay_ns = choice(draw, ("in", "in", "out")), hops(plan, draw, 4.0, 40.0)
+        way = choice(draw, ("in", "in", "out"))
+        delay_ns = hops(plan, draw, 4.0, 40.0)
         yield inject("delay", "it", trigger, timeout_ns(plan), way=way, delay_ns=delay_ns, limit=between(draw, 2, 12))
     if draw() < 0.1:
-        kind, after_ns = choice(draw, ("kill", "power", "pause")), hops(plan, draw, 0.0, 3.0)
+        kind = choice(draw, ("kill", "power", "pause"))
+        after_ns = hops(plan, draw, 0.0, 3.0)
         yield inject(kind, "it", trigger, random_length(plan, draw, kind, 1.0), after_ns=after_ns)
 
 
 def _lost_messages(plan: Plan, draw: Draw, trigger: str, peer: str) -> Fault:
-    what, first = choice(draw, ("first", "later", "some", "some", "some", "all")), between(draw, 1, 4)
-    after_ns, lasts_ns = hops(plan, draw, 0.2, 3.0), timeouts(plan, draw, 0.3, 1.0)
+    what = choice(draw, ("first", "later", "some", "some", "some", "all"))
+    first = between(draw, 1, 4)
+    after_ns = hops(plan, draw, 0.2, 3.0)
+    lasts_ns = timeouts(plan, draw, 0.3, 1.0)
     params: Params = {"probability": 0.5 if what == "some" else 1.0, "way": "out", "peer": peer}
     if what == "first":
         params["limit"] = first

@@ -75,13 +75,18 @@ def with_old_leaders(plan: Plan, way: Reads, frame: Frame) -> Plan:
 
 def _read_heavy(plan: Plan, draw: Draw, frame: Frame) -> Plan:
     """Many clients read a few keys and retry quickly, so that some still ask an old leader. Heartbeats may be rare."""
-    rate, clients, keys = choice(draw, (120.0, 300.0)), choice(draw, (8, 24)), choice(draw, (1, 1, 2))
+    rate = choice(draw, (120.0, 300.0))
+    clients = choice(draw, (8, 24))
+    keys = choice(draw, (1, 1, 2))
     plan = frame.with_load(plan, clients=clients, rate=rate, keys=keys, mix=_MIX)
     plan = frame.with_limits(plan, batch_commands=64)  # needed to serve so many clients
-    often_ns, seldom_ns = plan.timing.heartbeat_ns, max(plan.timing.heartbeat_ns, 3 * timeout_ns(plan) // 5)
+    often_ns = plan.timing.heartbeat_ns
+    seldom_ns = max(plan.timing.heartbeat_ns, 3 * timeout_ns(plan) // 5)
     timing = client_timing(plan, timeout_ns(plan) // 5, plan.timing.operation_timeout_ns)
     plan = frame.with_timing(plan, **asdict(timing) | {"heartbeat_ns": choice(draw, (often_ns, often_ns, seldom_ns))})
-    return replace(plan, network=Network(latency_ns=200_000, jitter_ns=100_000)) if draw() < _FAST else plan
+    if draw() < _FAST:
+        return replace(plan, network=Network(latency_ns=200_000, jitter_ns=100_000))
+    return plan
 
 
 def _replaced_leader(plan: Plan, draw: Draw, at_ns: int) -> Faults:

@@ -17,7 +17,9 @@ from nemesis.strategies.permanent_faults import permanent_fault
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "repeated-catch-up", frame)
-    every, page, keep = choice(draw, (0, 0, 0, 10, 100)), choice(draw, (128, 512, 4096)), choice(draw, (10, 100))
+    every = choice(draw, (0, 0, 0, 10, 100))
+    page = choice(draw, (128, 512, 4096))
+    keep = choice(draw, (10, 100))
     plan = frame.with_limits(plan, snapshot_every=every, page_bytes=page, keep_slots=keep)
     plan = replace(plan, heal=choice(draw, ("majority", "majority", plan.heal)))
     order = sample(draw, playing(plan.cluster, "learner"), 99)
@@ -37,8 +39,10 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> Faults:
     kind = choice(draw, ("partition", "partition", "drop", "pause", "kill"))
     params: Params = {"probability": 0.5, "way": "in"} if kind == "drop" else {}
     yield inject(kind, f"agent:{name}", at_ns, away_ns, **params)
-    probability, jitter_ns = choice(draw, (1.0, 0.9, 0.5)), timeouts(plan, draw, 0.5, 4.0)
-    back_ns, length_ns = before_end(plan, at_ns + away_ns), timeouts(plan, draw, 0.3, 1.0)
+    probability = choice(draw, (1.0, 0.9, 0.5))
+    jitter_ns = timeouts(plan, draw, 0.5, 4.0)
+    back_ns = before_end(plan, at_ns + away_ns)
+    length_ns = timeouts(plan, draw, 0.3, 1.0)
     yield inject(
         "duplicate", f"agent:{name}", back_ns, length_ns, probability=probability, jitter_ns=jitter_ns, way="in"
     )
@@ -46,7 +50,8 @@ def _absence(plan: Plan, draw: Draw, name: str, at_ns: int) -> Faults:
 
 def _last_catch_up(plan: Plan, draw: Draw, order: list[str], last_ns: int) -> Faults:
     """One node misses many slots. Just before it returns, the node that missed nothing fails permanently."""
-    kind, back_ns = choice(draw, ("kill", "pause", "partition")), timeouts(plan, draw, 0.05, 0.5)
+    kind = choice(draw, ("kill", "pause", "partition"))
+    back_ns = timeouts(plan, draw, 0.05, 0.5)
     before_ns = back_ns + timeouts(plan, draw, 0.0, between(draw, 1, 2))
     gone_ns = max(0, plan.duration_ns - before_ns)
     away_ns = max(0, plan.duration_ns - last_ns)

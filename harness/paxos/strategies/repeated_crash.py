@@ -21,7 +21,9 @@ _MOMENTS = ("appended", "appended", "appended", "synced", "synced", "snapshot", 
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "repeated-crash", frame)
-    clients, window, every = choice(draw, (1, 2, 3, 8)), choice(draw, (1, 4, 16)), choice(draw, (1, 2, 5, 30))
+    clients = choice(draw, (1, 2, 3, 8))
+    window = choice(draw, (1, 4, 16))
+    every = choice(draw, (1, 2, 5, 30))
     kept = choice(draw, (1, plan.limits.keep_slots))
     plan = frame.with_load(plan, clients=clients)
     plan = frame.with_limits(plan, window=window, snapshot_every=every, keep_slots=kept)
@@ -31,14 +33,16 @@ def generate(seed: int, frame: Frame) -> Plan:
         faults.append(inject("slow_sync", "all", 0, -1, delay_ns=slow_ns))
     for at_ns in random_times(plan, draw, first=(0.5, 2.0), gap=(0.5, 2.5)):
         agent = choice(draw, [name for name, _ in members(plan.cluster)])
-        behind, chain = draw() < _BEHIND, list(_chain(plan, draw, agent, at_ns, slow_ns))
+        behind = draw() < _BEHIND
+        chain = list(_chain(plan, draw, agent, at_ns, slow_ns))
         faults += _behind(plan, draw, agent, at_ns, chain) if behind else chain
     return with_faults(plan, draw, faults)
 
 
 def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: Faults) -> Faults:
     """The node lags until it needs a snapshot, and crashes before that checkpoint is durable."""
-    kind, away_ns = choice(draw, ("partition", "partition", "kill", "pause")), timeouts(plan, draw, 1.0, 4.0)
+    kind = choice(draw, ("partition", "partition", "kill", "pause"))
+    away_ns = timeouts(plan, draw, 1.0, 4.0)
     trigger = f"{ordinal(between(draw, 1, 3))} agent {agent} installed"
     begun_ns = timeouts(plan, draw, 0.0, 0.2)
     yield inject(kind, f"agent:{agent}", at_ns, away_ns)
@@ -48,8 +52,10 @@ def _behind(plan: Plan, draw: Draw, agent: str, at_ns: int, chain: Faults) -> Fa
 
 def _chain(plan: Plan, draw: Draw, agent: str, at_ns: int, slow_ns: int) -> Faults:
     """Two or three crashes of one node or of all, each within about two syncs of the previous restart."""
-    rank, event = between(draw, 1, choice(draw, (10, 60, 200))), choice(draw, _MOMENTS)
-    triggered, target = draw() < 0.7, choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
+    rank = between(draw, 1, choice(draw, (10, 60, 200)))
+    event = choice(draw, _MOMENTS)
+    triggered = draw() < 0.7
+    target = choice(draw, (f"agent:{agent}", f"agent:{agent}", f"agent:{agent}", "all"))
     after_ns = 0
     for _ in range(between(draw, 2, 3)):
         kind = weighted(draw, {"kill": 1.0, "power": 1.5})

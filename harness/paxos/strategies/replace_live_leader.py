@@ -27,10 +27,12 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "replace-live-leader", frame)
     plan = with_contended_slots(plan, draw, frame)
     faults = [stragglers(plan, draw)]
-    lossy, probability = draw() < 0.6, round(0.1 + 0.5 * draw(), 2)
+    lossy = draw() < 0.6
+    probability = round(0.1 + 0.5 * draw(), 2)
     if lossy:  # slots then stay undecided for long, and their values reach few nodes
         faults.append(inject("drop", "all", 0, -1, probability=probability))
-    pace, share = choice(draw, (0.25, 0.5, 1.0, 2.0)), choice(draw, (0.1, 0.3, 0.5))
+    pace = choice(draw, (0.25, 0.5, 1.0, 2.0))
+    share = choice(draw, (0.1, 0.3, 0.5))
     for at_ns in random_times(plan, draw, first=(1.0, 3.0), gap=(0.5 * pace, 1.5 * pace)):
         if draw() < share:
             faults.append(random_fault(plan, draw, choice(draw, _OTHER_KINDS), at_ns, 2.0))
@@ -44,7 +46,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _clock_jump(plan: Plan, draw: Draw, at_ns: int) -> Fault:
     """Advance clocks briefly by more than an election timeout, at a fixed time or just after a protocol step."""
     target = choice(draw, ("others", "others", "others", "majority", "one", "all"))
-    jump, length_ns = jump_past_timeout(plan, draw), timeouts(plan, draw, 0.05, 0.6)
+    jump = jump_past_timeout(plan, draw)
+    length_ns = timeouts(plan, draw, 0.05, 0.6)
     if draw() < 0.5:
         return inject("clock_jump", target, at_ns, length_ns, **jump)
     trigger = f"{nth(draw, 10, 100, 300)} {choice(draw, _MOMENTS)}"

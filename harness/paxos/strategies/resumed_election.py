@@ -39,7 +39,9 @@ def generate(seed: int, frame: Frame) -> Plan:
         return plan
     leader, candidate = sample(draw, playing(plan.cluster, "proposer"), 2)
     voters = playing(plan.cluster, "acceptor")
-    promiser, prepare, lost_ns = choice(draw, voters), f"first agent {candidate} prepare", timeouts(plan, draw, 5, 7)
+    promiser = choice(draw, voters)
+    prepare = f"first agent {candidate} prepare"
+    lost_ns = timeouts(plan, draw, 5, 7)
     gone_ns = before_end(plan, timeouts(plan, draw, 1.0, 2.5))
     restarted = choice(draw, (leader, f"{leader},{promiser}"))
     others = [voter for voter in voters if voter not in (promiser, candidate)]

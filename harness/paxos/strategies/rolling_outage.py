@@ -17,7 +17,8 @@ from nemesis.strategies.permanent_faults import permanent_fault
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "rolling-outage", frame)
-    every, page = choice(draw, (0, 0, 5, 100)), choice(draw, (128, 512, 4096))
+    every = choice(draw, (0, 0, 5, 100))
+    page = choice(draw, (128, 512, 4096))
     plan = frame.with_limits(plan, snapshot_every=every, page_bytes=page)
     plan = replace(plan, heal=choice(draw, ("majority", plan.heal)))
     order = sample(draw, playing(plan.cluster, "learner"), 99)
@@ -39,7 +40,9 @@ def _late_copies(plan: Plan, draw: Draw) -> list[Fault]:
     late = round(0.02 + 0.2 * draw(), 2), timeouts(plan, draw, 0.3, 3.0)
     kind = choice(draw, ("duplicate", "duplicate", "reorder"))
     probability, jitter_ns = copies if kind == "duplicate" else late
-    return [inject(kind, "all", 0, -1, probability=probability, jitter_ns=jitter_ns)] if draw() < 0.8 else []
+    if draw() < 0.8:
+        return [inject(kind, "all", 0, -1, probability=probability, jitter_ns=jitter_ns)]
+    return []
 
 
 def _absence(plan: Plan, draw: Draw, name: str, at_ns: int, away_ns: int) -> Faults:

@@ -22,7 +22,8 @@ _PAIRS = 6
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "same-round-leaders", frame)
     plan = with_contended_slots(plan, draw, frame)
-    every, retry_ns = choice(draw, (0, 0, 5)), choice(draw, (15, 30)) * MILLISECOND
+    every = choice(draw, (0, 0, 5))
+    retry_ns = choice(draw, (15, 30)) * MILLISECOND
     plan = frame.with_limits(plan, snapshot_every=every)
     plan = frame.with_timing(plan, client_retry_ns=retry_ns, retransmit_ns=150 * MILLISECOND)
     if frame.nodes is None and plan.cluster.proposers < 2:
@@ -47,14 +48,17 @@ def _election(plan: Plan, draw: Draw, at_ns: int, candidates: list[str]) -> list
 
 
 def _leader_pair(plan: Plan, draw: Draw, at_ns: int) -> Faults:
-    order, voters = playing(plan.cluster, "proposer"), playing(plan.cluster, "acceptor")
+    order = playing(plan.cluster, "proposer")
+    voters = playing(plan.cluster, "acceptor")
     pair = sorted(sample(draw, order, 2), key=order.index)
     early, later = pair[0], pair[-1]
     reached = early if early in voters else choice(draw, voters)
     yield from _election(plan, draw, at_ns, pair)
     delay_ns = hops(plan, draw, 2.0, 8.0)
-    late_ns, accepts_ns = at_ns + hops(plan, draw, 0.5, 2.5), at_ns + hops(plan, draw, 3.0, 6.0)
-    apart_ns, lasts_ns = hops(plan, draw, 10.0, 24.0), hops(plan, draw, 10.0, 24.0)
+    late_ns = at_ns + hops(plan, draw, 0.5, 2.5)
+    accepts_ns = at_ns + hops(plan, draw, 3.0, 6.0)
+    apart_ns = hops(plan, draw, 10.0, 24.0)
+    lasts_ns = hops(plan, draw, 10.0, 24.0)
     yield inject("delay", f"agent:{later}", late_ns, timeout_ns(plan) // 3, way="out", delay_ns=delay_ns)
     for peer in voters:
         if peer not in (reached, early):
@@ -66,7 +70,8 @@ def _third_leader(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
     """Another node becomes candidate. In most cases one voter is partitioned, so that a bare quorum is left."""
     candidate = choice(draw, playing(plan.cluster, "proposer"))
     away = sample(draw, [name for name in playing(plan.cluster, "acceptor") if name != candidate], 1)
-    faults, lasts_ns = _election(plan, draw, at_ns, [candidate]), hops(plan, draw, 5.0, 15.0)
+    faults = _election(plan, draw, at_ns, [candidate])
+    lasts_ns = hops(plan, draw, 5.0, 15.0)
     if draw() < 0.8:
         faults += [inject("partition", f"agent:{name}", at_ns, lasts_ns) for name in away]
     return faults

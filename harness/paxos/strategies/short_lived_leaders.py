@@ -28,14 +28,17 @@ def _takeover(plan: Plan, draw: Draw, number: int) -> Faults:
     """Link faults for the ``number``-th candidate's Prepare, and for the ``number``-th leader's first Accepts."""
     voters = playing(plan.cluster, "acceptor")
     for event, shares in (("prepare", (0.0, 0.0, 0.3)), ("leader", (0.5, 0.7, 0.9))):
-        trigger, share = f"{ordinal(number)} {event}", choice(draw, shares)
+        trigger = f"{ordinal(number)} {event}"
+        share = choice(draw, shares)
         yield from (_link_fault(plan, draw, trigger, name) for name in voters if draw() < share)
         if draw() < 0.15:
             kind = choice(draw, ("kill", "pause", "power"))
             yield inject(kind, "it", trigger, random_length(plan, draw, kind))
     if draw() < 0.5:  # the others elect a new leader while the first Accepts of this one are on their way
-        after_ns, length_ns = timeouts(plan, draw, 0.02, 0.5), timeouts(plan, draw, 0.05, 0.3)
-        trigger, jump = f"{ordinal(number)} leader", jump_past_timeout(plan, draw)
+        after_ns = timeouts(plan, draw, 0.02, 0.5)
+        length_ns = timeouts(plan, draw, 0.05, 0.3)
+        trigger = f"{ordinal(number)} leader"
+        jump = jump_past_timeout(plan, draw)
         yield inject("clock_jump", "others", trigger, length_ns, after_ns=after_ns, **jump)
 
 
@@ -44,5 +47,6 @@ def _link_fault(plan: Plan, draw: Draw, trigger: str, peer: str) -> Fault:
     length_ns = timeouts(plan, draw, 1.0, choice(draw, (2.0, 5.0)))
     if draw() < 0.5:
         return inject("drop", "it", trigger, length_ns, probability=choice(draw, (1.0, 0.7, 0.4)), way=way, peer=peer)
-    late_ns, jitter_ns = timeouts(plan, draw, 0.5, 4.0), timeouts(plan, draw, 0.0, 1.0)
+    late_ns = timeouts(plan, draw, 0.5, 4.0)
+    jitter_ns = timeouts(plan, draw, 0.0, 1.0)
     return inject("delay", "it", trigger, length_ns, delay_ns=late_ns, jitter_ns=jitter_ns, way=way, peer=peer)

@@ -37,7 +37,8 @@ def generate(seed: int, frame: Frame) -> Plan:
     sized = plan if plan.costs is not None else with_sizes(plan, frame)
     draw = stream(f"{seed}/sizes/large")
     if frame.workload is None and draw() < _LARGE:
-        (keys, value_bytes), rate = choice(draw, _LARGE_VALUES), choice(draw, _LARGE_RATES)
+        keys, value_bytes = choice(draw, _LARGE_VALUES)
+        rate = choice(draw, _LARGE_RATES)
         sized = _with_time_to_settle(sized, frame)
         workload = replace(sized.workload, clients=64, rate=rate, keys=keys, value_bytes=value_bytes)
         sized = replace(sized, workload=within_capacity(workload, sized.costs or Costs(), sized))
@@ -57,8 +58,10 @@ def with_sizes(plan: Plan, frame: Frame) -> Plan:
         link_bytes_per_second=choice(draw, (125_000_000, 125_000_000, 12_500_000)),
     )
     plan = _with_client_timeout_for(costs, plan, frame)
-    (keys, value_bytes), rate = choice(draw, _VALUES), choice(draw, _RATES)
-    clients, kept = choice(draw, (8, 16, 64)), choice(draw, (30, 100, 100))
+    keys, value_bytes = choice(draw, _VALUES)
+    rate = choice(draw, _RATES)
+    clients = choice(draw, (8, 16, 64))
+    kept = choice(draw, (30, 100, 100))
     workload = replace(
         plan.workload, clients=clients, rate=rate, settle_rate=settle_share(rate), keys=keys, value_bytes=value_bytes
     )
@@ -101,9 +104,12 @@ def operation_ns(workload: Workload, costs: Costs) -> float:
 def rate_for_lists(workload: Workload, costs: Costs, plan: Plan) -> float:
     """The highest rate at which reading the lists, at their longest, stays within ``_LISTS_SHARE``."""
     total = sum(workload.mix.values())
-    reads, appends = workload.mix.get("read", 0.0) / total, workload.mix.get("append", 0.0) / total
+    reads = workload.mix.get("read", 0.0) / total
+    appends = workload.mix.get("append", 0.0) / total
     load_s = (plan.duration_ns + plan.settle_ns) / SECOND
     list_kb_per_rate = appends * load_s * workload.value_bytes / workload.keys / 1000
     kb_s = max(costs.coding_ns_per_kb * costs.slower / SECOND, 1000 / costs.link_bytes_per_second)
     busy_per_rate_squared = reads * list_kb_per_rate * kb_s
-    return math.sqrt(_LISTS_SHARE / busy_per_rate_squared) if busy_per_rate_squared else math.inf
+    if busy_per_rate_squared:
+        return math.sqrt(_LISTS_SHARE / busy_per_rate_squared)
+    return math.inf

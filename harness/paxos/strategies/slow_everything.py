@@ -43,7 +43,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def _lost_elections(plan: Plan, draw: Draw) -> Faults:
     """Each candidate's promises are lost, or arrive after it has given up."""
-    first, last = choice(draw, (1, 1, 2, 4)), between(draw, 4, 16)
+    first = choice(draw, (1, 1, 2, 4))
+    last = between(draw, 4, 16)
     for number in range(first, last + 1):
         late: Params = {"delay_ns": timeouts(plan, draw, 0.5, 3.0), "jitter_ns": 0, "way": "in"}
         lost: Params = {"probability": choice(draw, (1.0, 1.0, 0.8)), "way": "in"}

@@ -17,11 +17,14 @@ from nemesis.triggers import ordinal
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "snapshot-catch-up", frame)
-    every, kept, page = choice(draw, (1, 5, 10, 20)), choice(draw, (0, 1, 2, 10)), choice(draw, (64, 512, 512, 4096))
+    every = choice(draw, (1, 5, 10, 20))
+    kept = choice(draw, (0, 1, 2, 10))
+    page = choice(draw, (64, 512, 512, 4096))
     plan = frame.with_limits(plan, snapshot_every=every, keep_slots=kept, page_bytes=page)
     named = [f"agent:{name}" for name, role in members(plan.cluster) if role != "proposer"]
     victims = (*named, "leader", "leader") if plan.cluster.deployment == "collapsed" else named
-    same_victim, victim = draw() < 0.5, choice(draw, victims)
+    same_victim = draw() < 0.5
+    victim = choice(draw, victims)
     faults = network_noise(plan, draw)
     at_ns = timeouts(plan, draw, 1.0, 3.0)
     while at_ns < plan.duration_ns:
@@ -59,7 +62,8 @@ def _faults_during_catch_up(plan: Plan, draw: Draw, victim: str, at_ns: int) -> 
         who = "any" if victim == "leader" else f"agent {victim.removeprefix('agent:')}"
         moment = choice(draw, ("installed", "installed", "snapshot", "cut"))
         trigger = f"{ordinal(between(draw, 1, 4))} {who} {moment}"
-        kind, after_ns = choice(draw, ("power", "power", "kill")), choice(draw, (0, timeouts(plan, draw, 0.0, 0.3)))
+        kind = choice(draw, ("power", "power", "kill"))
+        after_ns = choice(draw, (0, timeouts(plan, draw, 0.0, 0.3)))
         params = {"unsynced": choice(draw, ("lost", "torn"))} if kind == "power" else {}
         yield inject(kind, "it", trigger, timeouts(plan, draw, 0.1, 1.0), after_ns=after_ns, **params)
     if at_ns < plan.duration_ns and draw() < 0.5:

@@ -109,8 +109,10 @@ def submit(thread: Thread, number: int, count: int, addresses: int, *_: int) -> 
 
 
 def _start(thread: Thread, context: Context, address: int) -> None:
-    machine, request = thread.machine, Request(*_REQUEST.unpack(thread.read(address, _REQUEST.size)))
-    file, boots = describe(thread, request.fd), machine.boots
+    machine = thread.machine
+    request = Request(*_REQUEST.unpack(thread.read(address, _REQUEST.size)))
+    file = describe(thread, request.fd)
+    boots = machine.boots
     if context.in_flight + len(context.events) >= context.capacity:
         raise OSError(errno.EAGAIN, "too many requests")
     forbidden = {READ: os.O_WRONLY, READ_VECTOR: os.O_WRONLY, WRITE: os.O_RDONLY, WRITE_VECTOR: os.O_RDONLY}
@@ -152,15 +154,19 @@ def _start(thread: Thread, context: Context, address: int) -> None:
 def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: int) -> Steps:
     if request.operation in (SYNC, SYNC_DATA):
         return 0 if file is None else (yield from _sync(file, request.operation == SYNC_DATA))
-    vector, reads = request.operation in (READ_VECTOR, WRITE_VECTOR), request.operation in (READ, READ_VECTOR)
+    vector = request.operation in (READ_VECTOR, WRITE_VECTOR)
+    reads = request.operation in (READ, READ_VECTOR)
     spans = thread.read_spans(request.buffer, request.length) if vector else [(request.buffer, request.length)]
-    flags, size = fcntl.fcntl(own_fd, fcntl.F_GETFL) | sync_flags(request.rw_flags), sum(size for _, size in spans)
+    flags = fcntl.fcntl(own_fd, fcntl.F_GETFL) | sync_flags(request.rw_flags)
+    size = sum(size for _, size in spans)
     data = b"" if reads else thread.gather(spans)
     if flags & os.O_DIRECT:
         check_alignment(request.offset, size)
         yield 1 + int(TRANSFER_NS * thread.machine.draw())
     if reads:
-        return thread.scatter(spans, os.pread(own_fd, size, request.offset)) if thread.process.threads else 0
+        if thread.process.threads:
+            return thread.scatter(spans, os.pread(own_fd, size, request.offset))
+        return 0
     if file is None or not data:
         return os.pwrite(own_fd, data, request.offset)
     at = os.fstat(own_fd).st_size if flags & os.O_APPEND else request.offset
@@ -181,7 +187,8 @@ def get_events(
     thread: Thread, number: int, min_count: int, max_count: int, address: int, timeout: int, _: int
 ) -> Waiting:
     """The signal mask of io_pgetevents is ignored."""
-    machine, context = thread.machine, _context(thread, number)
+    machine = thread.machine
+    context = _context(thread, number)
     if not 0 <= min_count <= max_count:
         return -errno.EINVAL
     deadline = machine.monotonic() + thread.read_ns(timeout) if timeout else None

@@ -36,21 +36,26 @@ def copy_range(thread: Thread, source: int, offset_at: int, fd: int, target_at: 
 
 @handles("splice")
 def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int, size: int, flags: int) -> Waiting:
-    origin, target = describe(thread, signed(source)), describe(thread, signed(fd))
+    origin = describe(thread, signed(source))
+    target = describe(thread, signed(fd))
     if isinstance(origin, UdpSocket) or isinstance(target, UdpSocket):
         return -errno.EINVAL  # programs fall back to read and write
     with thread.process.borrowed(source) as own_fd:
         from_pipe = stat.S_ISFIFO(os.fstat(own_fd).st_mode)
         ends: list[tuple[Description, int, int]] = [(origin, source, select.POLLIN), (target, fd, select.POLLOUT)]
-        for end, number, event in ends if size else ():
-            if isinstance(end, Stream) and (yield from until_ready(thread, {number: event}, 0)) == TIMED_OUT:
-                nonblocking = flags & os.SPLICE_F_NONBLOCK and not end.is_socket
-                if not end.blocks(thread, number, DONT_WAIT if nonblocking else 0):
-                    return -errno.EAGAIN
-                if (error := (yield from end.wait(thread, number, event))) is not None:
-                    return error
+        if size:
+            for end, number, event in ends:
+                if isinstance(end, Stream) and (yield from until_ready(thread, {number: event}, 0)) == TIMED_OUT:
+                    nonblocking = flags & os.SPLICE_F_NONBLOCK and not end.is_socket
+                    if not end.blocks(thread, number, DONT_WAIT if nonblocking else 0):
+                        return -errno.EAGAIN
+                    error = yield from end.wait(thread, number, event)
+                    if error is not None:
+                        return error
         if not (from_pipe and isinstance(target, _SIMULATED) and size):
-            return -errno.EINVAL if isinstance(target, Output) and size else (yield from _in_kernel(thread, target, fd))
+            if isinstance(target, Output) and size:
+                return -errno.EINVAL
+            return (yield from _in_kernel(thread, target, fd))
         if (yield from until_ready(thread, {source: select.POLLIN}, 0)) == TIMED_OUT:
             return -errno.EAGAIN  # another thread has emptied the pipe
         room = max(target.room_bytes(), 1) if isinstance(target, TcpSocket) else WINDOW_BYTES
@@ -70,9 +75,11 @@ def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target
         if not stat.S_ISREG(os.fstat(own_fd).st_mode):
             return -errno.EINVAL
         position = _offset(thread, offset_at) if offset_at else os.lseek(own_fd, 0, os.SEEK_CUR)
-        size, done = min(size & 2**63 - 1, max(0, os.fstat(own_fd).st_size - position) or 1 << 16), 0
+        size = min(size & 2**63 - 1, max(0, os.fstat(own_fd).st_size - position) or 1 << 16)
+        done = 0
         while done < size and (data := os.pread(own_fd, min(size - done, chunk_bytes), position + done)):
-            if (count := (yield from _write(thread, fd, target_at, data))) <= 0 and not done:
+            count = yield from _write(thread, fd, target_at, data)
+            if count <= 0 and not done:
                 return count
             done += max(count, 0)
             if count < len(data) or not isinstance(target, TcpSocket):
@@ -86,7 +93,8 @@ def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target
 
 def _write(thread: Thread, fd: int, offset_at: int, data: bytes) -> Waiting:
     """Write to a simulated descriptor. Returns the count or an error."""
-    target, offset = describe(thread, signed(fd)), _offset(thread, offset_at) if offset_at else None
+    target = describe(thread, signed(fd))
+    offset = _offset(thread, offset_at) if offset_at else None
     if isinstance(target, TcpSocket):
         done = target.send(thread, fd, data, 0)
     elif isinstance(target, DiskFile):

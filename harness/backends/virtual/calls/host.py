@@ -47,6 +47,7 @@ def get_times(thread: Thread, address: int, *_: int) -> Result:
 
 @handles("sysinfo")
 def get_system_info(thread: Thread, address: int, *_: int) -> Result:
-    uptime_s, memory = thread.machine.monotonic() // 10**9, thread.machine.virtual.memory_mb << 20
+    uptime_s = thread.machine.monotonic() // 10**9
+    memory = thread.machine.virtual.memory_mb << 20
     thread.write(address, struct.pack("10qH6x2qI4x", uptime_s, 0, 0, 0, memory, memory // 2, *[0] * 4, 1, 0, 0, 1))
     return 0

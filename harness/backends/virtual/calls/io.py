@@ -54,7 +54,9 @@ def write_vector(thread: Thread, fd: int, vector: int, count: int, *_: int) -> R
 @handles("pwrite64")
 def write_at(thread: Thread, fd: int, address: int, size: int, offset: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
-    return file.write_at(thread, fd, thread.read(address, size), offset) if isinstance(file, DiskFile) else UNLOGGED
+    if isinstance(file, DiskFile):
+        return file.write_at(thread, fd, thread.read(address, size), offset)
+    return UNLOGGED
 
 
 @handles("pwritev")
@@ -66,7 +68,8 @@ def write_vector_at(thread: Thread, fd: int, vector: int, count: int, offset: in
 def write_vector_with_flags(
     thread: Thread, fd: int, vector: int, count: int, offset: int, _: int, flags: int
 ) -> Result:
-    file, spans = describe(thread, signed(fd)), thread.read_spans(vector, signed(count))
+    file = describe(thread, signed(fd))
+    spans = thread.read_spans(vector, signed(count))
     if not isinstance(file, DiskFile):
         return file.write(thread, fd, spans, 0) if offset == -1 else UNLOGGED
     return file.write_at(thread, fd, thread.gather(spans), None if offset == -1 else offset, sync_flags(flags))

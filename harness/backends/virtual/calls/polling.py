@@ -42,9 +42,11 @@ def epoll_wait_precisely(
 @handles("poll", "ppoll")
 def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *_: int) -> Waiting:
     if thread.number == _POLL:
-        timeout_ns, mask = signed(timeout) * 1_000_000 if signed(timeout) >= 0 else None, None
+        timeout_ns = signed(timeout) * 1_000_000 if signed(timeout) >= 0 else None
+        mask = None
     else:
-        timeout_ns, mask = thread.read_ns(timeout) if timeout else None, read_mask(thread, mask_at)
+        timeout_ns = thread.read_ns(timeout) if timeout else None
+        mask = read_mask(thread, mask_at)
     if timeout_ns == 0:
         return None
     asked = list(_POLL_FD.iter_unpack(thread.read(address, 8 * signed(count)))) if signed(count) else []
@@ -53,7 +55,9 @@ def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *
         if fd >= 0:
             wanted[fd] = wanted.get(fd, 0) | events
     if _can_send(thread, asked) or (yield from until_ready(thread, wanted, timeout_ns, mask)) != TIMED_OUT:
-        return None if thread.number == _POLL or not timeout else _without_real_time(thread, timeout)
+        if thread.number == _POLL or not timeout:
+            return None
+        return _without_real_time(thread, timeout)
     if any(returned for _, _, returned in asked):
         thread.write(address, b"".join(_POLL_FD.pack(fd, events, 0) for fd, events, _ in asked))
     if thread.number != _POLL:
@@ -86,14 +90,17 @@ def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, ti
             bits ^= 1 << fd
             wanted[fd] = wanted.get(fd, 0) | events
     began_ns = thread.machine.monotonic()
-    if (outcome := (yield from until_ready(thread, wanted, timeout_ns, mask, hang_ups=False))) == BAD_DESCRIPTOR:
+    outcome = yield from until_ready(thread, wanted, timeout_ns, mask, hang_ups=False)
+    if outcome == BAD_DESCRIPTOR:
         return -errno.EBADF
     if timed_out := outcome == TIMED_OUT:
         for address, _ in sets:
             thread.write(address, bytes(size))
     if timeout_ns is not None:
         thread.write_ns(timeout, timeout_ns - (thread.machine.monotonic() - began_ns), unit_ns)
-    return 0 if timed_out else _without_real_time(thread, timeout) if timeout else None
+    if timed_out:
+        return 0
+    return _without_real_time(thread, timeout) if timeout else None
 
 
 def _without_real_time(thread: Thread, timeout: int) -> int:

@@ -55,7 +55,8 @@ def execute(thread: Thread, *_: int) -> Result:
 def notify_parent_and_children(process: Process) -> None:
     """The process has ended: signal its parent, and record the new parent of each child."""
     machine = process.machine
-    if (parent := process.parent) is not None and parent.threads:
+    parent = process.parent
+    if parent is not None and parent.threads:
         signal_sent(parent, signal.SIGCHLD)
     wake_waiting_parents(machine)
     for child in [one for one in machine.processes if one.parent is process]:
@@ -76,11 +77,18 @@ def _stopped_or_continued(thread: Thread, pid: int, options: int) -> Process | N
 @handles("wait4", "waitid")
 def wait_for_child(thread: Thread, a: int, b: int, c: int, d: int, e: int, _: int) -> Waiting:
     if thread.number == NUMBERS["wait4"]:
-        pid, options, info, usage = signed(a), c, 0, d
+        pid = signed(a)
+        options = c
+        info = 0
+        usage = d
     else:
-        pid, options, info, usage = {os.P_ALL: -1, os.P_PID: signed(b), os.P_PGID: -signed(b)}.get(a, 0), d, c, e
+        pid = {os.P_ALL: -1, os.P_PID: signed(b), os.P_PGID: -signed(b)}.get(a, 0)
+        options = d
+        info = c
+        usage = e
     if child := _stopped_or_continued(thread, pid, options):
-        stopped, number = child.unreported[0] == os.WUNTRACED, child.unreported[1]
+        stopped = child.unreported[0] == os.WUNTRACED
+        number = child.unreported[1]
         child.unreported = child.unreported if options & os.WNOWAIT else (0, 0)
         if info:
             code = os.CLD_STOPPED if stopped else os.CLD_CONTINUED

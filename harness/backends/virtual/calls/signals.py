@@ -53,7 +53,8 @@ class SignalFile(Queue):
             return -errno.EINVAL
         self.watch(thread)
         while not self.refresh(thread, fd):
-            if (error := (yield from self.until_item(thread, fd, 0))) is not None:
+            error = yield from self.until_item(thread, fd, 0)
+            if error is not None:
                 return error
         if takes_signal(thread):
             return RESTART_ALWAYS
@@ -129,7 +130,8 @@ def _send(thread: Thread, targets: list[Process], number: int, to: Thread | None
         for process in sorted(targets, key=lambda one: one is thread.process):
             send_signal(process, number)
         return 0
-    if (result := thread.execute_call()) == 0:
+    result = thread.execute_call()
+    if result == 0:
         for process in targets:
             signal_sent(process, number, to)
     return result
@@ -141,8 +143,9 @@ def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
     pid, processes = signed(pid), thread.machine.processes
     if pid == -1:
         others = [one for one in processes if one is not thread.process]
-        for process in others if signed(number) else ():
-            send_signal(process, signed(number))
+        if signed(number):
+            for process in others:
+                send_signal(process, signed(number))
         return 0 if others else -errno.ESRCH
     if pid == 1:  # the tracer acts as init, which ignores signals
         return 0
@@ -159,7 +162,9 @@ def kill(thread: Thread, pid: int, number: int, *_: int) -> Result:
 @handles("tkill")
 def kill_thread(thread: Thread, tid: int, number: int, *_: int) -> Result:
     target = next((one for one in thread.machine.threads() if one.tid == signed(tid)), None)
-    return -errno.ESRCH if target is None else _send(thread, [target.process], signed(number), target)
+    if target is None:
+        return -errno.ESRCH
+    return _send(thread, [target.process], signed(number), target)
 
 
 handles("tgkill", "rt_tgsigqueueinfo")(lambda thread, pid, tid, number, *_: kill_thread(thread, tid, number))
@@ -183,7 +188,8 @@ def wait_for_signal(thread: Thread, mask: int, *_: int) -> Waiting:
 
 @handles("rt_sigtimedwait")
 def take_signal(thread: Thread, wanted_at: int, info: int, timeout: int, *_: int) -> Waiting:
-    machine, wanted = thread.machine, read_mask(thread, wanted_at) or 0
+    machine = thread.machine
+    wanted = read_mask(thread, wanted_at) or 0
     deadline = machine.monotonic() + thread.read_ns(timeout) if timeout else None
     while not thread.signal_state().pending & wanted:
         if takes_signal(thread):

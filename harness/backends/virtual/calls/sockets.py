@@ -39,7 +39,8 @@ _Simulated = TcpSocket | UdpSocket
 def create(thread: Thread, family: int, kind: int, protocol: int, *_: int) -> Result:
     family, protocol = signed(family), signed(protocol)
     if family == socket.AF_NETLINK and protocol == _SOCK_DIAG:
-        if (fd := thread.execute_call()) >= 0:
+        fd = thread.execute_call()
+        if fd >= 0:
             thread.process.files[fd] = Diagnostics()
         return fd
     if family in (socket.AF_UNIX, socket.AF_NETLINK):
@@ -50,7 +51,8 @@ def create(thread: Thread, family: int, kind: int, protocol: int, *_: int) -> Re
     for class_, own_protocol in ((TcpSocket, socket.IPPROTO_TCP), (UdpSocket, socket.IPPROTO_UDP)):
         if kind & 15 == class_.kind and protocol in (0, own_protocol):
             made = class_(thread.machine, family)
-            if (fd := made.install(thread, kind & ~15)) < 0:
+            fd = made.install(thread, kind & ~15)
+            if fd < 0:
                 made.unbind()
             return fd
     return refuse(thread, detail=detail, error=errno.EPROTONOSUPPORT)
@@ -92,7 +94,9 @@ def accept(thread: Thread, fd: int, address: int, size_at: int, flags: int, *_: 
         return -errno.EOPNOTSUPP if found.is_socket else -errno.ENOTSOCK
     with thread.process.borrowed(fd) as own_fd:
         listens = any(kernel_option(own_fd, socket.SO_ACCEPTCONN))
-    return found.wait(thread, fd, select.POLLIN) if listens and found.blocks(thread, fd, 0) else None
+    if listens and found.blocks(thread, fd, 0):
+        return found.wait(thread, fd, select.POLLIN)
+    return None
 
 
 @handles("connect")
@@ -108,7 +112,9 @@ def connect(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result
 @handles("shutdown")
 def shutdown(thread: Thread, fd: int, how: int, *_: int) -> Result:
     found = describe(thread, signed(fd))
-    return found.shutdown(thread, fd, signed(how)) if isinstance(found, _Simulated) and 0 <= signed(how) <= 2 else None
+    if isinstance(found, _Simulated) and 0 <= signed(how) <= 2:
+        return found.shutdown(thread, fd, signed(how))
+    return None
 
 
 @handles("getsockname")
@@ -131,7 +137,8 @@ def get_peer_address(thread: Thread, fd: int, address: int, size_at: int, *_: in
 
 @handles("setsockopt")
 def set_option(thread: Thread, fd: int, level: int, name: int, address: int, size: int, _: int) -> Result:
-    found, key = describe(thread, signed(fd)), (signed(level), signed(name))
+    found = describe(thread, signed(fd))
+    key = (signed(level), signed(name))
     if not isinstance(found, InetSocket):
         return UNLOGGED
     if key in _MULTICAST:
@@ -143,10 +150,12 @@ def set_option(thread: Thread, fd: int, level: int, name: int, address: int, siz
 
 @handles("getsockopt")
 def get_option(thread: Thread, fd: int, level: int, name: int, address: int, size_at: int, _: int) -> Result:
-    found, key = describe(thread, signed(fd)), (signed(level), signed(name))
+    found = describe(thread, signed(fd))
+    key = (signed(level), signed(name))
     if not isinstance(found, _Simulated):
         return UNLOGGED
-    if (size := thread.read_int(size_at)) < 0:
+    size = thread.read_int(size_at)
+    if size < 0:
         return -errno.EINVAL
     number = _simulated_option(thread, fd, found, key)
     value = found.options.get(key, size) if number is None else struct.pack("i", number)
@@ -201,7 +210,9 @@ def receive(thread: Thread, fd: int, address: int, size: int, flags: int, name: 
         return found.receive(thread, fd, [(address, size)], flags, name, size_at)
     if name and isinstance(found, TcpSocket):
         thread.write_int(size_at, 0)
-    return found.read(thread, fd, [(address, size)], flags) if found.is_socket else -errno.ENOTSOCK
+    if found.is_socket:
+        return found.read(thread, fd, [(address, size)], flags)
+    return -errno.ENOTSOCK
 
 
 @handles("recvmsg")
@@ -221,7 +232,8 @@ def receive_message(thread: Thread, fd: int, header: int, flags: int, *_: int) -
 def several_messages(
     thread: Thread, fd: int, headers: int, max_count: int, flags: int, timeout: int, _: int
 ) -> Waiting:
-    found, sends = describe(thread, signed(fd)), thread.number == NUMBERS["sendmmsg"]
+    found = describe(thread, signed(fd))
+    sends = thread.number == NUMBERS["sendmmsg"]
     if not isinstance(found, _Simulated if sends else UdpSocket):
         return (yield from retry_in_kernel(thread))
     deadline = thread.machine.monotonic() + thread.read_ns(timeout) if timeout and not sends else None

@@ -85,7 +85,8 @@ def adjust_clock(thread: Thread, first: int, second: int, *_: int) -> Result:
 
 @handles("nanosleep")
 def sleep(thread: Thread, duration: int, remaining: int, *_: int) -> Waiting:
-    machine, duration_ns = thread.machine, thread.read_ns(duration)
+    machine = thread.machine
+    duration_ns = thread.read_ns(duration)
     thread.short_sleeps = thread.short_sleeps + 1 if duration_ns < SHORT_SLEEP_NS else 0
     deadline = machine.monotonic() + duration_ns
     if thread.short_sleeps > 2 and not thread.signalled:  # a signal or ``end_short_sleeps`` ends it early
@@ -114,7 +115,10 @@ class Timer:
         self, machine: Machine, clock: int, expire: Callable[[int], object], alive: Callable[[], object]
     ) -> None:
         _reading(machine, clock)
-        self.machine, self.clock, self.expire, self.alive = machine, clock, expire, alive
+        self.machine = machine
+        self.clock = clock
+        self.expire = expire
+        self.alive = alive
         self.deadline = self.interval_ns = self.overruns = self._generation = 0
         self.follows_wall = False
         """Whether ``deadline`` is on the wall clock rather than the monotonic clock."""
@@ -223,7 +227,9 @@ def get_overrun(thread: Thread, id_: int, *_: int) -> Result:
 
 @handles("timer_delete")
 def delete_timer(thread: Thread, id_: int, *_: int) -> Result:
-    return 0 if signed(id_) >= 0 and thread.process.timers.pop(signed(id_), None) else -errno.EINVAL
+    if signed(id_) >= 0 and thread.process.timers.pop(signed(id_), None):
+        return 0
+    return -errno.EINVAL
 
 
 class TimerFile(Queue):
@@ -236,11 +242,14 @@ class TimerFile(Queue):
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Waiting:
         if total(spans) < 8:
             return -errno.EINVAL
-        if (error := (yield from self.until_item(thread, fd, 0))) is not None:
+        error = yield from self.until_item(thread, fd, 0)
+        if error is not None:
             return error
         periods = list(self.items)
         self.clear(thread, fd)
-        return -errno.ECANCELED if None in periods else thread.scatter(spans, struct.pack("Q", sum(periods)))
+        if None in periods:
+            return -errno.ECANCELED
+        return thread.scatter(spans, struct.pack("Q", sum(periods)))
 
 
 @handles("timerfd_create")

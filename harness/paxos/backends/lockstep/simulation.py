@@ -276,7 +276,8 @@ class LockstepSimulation:
             raise UserError(
                 "costs: only the simulator supports them; replay this plan there, or remove them to use lockstep"
             )
-        self.plan, self.directory = plan, directory
+        self.plan = plan
+        self.directory = directory
         self.forks = 0
         self.simulation = Simulation(plan, make_process=self.make_process, **options)
 

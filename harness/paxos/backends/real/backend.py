@@ -366,7 +366,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
                 evidence[member.name] = wipe(self.data / member.name, panel)
             elif steps.operation == "corrupt":
                 self._damaged.add(one)
-                draw, newest = stream(f"{seed}/{member.name}"), params["record"] == "newest"
+                draw = stream(f"{seed}/{member.name}")
+                newest = params["record"] == "newest"
                 evidence[member.name] = flip_byte(self.data / member.name, panel, draw, newest)
         return evidence
 
@@ -385,7 +386,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         return evidence
 
     def _set_disk(self, agent: int) -> None:
-        words, conditions = self._panels[agent].words, self._members[agent].conditions
+        words = self._panels[agent].words
+        conditions = self._members[agent].conditions
         words[Word.DISK_FULL] = conditions.total("set_full") > 0
         words[Word.SLOW_SYNC_NS] = conditions.total("slow_sync")
         if not conditions.total("sync_error"):
@@ -432,7 +434,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
 
 
 def _meaning(code: int) -> str:
-    return f"killed by signal {-code}" if code < 0 else EXIT_MEANINGS.get(code, f"exit code {code}")
+    if code < 0:
+        return f"killed by signal {-code}"
+    return EXIT_MEANINGS.get(code, f"exit code {code}")
 
 
 def _how_it_ended(code: int, path: Path) -> str:

@@ -37,7 +37,9 @@ def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evide
         with path.open("r+b") as file:
             loss = cut(file.fileno(), status.st_size, appended, unsynced, draw)
         survived[status.st_ino] = loss.size
-        total_unsynced, lost, garbled = total_unsynced + tail, lost + loss.lost, garbled + loss.garbled
+        total_unsynced = total_unsynced + tail
+        lost = lost + loss.lost
+        garbled = garbled + loss.garbled
     publish(panel, DiskRecord(survived, []))
     return {
         "unsynced_bytes": total_unsynced,

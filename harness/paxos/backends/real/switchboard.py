@@ -72,7 +72,10 @@ class Switchboard:
         self.overflowed = 0
 
     def run(self) -> None:
-        poll, find, read, readable = self._epoll.poll, self._by_fd.get, self._read, select.EPOLLIN
+        poll = self._epoll.poll
+        find = self._by_fd.get
+        read = self._read
+        readable = select.EPOLLIN
         proxy = self._proxy
         try:
             while True:
@@ -198,7 +201,8 @@ class Switchboard:
         data, fds, _, _ = socket.recv_fds(self.attach, ADDRESS_BYTES, 1)
         if not data:
             raise EOFError("the launcher is gone")
-        address, incarnation = int.from_bytes(data[:4], "little"), int.from_bytes(data[4:], "little")
+        address = int.from_bytes(data[:4], "little")
+        incarnation = int.from_bytes(data[4:], "little")
         endpoint = Endpoint(SeqQueue.from_fd(fds[0]), address, incarnation)
         self.endpoints[address] = endpoint
         self._by_fd[fds[0]] = endpoint

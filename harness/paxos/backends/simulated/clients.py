@@ -21,7 +21,9 @@ class SimulatedLoad:
     """Connects the workload's clients to the simulated network and clock."""
 
     def __init__(self, plan: Plan, parts: Parts, network: SimulatedNetwork, observer: Observer) -> None:
-        self._network, self._loop, self._observer = network, network.loop, observer
+        self._network = network
+        self._loop = network.loop
+        self._observer = observer
         draw = Random(f"{plan.seed}/clients").random
         workload = MixedWorkload(plan.workload, Random(f"{plan.seed}/workload").random, "v")
         config = make_client_config(plan)
@@ -71,7 +73,8 @@ class SimulatedLoad:
 
 class SimulatedOperators:
     def __init__(self, plan: Plan, network: SimulatedNetwork) -> None:
-        self._network, self._loop = network, network.loop
+        self._network = network
+        self._loop = network.loop
         self._operators = Operators(plan)
         self._wake_ns: int | None = None
 
@@ -88,7 +91,8 @@ class SimulatedOperators:
         self._flush()
 
     def _flush(self) -> None:
-        outbox, self._operators.outbox = self._operators.outbox, []
+        outbox = self._operators.outbox
+        self._operators.outbox = []
         for target, message in outbox:
             self._network.send((FIRST_CLIENT_ADDRESS, 0), target, message)
         deadline_ns = self._operators.deadline_ns()

@@ -63,7 +63,8 @@ class SimulatedCluster:
     def __init__(self, plan: Plan, **options: Unpack[Options]) -> None:
         self.plan = plan
         self.loop = EventLoop()
-        parts, make = options.pop("parts", None), options.pop("make_process", None) or self.make_process
+        parts = options.pop("parts", None)
+        make = options.pop("make_process", None) or self.make_process
         self.observer = observer = Observer(plan, self.loop, **options)  # type: ignore[misc]
         self.steps = 0
         self.watched: frozenset[str] = frozenset()
@@ -94,7 +95,8 @@ class SimulatedCluster:
             records=observer.recording is not None,
         )
         self._block = observer.block
-        self._on_sync_begun, self._on_sync_ended = observer.handler("sync_begun"), observer.handler("sync_ended")
+        self._on_sync_begun = observer.handler("sync_begun")
+        self._on_sync_ended = observer.handler("sync_ended")
         if observer.recording is not None:
             self.network.on_message = observer.record_message
         if any(fault.trigger is not None and "appended" in fault.trigger for fault in plan.faults):
@@ -418,7 +420,10 @@ class SimulatedCluster:
 
     def make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
         """Return one incarnation's trace callback. Each event goes to the checks, digest, record and triggers, in order."""
-        observer, loop, agent, name = self.observer, self.loop, process.id, process.name
+        observer = self.observer
+        loop = self.loop
+        agent = process.id
+        name = process.name
         handlers_of, note = observer.all_handlers.get, observer.block.append
         stop_at = observer.oracles.violations if observer.stop_at_first else []
         recording = observer.recording

@@ -250,7 +250,9 @@ def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], fl
 
 def _scatter(file: _File, draw: Callable[[], float]) -> int:
     """Keep random unsynced writes or sectors, and perhaps undo an earlier truncation. Returns the unsynced bytes kept."""
-    by_sectors, cut_lost, share = draw() < 0.35, draw() < 0.5, draw()
+    by_sectors = draw() < 0.35
+    cut_lost = draw() < 0.5
+    share = draw()
     start, size = file.durable, len(file.data)
     disk = bytearray(file.data[:start] if file.cut is None else file.cut if cut_lost else file.cut[: file.cut_at])
     ends = [*range(start - start % SECTOR_BYTES + SECTOR_BYTES, size, SECTOR_BYTES)] if by_sectors else file.writes

@@ -20,13 +20,16 @@ class SimulatedNemesis:
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self.cluster = cluster
-        self.loop, self.processes, self.observer = cluster.loop, cluster.processes, cluster.observer
+        self.loop = cluster.loop
+        self.processes = cluster.processes
+        self.observer = cluster.observer
         self.faults: list[FaultEvent] = []
         self.leader_at: dict[int, str] = {}
         """The name of the leader when each fault began, keyed by fault index; empty if there was no leader."""
         self._on_power_lost, self._on_disk_damaged = map(self.observer.handler, ("power_lost", "disk_damaged"))
         self.scheduler = Scheduler(cluster.plan, self, self.record)
-        cluster.watched, cluster.trigger = self.scheduler.watched_kinds, self._trigger
+        cluster.watched = self.scheduler.watched_kinds
+        cluster.trigger = self._trigger
 
     # -- scheduling -----------------------------------------------------------------------------------------------------
 

@@ -89,9 +89,12 @@ class Observer:
         stop_at_first: bool = False,
         keep_notes: bool = False,
     ) -> None:
-        self._plan, self._loop = plan, loop
+        self._plan = plan
+        self._loop = loop
         self._names = {spec.id: spec.name for spec in agent_specs(plan)}
-        self.checks, self.as_recorded, self.stop_at_first = oracles, as_recorded, stop_at_first
+        self.checks = oracles
+        self.as_recorded = as_recorded
+        self.stop_at_first = stop_at_first
         self.recording = Recording() if record else None
         self.history: list[Operation] = [] if self.recording is None else self.recording.history
         self.commands = 0
@@ -177,7 +180,8 @@ class Observer:
             "sent_ns": now_ns,
             "fate": "delivered" if arrivals else "lost",
         }
-        ballot, slot = getattr(message, "ballot", None), getattr(message, "slot", 0)
+        ballot = getattr(message, "ballot", None)
+        slot = getattr(message, "slot", 0)
         for at_ns in arrivals or (now_ns + self._plan.network.latency_ns,):
             rows.append(AgentEvent(at_ns, "message", None if ballot == NO_BALLOT else ballot, slot, None, extra))
 

@@ -72,19 +72,24 @@ class Processor:
         logged = disk.appended_bytes
         owed_ns = self._owed_ns + costs.log_ns_per_kb * (logged - self._logged_bytes) / KB
         owed_ns += costs.state_ns_per_kb * (coded - self._coded_bytes) / KB
-        self._coded_bytes, self._logged_bytes, self._owed_ns = coded, logged, 0.0
+        self._coded_bytes = coded
+        self._logged_bytes = logged
+        self._owed_ns = 0.0
         if owed_ns:
             self._take(owed_ns, now_ns)
 
     def sync(self, now_ns: int) -> int:
         """The extra time of a sync: the wait for the core, plus the cost of its bytes."""
         appended = self.process.disk.appended_bytes
-        size, self._synced_bytes = appended - self._synced_bytes, appended
+        size = appended - self._synced_bytes
+        self._synced_bytes = appended
         return max(0, self.free_ns - now_ns) + int(self.costs.sync_ns_per_kb * size / KB)
 
     def _begin(self, node: Node, now_ns: int) -> None:
         """Charge for reading the files at start-up."""
-        self._node, self.free_ns, self.sync_waits = node, now_ns, False
+        self._node = node
+        self.free_ns = now_ns
+        self.sync_waits = False
         learner = learner_of(node.agent)
         self._machine = None if learner is None else learner.machine
         self._coded_bytes = 0

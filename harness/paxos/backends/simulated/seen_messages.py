@@ -94,7 +94,8 @@ class SeenMessages:
         self._learners = frozenset(process.id for process in processes if process.spec.role == "learner")
         self._report_violation = found
         self._wanted = wanted
-        self._on_promise, self._on_vote = observed("told_promise"), observed("told_vote")
+        self._on_promise = observed("told_promise")
+        self._on_vote = observed("told_vote")
         self._on_snapshot = observed("told_snapshot")
         self._on_heard_vote: Handler = handlers.get("heard_vote", ignore)
         self._on_confirmation: Handler = handlers.get("told_confirmation", ignore)

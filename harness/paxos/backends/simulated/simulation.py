@@ -54,7 +54,9 @@ class Simulation:
         self.plan = plan
         self.cluster = cluster = SimulatedCluster(plan, **options)
         self.nemesis = SimulatedNemesis(cluster)
-        self.loop, self.processes, self.observer = cluster.loop, cluster.processes, cluster.observer
+        self.loop = cluster.loop
+        self.processes = cluster.processes
+        self.observer = cluster.observer
         self.clients = cluster.load.clients
         self.endings: list[Violation] = []
         """Violations that only the end of the run shows."""
@@ -203,7 +205,8 @@ class Simulation:
         """Liveness: after the heal learners reach the same slot, and clients are served."""
         if self._majority_is_lost():
             return
-        reached, crashes = self._applied(), self.observer.crashes
+        reached = self._applied()
+        crashes = self.observer.crashes
         lost = [process.name for process in self.processes if not process.up and not process.crashed.startswith("disk")]
         if len(set(reached.values())) > 1:
             slowest = min(reached, key=lambda name: reached[name])

@@ -45,7 +45,9 @@ class SizedNetwork(SimulatedNetwork):
         is_new = message is not self._encoded
         if is_new:
             self._encoded, self._size = message, len(self._encode(message))
-        size, processor, link = self._size, self._processors.get(source), (source, target)
+        size = self._size
+        processor = self._processors.get(source)
+        link = (source, target)
         leaves_ns = now_ns if processor is None else processor.send(size if is_new else 0, now_ns)
         gone_ns = max(leaves_ns, self._free_ns.get(link, 0)) + int(size * self._ns_per_byte)
         self._free_ns[link] = gone_ns
