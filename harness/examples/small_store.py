@@ -49,7 +49,11 @@ class Log:
     def put(self, key: str, version: list[Any], value: Any) -> None:
         if version <= self.get(key)[0]:
             return
-        os.write(self.file, json.dumps([key, version, value]).encode() + b"\n")
+        record = json.dumps([key, version, value]).encode() + b"\n"
+        written = os.write(self.file, record)
+        if written < len(record):
+            os.ftruncate(self.file, os.lseek(self.file, -written, os.SEEK_END))
+            raise OSError("the disk is full")
         if self.sync:
             os.fsync(self.file)
         self.values[key] = (version, value)

@@ -281,6 +281,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         failures = self._replace_wiped(down)
         with self._unblocked(member for member in down if member.wiped):  # the system's files are written again
             for member in down:
+                self.disks.program_starts(member.id)
                 self._send(member.start_request(self.plan.seed))
             self._await_start(down)
         for member in down:

@@ -37,6 +37,10 @@ class Disks:
         for disk in self.controls.values():
             disk.ask(operation)
 
+    def program_starts(self, node: int) -> None:
+        if node in self.controls:
+            self.controls[node].ask("program_starts")
+
     # -- triggers -----------------------------------------------------------------------------------------------------
 
     def watch(self, kinds: frozenset[str]) -> None:

@@ -130,7 +130,7 @@ class Breakpoints:
             self._plant_new(process)
         for kind in image.watched.get(offset, ()):
             scheduler.report(node, kind)
-        if scheduler.events:
+        if scheduler.events and offset in image.watched:
             before_waiting(thread)
             scheduler.suspended = thread
             yield

@@ -19,8 +19,10 @@ from pathlib import Path
 
 import msgspec
 
+from harness.backends.boxes.disk.inodes import Inode
+from harness.backends.boxes.disk.ranges import written_ranges
 from harness.backends.boxes.disk.unsynced import END_OF_FILE, SECTOR_BYTES
-from harness.backends.boxes.disk.volume import Coverage, Inode, Volume, written_ranges
+from harness.backends.boxes.disk.volume import Coverage, Volume
 from harness.backends.virtual.descriptors import Description, Result
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.mappings import Mappings
@@ -65,20 +67,34 @@ class Disk:
         """Real inode number -> the model's inode."""
         self._synced_nameless: dict[int, int] = {}
         """Real inode number -> synced size, for files that were created with O_TMPFILE and have no name yet."""
+        self._changed_modes: set[Inode] = set()
         self.mappings = Mappings(machine, self.volume, self.device)
         self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self._inodes.values())
 
     def _report_sites(self, operation: str, *paths: str) -> None:
         machine = self.machine
-        for site in (
-            machine.scheduler.sites.file_operation(machine.number, operation, *paths) if machine.processes else ()
-        ):
+        if not machine.processes:
+            return
+        for site in machine.scheduler.sites.file_operation(machine.number, operation, *paths):
             machine.scheduler.report(machine.number, site)
 
     def inode(self, number: int) -> Inode | None:
         """Return the model's inode for a real inode number; None if the file has no name and a power cut cannot restore one."""
         inode = self._inodes.get(number)
         return inode if inode is not None and (inode.links or inode.undo_links) else None
+
+    def inode_at(self, path: bytes) -> Inode | None:
+        """The model's inode for a path as the tracer sees it; None unless it is on this disk."""
+        try:
+            status = os.stat(path)  # noqa: PTH116
+        except OSError:
+            return None
+        return self.inode(status.st_ino) if status.st_dev == self.device else None
+
+    def set_mode(self, inode: Inode, mode: int) -> None:
+        """Record a chmod that the kernel has executed."""
+        self.volume.set_mode(inode, mode)
+        self._changed_modes.add(inode)
 
     def open_file(self, own_fd: int, status: os.stat_result) -> DiskFile:
         return DiskFile(self, own_fd, status.st_ino)
@@ -272,7 +288,14 @@ class Disk:
                 os.mknod(path, inode.mode)
             self._inodes[path.lstat().st_ino] = inode
         shutil.rmtree(aside)
+        self._restore_modes()
         return evidence
+
+    def _restore_modes(self) -> None:
+        for path, inode in [(self.files, self.volume.top), *_walk(self.volume.top, self.files)]:
+            if inode in self._changed_modes and not path.is_symlink():
+                path.chmod(stat.S_IMODE(inode.mode))
+        self._changed_modes.clear()
 
     def copy_to(self, target: Path) -> None:
         """Copy the disk's content to ``target``, keeping sparse files sparse."""
@@ -329,14 +352,14 @@ class DiskFile(Description):
         written = self.store(thread, self.own_fd, at, data[: self._size_limit - at])
         if offset is None:
             os.lseek(self.own_fd, at + written, os.SEEK_SET)
-        return (
-            self._sync_written(thread, at, written, flags & os.O_SYNC != os.O_SYNC) if flags & os.O_DSYNC else written
-        )
+        if flags & os.O_DSYNC:
+            return self._sync_written(thread, at, written, data_only=flags & os.O_SYNC != os.O_SYNC)
+        return written
 
     def store(self, thread: Thread, own_fd: int, at: int, data: bytes) -> int:
         """Write as much as fits, through the tracer's descriptor ``own_fd``. Raises OSError."""
         disk, inode = self.disk, self.disk.inode(self.number)
-        disk.volume.check_io()
+        disk.volume.check_io(inode)
         data = data[: disk.space.take(inode, at, len(data))]
         if inode is None:
             return os.pwrite(own_fd, data, at)
@@ -376,7 +399,10 @@ def _resolved(path: bytes, flags: int = 0) -> Path:
 
 def _remove_entries(path: Path) -> None:
     for entry in path.iterdir() if path.is_dir() and not path.is_symlink() else ():
-        shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()
+        if entry.is_dir() and not entry.is_symlink():
+            shutil.rmtree(entry)
+        else:
+            entry.unlink()
 
 
 def _walk(folder: Inode, path: Path) -> Iterator[tuple[Path, Inode]]:

@@ -9,8 +9,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from harness.backends.boxes.disk.inodes import Inode
+from harness.backends.boxes.disk.ranges import PAGE
 from harness.backends.boxes.disk.unsynced import END_OF_FILE
-from harness.backends.boxes.disk.volume import PAGE, Inode, Volume
+from harness.backends.boxes.disk.volume import Volume
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tracee import Thread
 

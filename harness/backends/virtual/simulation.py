@@ -127,6 +127,7 @@ class Simulation:
         """Start the program on the node and return its process id."""
         machine, box = self.nodes[node], self._boxes[node]
         machine.powered = True
+        self.disk(node).volume.program_starts()
 
         def prepare() -> None:
             box.enter()

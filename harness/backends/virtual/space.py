@@ -4,7 +4,9 @@ import errno
 import os
 from collections.abc import Callable, Collection, Iterable
 
-from harness.backends.boxes.disk.volume import PAGE, Inode, Volume, gaps
+from harness.backends.boxes.disk.inodes import Inode
+from harness.backends.boxes.disk.ranges import PAGE, gaps, whole_pages
+from harness.backends.boxes.disk.volume import Volume
 
 
 class Space:
@@ -35,17 +37,17 @@ class Space:
 
     def unwritten(self, inode: Inode) -> int:
         """The space that is reserved for a file, and that it does not occupy yet."""
-        written = _pages(self._volume.written(inode))
-        return sum(high - low for part in _pages(inode.reserved) for low, high in gaps(written, *part))
+        written = whole_pages(self._volume.written(inode))
+        return sum(high - low for part in whole_pages(inode.reserved) for low, high in gaps(written, *part))
 
     def take(self, inode: Inode | None, start: int, length: int) -> int:
         """Return how many bytes of a write fit on the disk, or raise ENOSPC if none do. ``inode`` is None for unnamed files."""
         self.credit -= length + 2 * PAGE
         if self.credit >= 0:
             return length
-        volume, ((first, end),) = self._volume, _pages([(start, start + length)])
-        owned = [] if inode is None else _pages([*volume.written(inode, first, end), *inode.reserved])
-        missing = gaps(owned, first, end)
+        volume = self._volume
+        end = start + length
+        missing = whole_pages([(start, end)]) if inode is None else volume.missing_pages(inode, start, end)
         if not volume.full and self.free() < sum(high - low for low, high in missing):
             volume.commit_names()  # frees removed files, as ext4 does before it reports ENOSPC
         left = 0 if volume.full else max(0, self.free())
@@ -53,6 +55,8 @@ class Space:
             if high - low > left:
                 if low + left > start:
                     return low + left - start
+                if inode is not None:
+                    volume.risks.failed(inode)
                 raise self.refusal()
             left -= high - low
         self.credit = left
@@ -63,7 +67,3 @@ class Space:
         self._volume.refused += self._volume.full
         self.ran_out |= not self._volume.full
         return OSError(errno.ENOSPC, "no space left")
-
-
-def _pages(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
-    return [(start - start % PAGE, end + -end % PAGE) for start, end in ranges]

@@ -277,6 +277,8 @@ class TcpSocket(InetSocket):
         self.last_sent_ns = scheduler.now
         for segment in filter(None, (data[:-1], Urgent(data[-1:]))) if flags & _URGENT else (data,):
             self._send(segment)
+        if machine.disk is not None:
+            machine.disk.volume.risks.sent()
         if "sent" in scheduler.watched:
             scheduler.report(machine.number, "sent")
         if self._in_flight_bytes >= self._window_bytes and self.state == OPEN and not self._plugged:

@@ -89,6 +89,8 @@ class UdpSocket(InetSocket):
         for delay_ns in delays:
             self._after(delay_ns, self._arrive, source, target, address, data)
         network.record_message(scheduler.now, scheduler.now + min(delays) if delays else None, machine, target, data)
+        if machine.disk is not None:
+            machine.disk.volume.risks.sent()
         scheduler.report(machine.number, "sent")
         return len(data)
 

@@ -5,6 +5,10 @@
     requests.py      handles all other requests of the kernel
     protocol.py      the messages between the kernel and the server
     volume.py        files, folders and names, and which of their changes a power cut may still undo
+    inodes.py        the records of files and of journal entries
+    ranges.py        byte ranges and holes
+    failed_pages.py  what a failed sync leaves in the page cache
+    risks.py         finds the states in which a power cut is most likely to do harm
     unsynced.py      which unsynced bytes of a file survive a power cut
     plain_folder.py  imports an ordinary folder's files before a run, and writes them back afterwards
     control.py       the harness's interface: power cuts, corruption, slow and failing syncs, counters, triggers

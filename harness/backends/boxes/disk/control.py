@@ -125,8 +125,8 @@ class DiskControl:
         self.ask("set_full", on)
 
     def sync_error(self, on: bool) -> None:
-        """The next sync fails with EIO, and the bytes it covered are lost. Every other descriptor that is open on the file gets
-        the error at its next sync; later syncs succeed. (ext4 and xfs may keep the lost bytes readable for a while.)"""
+        """The next sync fails with EIO, and its pages are not written. Every other descriptor that is open on the file gets
+        the error at its next sync; later syncs succeed. See ``failed_pages.py``."""
         self.ask("sync_error", on)
 
     def slow_sync(self, delay_ns: int) -> None:

@@ -11,8 +11,9 @@ from collections.abc import Callable
 
 from harness.backends.boxes.disk import protocol
 from harness.backends.boxes.disk.handles import Handles
+from harness.backends.boxes.disk.inodes import Inode
 from harness.backends.boxes.disk.protocol import ROOT_NODE, Ability, Operation, Valid
-from harness.backends.boxes.disk.volume import NAME_BYTES_MAX, Inode, Volume
+from harness.backends.boxes.disk.volume import NAME_BYTES_MAX, Volume
 
 WRITE_BYTES_MAX = 1 << 20
 PAGES_MAX = 256
@@ -219,7 +220,7 @@ class Requests:
             self.volume.check_io()
             self.volume.resize(inode, size)
         if valid & Valid.MODE:
-            inode.mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(mode)
+            self.volume.set_mode(inode, mode)
         if valid & Valid.UID:
             inode.uid = uid
         if valid & Valid.GID:
@@ -250,6 +251,7 @@ class Requests:
         return protocol.SOUGHT.pack(self.volume.seek(inode, offset, whence))
 
     def open(self, inode: Inode, body: memoryview) -> bytes:
+        self.volume.risks.opened(inode)
         return protocol.OPENED.pack(self.handles.open(inode), protocol.KEEP_CACHE, 0)
 
     def release(self, inode: Inode, body: memoryview) -> Reply:

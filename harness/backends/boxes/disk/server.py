@@ -24,10 +24,11 @@ from typing import Any, NamedTuple
 
 from harness.backends.boxes.disk import control as wire
 from harness.backends.boxes.disk import protocol
+from harness.backends.boxes.disk.inodes import Inode
 from harness.backends.boxes.disk.plain_folder import export_folder, import_folder
 from harness.backends.boxes.disk.protocol import ROOT_NODE, Operation
 from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Requests
-from harness.backends.boxes.disk.volume import Coverage, Inode
+from harness.backends.boxes.disk.volume import Coverage
 from nemesis.draws import stream
 from nemesis.port import Evidence
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, Sighting, SiteWatcher
@@ -162,7 +163,7 @@ class Server:
             if not self.power and operation != Operation.INIT:
                 raise OSError(errno.EIO, "the power is off")
             if operation in CHANGES:
-                self.volume.check_io()
+                self.volume.check_io(requests.known(node) if operation == Operation.WRITE else None)
             reply = answer(self.volume.top if operation == Operation.INIT else requests.known(node), body)
         except OSError as error:
             self._refuse(self.unique, error)
@@ -194,7 +195,11 @@ class Server:
 
     def write(self, inode: Inode, body: memoryview) -> Reply:
         _, offset, size, write_flags, _, flags, _ = protocol.WRITE.unpack_from(body)
-        written = self.volume.write(inode, offset, body[protocol.WRITE.size : protocol.WRITE.size + size])
+        data = body[protocol.WRITE.size : protocol.WRITE.size + size]
+        if write_flags & protocol.WRITE_FROM_MAPPING:
+            written = self.volume.write_accepted(inode, offset, data)
+        else:
+            written = self.volume.write(inode, offset, data)
         self.counts["writes"] += 1
         self.counts["written_bytes"] += written
         synced = flags & os.O_DSYNC and not self.fail_sync
@@ -239,13 +244,11 @@ class Server:
     def _fail(self, sync: _Sync) -> None:
         self.fail_sync = False
         self.counts["syncs_failed"] += 1
-        files = sync.coverage.files
-        for inode in files:
+        for inode in sync.coverage.files:
             self.volume.fail_sync(inode)
             self.requests.handles.writeback_failed(inode)
         if not sync.inode.is_folder:
             self.requests.handles.take_error(sync.handle)
-        self._notify_kernel([protocol.invalidate_inode(inode.node) for inode in files if inode.lookups])
 
     def _end_slow_sync(self) -> None:
         _, sync = self.slow_syncs.pop(0)
@@ -259,9 +262,9 @@ class Server:
             self.reply(sync.unique, reply)
 
     def release(self, inode: Inode, body: memoryview) -> Reply:
-        size = inode.size
+        had_failed_pages = bool(inode.failed_pages)
         self.requests.release(inode, body)
-        if inode.size != size:
+        if had_failed_pages and not inode.failed_pages:
             self._notify_kernel([protocol.invalidate_inode(inode.node)])
         return b""
 
@@ -419,6 +422,7 @@ class Server:
         "power_off": power_off,
         "power_cut": power_cut,
         "sync_all": lambda self: self.volume.all_synced(),
+        "program_starts": lambda self: self.volume.program_starts(),
         "wipe": wipe,
         "corrupt": corrupt,
         "set_full": set_full,

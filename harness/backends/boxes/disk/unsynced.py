@@ -48,6 +48,17 @@ class Change:
     def is_append(self) -> bool:
         return self.length > 0 and self.offset >= self.size
 
+    @property
+    def end(self) -> int:
+        return self.offset + self.length
+
+    def part(self, start: int, end: int) -> "Change":
+        """The part of this write between two offsets."""
+        part = Change(start, end - start, self.old[start - self.offset : end - self.offset], self.size, self.time_ns)
+        part.number = self.number
+        part.last_name = self.last_name
+        return part
+
 
 class Loss:
     def __init__(self, size: int, lost: int = 0, garbled: int = 0) -> None:
@@ -90,18 +101,18 @@ def outside(changes: list[Change], start: int, end: int) -> list[Change]:
     first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
     size = changes[first - 1].offset if first else 0
     for change in changes[first:]:
-        if change.offset < end and start < change.offset + change.length:
-            size = max(size, min(end, change.offset + change.length))
+        if change.offset < end and start < change.end:
+            size = max(size, min(end, change.end))
     left, limit = [], END_OF_FILE
     for index, change in reversed(list(enumerate(changes))):
-        limit = limit if change.length else min(limit, change.offset)
-        stop = min(change.offset + change.length, limit)
+        if not change.length:
+            limit = min(limit, change.offset)
+        stop = min(change.end, limit)
         for low, high in ((max(change.offset, end), stop), (change.offset, min(stop, start))):
             if low < high:
-                old = change.old[low - change.offset : high - change.offset]
-                before = size if index < first else max(size, change.size)
-                left.append(part := Change(low, high - low, old, before, change.time_ns))
-                part.number, part.last_name = change.number, change.last_name
+                part = change.part(low, high)
+                part.size = size if index < first else max(size, change.size)
+                left.append(part)
     return left[::-1]
 
 
@@ -110,7 +121,7 @@ def _undo_after(fd: int, change: Change, kept: int) -> None:
     os.ftruncate(fd, max(change.size, change.offset + kept) if kept else change.size)
     stop = min(change.size, change.offset + (change.length or len(change.old)))
     if stop > change.offset + kept:
-        _restore(fd, change, change.offset + kept, stop)
+        restore(fd, change, change.offset + kept, stop)
 
 
 def _whole_sectors(change: Change, kept: int) -> int:
@@ -149,7 +160,7 @@ def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
     size = writes[0].size
     for number in range(len(writes) - 1, -1, -1):
         change = writes[number]
-        start, change_end = change.offset, change.offset + change.length
+        start, change_end = change.offset, change.end
         while start < change_end:
             stop = min(change_end, start - start % piece + piece)
             if start // piece not in moments:
@@ -157,7 +168,7 @@ def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
             if moments[start // piece] > number:
                 size = max(size, stop)
             else:
-                _restore(fd, change, start, stop)
+                restore(fd, change, start, stop)
                 lost += stop - start
             start = stop
     os.ftruncate(fd, size)
@@ -171,7 +182,7 @@ def _piece_bytes(changes: list[Change]) -> int:
     return piece
 
 
-def _restore(fd: int, change: Change, start: int, stop: int) -> None:
+def restore(fd: int, change: Change, start: int, stop: int) -> None:
     """Write the old bytes back, and zeros where the file had none."""
     old = change.old[start - change.offset : stop - change.offset]
     os.pwrite(fd, old + bytes(stop - start - len(old)), start)

@@ -9,7 +9,8 @@ A change becomes durable as on ext4 and xfs; POSIX promises less:
   sync the renamed file (although ext4 usually does if it replaces a file). For ``fdatasync``, an overwrite in place does not
   count as a modification, because it needs no journal commit. A file's new size or new blocks survive only if all earlier name
   changes do.
-* *Mode, owner and times*: immediately.
+* *Mode*: in order with the names. ``fdatasync`` alone does not commit it.
+* *Owner and times*: immediately.
 * *Any change* after ``EXPIRE_NS``, because the kernel has written it back by then.
 * *The oldest changes*, when the undo log exceeds ``OLD_BYTES_MAX``, ``NAMES_MAX`` or ``REMOVED_BYTES_MAX``. A real kernel may
   write them at any time; ``written_back`` counts them. Appends have no limit, because undoing one needs only the old size.
@@ -24,14 +25,17 @@ import os
 import stat
 import time
 from collections import deque
-from collections.abc import Callable
-from dataclasses import InitVar, dataclass, field
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import msgspec
 
 from harness.backends.boxes.disk import unsynced
+from harness.backends.boxes.disk.inodes import EXPIRE_NS, Inode, ModeChange, NameChange
+from harness.backends.boxes.disk.ranges import PAGE, gaps, merge, whole_pages, written_ranges
+from harness.backends.boxes.disk.risks import Moment, RiskFinder
 from harness.backends.boxes.disk.unsynced import END_OF_FILE, Change
+from nemesis.disk_risks import RENAME_UNSYNCED
 from nemesis.draws import Draw, below, choice
 from nemesis.port import Evidence
 
@@ -43,83 +47,15 @@ NAMES_MAX = 100_000
 REMOVED_BYTES_MAX = 1 << 30
 """The limit on the size of files whose removal is not synced."""
 OPEN_FILES_MAX = 400
-EXPIRE_NS = 30_000_000_000
-"""How long data stays unsynced before the kernel writes it back; Linux's default (dirty_expire_centisecs)."""
 JOIN_NS = 1_000_000_000
 """Consecutive appends within this time are recorded as one change."""
 NAME_BYTES_MAX = 255
-PAGE = 4096
 TOP = 1
 """The inode number of the root directory."""
 
 _PUNCH_HOLE, _KEEP_SIZE, _ZERO_RANGE = 0x02, 0x01, 0x10
 _NO_REPLACE, _EXCHANGE = 1, 2
 _ZEROS = bytes(1 << 20)
-DEPTH_MAX = 64
-"""Reported paths are truncated to this many components."""
-
-
-@dataclass(slots=True, eq=False, repr=False)
-class Inode:
-    """A file, folder, symbolic link, pipe or socket."""
-
-    number: int
-    mode: int
-    uid: int
-    gid: int
-    now_ns: InitVar[int] = 0
-    atime_ns: int = 0
-    mtime_ns: int = 0
-    ctime_ns: int = 0
-    device: int = 0
-    size: int = 0
-    entries: dict[bytes, Inode] = field(default_factory=dict)
-    target: bytes = b""
-    name: bytes = b""
-    folder: Inode | None = None
-    """Its latest name and the folder of that name, for reports."""
-    links: int = 0
-    """The number of its current names."""
-    undo_links: int = 0
-    """The number of removed names that a power cut could restore."""
-    node: int = 0
-    lookups: int = 0
-    """Its FUSE node id and lookup count."""
-    fsync_seq: int = 0
-    """The sequence number of the disk's latest name change when this inode was last modified. fsync commits names up to it."""
-    fdatasync_seq: int = 0
-    """Like ``fsync_seq``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
-    reserved: list[tuple[int, int]] = field(default_factory=list)
-    """Ranges (start, end) for which ``fallocate`` has reserved space; sorted and disjoint."""
-    lost_tail: Change | None = None
-    """The change that extended the file, if a failed sync has lost the appended bytes."""
-    unsynced: list[Change] = field(default_factory=list)
-    fd: int = -1
-    """The descriptor of its backing file, while open."""
-
-    def __post_init__(self, now_ns: int) -> None:
-        self.atime_ns = self.mtime_ns = self.ctime_ns = now_ns
-
-    @property
-    def is_folder(self) -> bool:
-        return stat.S_ISDIR(self.mode)
-
-    def relative_path(self, *below: bytes) -> str:
-        """Return its latest path relative to the root, or the path of the entry ``below`` it."""
-        names, inode = list(below), self
-        while inode.folder is not None and len(names) < DEPTH_MAX:
-            names.append(inode.name)
-            inode = inode.folder
-        return b"/".join(reversed(names)).decode(errors="replace") or "."
-
-
-class NameChange(msgspec.Struct):
-    """One name change, with the previous directory entries that undo it."""
-
-    number: int
-    before: list[tuple[Inode, bytes, Inode | None]]
-    removed_bytes: int
-    time_ns: int
 
 
 class Coverage(msgspec.Struct):
@@ -163,12 +99,24 @@ class Volume:
         self._open: dict[Inode, None] = {}
         self._newest: tuple[Inode, int, int] | None = None
         """File, start and end of the write that was synced last."""
+        self.risks = RiskFinder(self._names, self.now_ns, self._observe)
 
-    def _observe(self, operation: str, inode: Inode, *below: bytes) -> None:
+    def _observe(self, operation: str, *inodes: Inode) -> None:
         if self.observer is not None:
-            if inode not in self._paths:
-                self._paths[inode] = inode.relative_path()
-            self.observer(operation, inode.relative_path(*below) if below else self._paths[inode])
+            self.observer(operation, *map(self._cached_path, inodes))
+
+    def _observe_entry(self, operation: str, folder: Inode, name: bytes) -> None:
+        if self.observer is not None:
+            self.observer(operation, folder.relative_path(name))
+
+    def _cached_path(self, inode: Inode) -> str:
+        if inode not in self._paths:
+            self._paths[inode] = inode.relative_path()
+        return self._paths[inode]
+
+    def program_starts(self) -> None:
+        """Whatever is unsynced now was left by an earlier incarnation."""
+        self.risks.restarted(Moment(self._last_change, self._name_seq))
 
     # -- names --------------------------------------------------------------------------------------------------------
 
@@ -181,7 +129,7 @@ class Volume:
         self._check_name_is_free(folder, name)
         inode = self.make_nameless(mode, uid, gid, folder)
         self._change_names((folder, name, inode))
-        self._observe("create", folder, name)
+        self._observe_entry("create", folder, name)
         return inode
 
     def make_nameless(self, mode: int, uid: int, gid: int, folder: Inode) -> Inode:
@@ -196,13 +144,13 @@ class Volume:
     def link(self, inode: Inode, folder: Inode, name: bytes) -> None:
         self._check_name_is_free(folder, name)
         self._change_names((folder, name, inode))
-        self._observe("create", folder, name)
+        self._observe_entry("create", folder, name)
 
     def remove(self, folder: Inode, name: bytes) -> None:
         if self.find(folder, name).entries:
             raise OSError(errno.ENOTEMPTY, "folder not empty")
         self._change_names((folder, name, None))
-        self._observe("remove", folder, name)
+        self._observe_entry("remove", folder, name)
 
     def rename(self, folder: Inode, name: bytes, new_folder: Inode, new_name: bytes, flags: int = 0) -> None:
         inode, existing = self.find(folder, name), new_folder.entries.get(new_name)
@@ -217,7 +165,19 @@ class Volume:
         elif existing is not inode:
             self._change_names((new_folder, new_name, inode), (folder, name, None))
         if self.observer is not None:
-            self.observer("rename", folder.relative_path(name), new_folder.relative_path(new_name))
+            paths = folder.relative_path(name), new_folder.relative_path(new_name)
+            self.observer("rename", *paths)
+            if self.risks.has_unsynced_data(inode):
+                self.observer(RENAME_UNSYNCED, *paths)
+
+    def set_mode(self, inode: Inode, permissions: int) -> None:
+        mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(permissions)
+        if mode == inode.mode:
+            return
+        self._name_seq += 1
+        inode.mode = mode
+        inode.fsync_seq = self._name_seq
+        self._add_to_journal(NameChange(self._name_seq, [], 0, self.now_ns(), ModeChange(inode, mode)))
 
     def _check_name_is_free(self, folder: Inode, name: bytes) -> None:
         if name in folder.entries:
@@ -245,8 +205,14 @@ class Volume:
             if inode is not None:
                 inode.fsync_seq = inode.fdatasync_seq = self._name_seq
                 inode.ctime_ns = now
-        self._names.append(NameChange(self._name_seq, before, removed, now))
-        self._removed_bytes += removed
+                inode.named_seq = self._name_seq
+                inode.named_ns = now
+                self.risks.changed(inode)
+        self._add_to_journal(NameChange(self._name_seq, before, removed, now))
+
+    def _add_to_journal(self, change: NameChange) -> None:
+        self._names.append(change)
+        self._removed_bytes += change.removed_bytes
         while len(self._names) > NAMES_MAX or self._removed_bytes > REMOVED_BYTES_MAX:
             self.written_back += 1
             self._sync_names(self._names[0].number)
@@ -267,6 +233,8 @@ class Volume:
         names = self._names
         while names and names[0].number <= until:
             change = names.popleft()
+            if change.chmod is not None:
+                change.chmod.inode.durable_mode = change.chmod.mode
             self._removed_bytes -= change.removed_bytes
             for _, _, previous in change.before:
                 if previous is not None:
@@ -292,6 +260,7 @@ class Volume:
         if inode.links or inode.undo_links or inode.lookups > 0 or not stat.S_ISREG(inode.mode):
             return
         self._forget_changes(inode)
+        self.risks.forget(inode)
         self._close_backing(inode)
         self.path(inode).unlink(missing_ok=True)
 
@@ -302,11 +271,31 @@ class Volume:
 
     def write(self, inode: Inode, offset: int, data: memoryview | bytes, through: int = -1) -> int:
         """``through``: the program's own descriptor for the file, if any. Writing through it lets inotify report the write."""
+        if self.full:
+            data = data[: self._room_for_write(inode, offset, len(data))]
+        return self.write_accepted(inode, offset, data, through)
+
+    def _room_for_write(self, inode: Inode, offset: int, length: int) -> int:
+        """How much of a write fits into the pages that the file already has. Raises ENOSPC if nothing does."""
+        missing = self.missing_pages(inode, offset, offset + length)
+        if not missing:
+            return length
+        first_missing, _ = missing[0]
+        if first_missing <= offset:
+            self.risks.failed(inode)
+            self._check_space()
+        return first_missing - offset
+
+    def missing_pages(self, inode: Inode, start: int, end: int) -> list[tuple[int, int]]:
+        """The ranges for which a write from ``start`` to ``end`` needs new space."""
+        ((start, end),) = whole_pages([(start, end)])
+        return gaps(whole_pages([*self.written(inode, start, end), *inode.reserved]), start, end)
+
+    def write_accepted(self, inode: Inode, offset: int, data: memoryview | bytes, through: int = -1) -> int:
+        """Like ``write``, for data that cannot be refused for lack of space, such as a mapped page."""
         fd = inode.fd if inode.fd >= 0 else self._open_backing(inode)
         size = inode.size
         end = offset + len(data)
-        if self.full and end > size and not _is_reserved(inode, max(offset, size), end):
-            self._check_space()
         if inode.fdatasync_seq < self._name_seq and (end > size or os.lseek(fd, offset, os.SEEK_HOLE) < end):
             inode.fdatasync_seq = self._name_seq
         old = os.pread(fd, min(end, size) - offset, offset) if offset < size else b""
@@ -318,6 +307,9 @@ class Volume:
     def note_write(self, inode: Inode, offset: int, written: int, old: bytes, size: int) -> None:
         """Record a write that has already happened. ``old`` and ``size`` are the bytes and the size before it."""
         now = self.now_ns()
+        self.risks.changed(inode)
+        if inode.failed_pages:
+            self._make_dirty_again(inode, offset, offset + written)
         last = inode.unsynced[-1] if inode.unsynced and offset == size else None
         joins = last and last.is_append and last.number > self._last_covered and last.last_name == inode.fdatasync_seq
         if last and joins and now - last.time_ns < JOIN_NS:
@@ -330,15 +322,24 @@ class Volume:
         inode.mtime_ns = inode.ctime_ns = now
         inode.fsync_seq = self._name_seq
 
+    def _make_dirty_again(self, inode: Inode, start: int, end: int) -> None:
+        """The next sync writes these pages in full, with the bytes that a failed sync has left out."""
+        for write in inode.failed_pages.take(start, end):
+            self._record_change(inode, Change(write.offset, write.length, write.old, inode.size, self.now_ns()))
+
     def resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> None:
         """``allowed`` runs after the old bytes are saved, so it may do the real resize. It returns False to cancel."""
         fd, now = self._open_backing(inode), self.now_ns()
+        inode.failed_pages.evict(fd, start=size)
         data_end = max((end for _, end in written_ranges(fd, inode.size, size)), default=size)
         old = os.pread(fd, data_end - size, size) if data_end - size <= OLD_BYTES_MAX else None
         if not allowed():
             return
+        if size < inode.size:
+            self._make_dirty_again(inode, size, size + 1)  # the kernel zeroes the rest of the last page
         if size <= inode.size:
-            inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]
+            _drop_reservations_beyond(inode, size)
+        self.risks.changed(inode)
         inode.fsync_seq = inode.fdatasync_seq = self._name_seq
         if old is None:
             self._forget_changes(inode)
@@ -359,12 +360,12 @@ class Volume:
             for low, high in self.written(inode, offset, end):
                 for start in range(low, high, len(_ZEROS)):
                     self.write(inode, start, _ZEROS[: high - start])
-        elif end > inode.size and not _is_reserved(inode, max(offset, inode.size), end):
+        elif self.full and self.missing_pages(inode, offset, end):
             self._check_space()
         if mode & _PUNCH_HOLE:
             inode.reserved = [left for part in inode.reserved for left in gaps([(offset, end)], *part)]
         else:
-            inode.reserved = _merged([*inode.reserved, (offset, end)])
+            inode.reserved = merge([*inode.reserved, (offset, end)])
         if end > inode.size and not mode & _KEEP_SIZE:
             self.resize(inode, end)
 
@@ -416,51 +417,65 @@ class Volume:
         return Coverage([inode], self._last_change, last_name, start - start % PAGE, end + -end % PAGE)
 
     def end_sync(self, coverage: Coverage) -> None:
-        files, last_change, start, end = coverage.files, coverage.last_change, coverage.start, coverage.end
-        for inode in files:
-            changes = inode.unsynced
-            count = len(changes)
-            while count and changes[count - 1].number > last_change:
-                count -= 1
-            if not count:
-                continue
-            last = changes[count - 1]
-            if last.length and start <= last.last < end:
-                self._newest = (inode, last.last, min(end, last.offset + last.length))
-            left = unsynced.outside(changes[:count], start, end) if start or end < END_OF_FILE else []
-            if left:
-                changes[count:count] = left
-                self._old_bytes += sum(len(change.old) + CHANGE_BYTES for change in left)
-            self._forget_changes(inode, count)
-        if self._names:
-            self._sync_names(coverage.last_name)
-        if files:
-            self._observe("sync", files[0] if len(files) == 1 else self.top)
+        files = coverage.files
+        uncommitted_names = len(self._names)
+        last_synced = [self._sync_data(inode, coverage) for inode in files]
+        self._sync_names(coverage.last_name)
+        if len(files) == 1:
+            (inode,) = files
+            self._observe("sync", inode)
+            if last_synced[0] or len(self._names) < uncommitted_names:
+                self.risks.synced(inode, Moment(last_synced[0] or coverage.last_change, inode.fsync_seq))
+        elif files:
+            self._observe("sync", self.top)
+        self.risks.sync_succeeded()
+
+    def _sync_data(self, inode: Inode, coverage: Coverage) -> int:
+        """Make the covered changes of one file durable. Returns the number of the last one, or 0."""
+        start, end = coverage.start, coverage.end
+        changes = inode.unsynced
+        count = len(changes)
+        while count and changes[count - 1].number > coverage.last_change:
+            count -= 1
+        if not count:
+            return 0
+        last = changes[count - 1]
+        if last.length and start <= last.last < end:
+            self._newest = (inode, last.last, min(end, last.end))
+        if start or end < END_OF_FILE:
+            left = unsynced.outside(changes[:count], start, end)
+            changes[count:count] = left
+            self._old_bytes += sum(len(change.old) + CHANGE_BYTES for change in left)
+        self._forget_changes(inode, count)
+        return last.number
 
     def fail_sync(self, inode: Inode) -> None:
-        """Fail a writeback: dirty pages revert to their old bytes, or to zeros where the file grew. The size is kept."""
+        """Fail a writeback: the dirty pages become ``failed_pages``. A later sync still commits the file's new size."""
+        self.risks.failed(inode)
         changes = inode.unsynced
         first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
         failed = changes[first:]
         if not failed:
             return
-        fd = self._open_backing(inode)
-        unsynced.undo(fd, failed)
-        os.ftruncate(fd, inode.size)
+        for write in failed:
+            inode.failed_pages.add(write)
         self._forget_changes(inode, start=first)
         if failed[0].size < inode.size:
             inode.lost_tail = Change(inode.size, 0, b"", failed[0].size, self.now_ns())
             self._record_change(inode, inode.lost_tail)
 
     def evict(self, inode: Inode) -> bool:
-        """Call this when the file's last descriptor is closed. If the file has not changed since a failed sync, it reverts to
-        its on-disk size (as on xfs). Returns whether the size has changed."""
+        """Call this when the file's last descriptor is closed. Its failed pages revert to what the disk holds, and so
+        does its size if nothing was written since (as on xfs). Returns whether the file has changed."""
         tail, inode.lost_tail = inode.lost_tail, None
-        if tail is None or not inode.unsynced or inode.unsynced[-1] is not tail:
+        if not inode.failed_pages:
             return False
-        unsynced.undo(self._open_backing(inode), [tail])
-        self._forget_changes(inode, start=-1)
-        inode.size = tail.size
+        fd = self._open_backing(inode)
+        inode.failed_pages.evict(fd)
+        if tail is not None and inode.unsynced and inode.unsynced[-1] is tail:
+            unsynced.undo(fd, [tail])
+            self._forget_changes(inode, start=-1)
+            inode.size = tail.size
         return True
 
     # -- I/O errors ---------------------------------------------------------------------------------------------------
@@ -478,9 +493,11 @@ class Volume:
         self.operations_failed += 1
         return True
 
-    def check_io(self) -> None:
+    def check_io(self, written: Inode | None = None) -> None:
         """Raise EIO if an injected failure is pending. Call this before any modifying operation other than a sync."""
         if self.failures_left and self.take_failure():
+            if written is not None:
+                self.risks.failed(written)
             raise OSError(errno.EIO, "injected I/O error")
 
     # -- power cuts and corruption, while no process uses the disk -----------------------------------------------------
@@ -488,12 +505,15 @@ class Volume:
     def cut_power(self, how: str, draw: Draw) -> Evidence:
         """Undo unsynced changes in the mode ``how`` (lost, torn, garbled, scattered or kept; see ``unsynced.py``)."""
         self._expire()
-        names = len(self._names)
-        lost_names = names if how == "lost" else 0 if how == "kept" else below(draw, names + 1)
+        lost_names = self._count_lost_names(how, draw)
         last_name = self._names[-lost_names].number - 1 if lost_names else self._name_seq
         for _ in range(lost_names):
             self._undo_name_change()
         self._sync_names(self._name_seq)
+        for inode in self._walk():
+            inode.mode = inode.durable_mode
+            if inode.failed_pages:
+                inode.failed_pages.evict(self._open_backing(inode))
         unsynced_bytes = lost = garbled = 0
         for inode in list(self._unsynced):
             if inode.links:
@@ -503,9 +523,7 @@ class Volume:
                 unsynced.undo(fd, changes[count:])
                 loss = unsynced.cut(fd, os.fstat(fd).st_size, changes[:count], how, draw)
                 if loss.size < inode.size:
-                    inode.reserved = [
-                        (start, min(end, loss.size)) for start, end in inode.reserved if start < loss.size
-                    ]
+                    _drop_reservations_beyond(inode, loss.size)
                 inode.size = loss.size
                 lost += loss.lost + sum(change.length for change in changes[count:])
                 garbled += loss.garbled
@@ -517,6 +535,13 @@ class Volume:
             "lost_names": lost_names,
         }
         return evidence | ({"written_back": self.written_back} if self.written_back else {})
+
+    def _count_lost_names(self, how: str, draw: Draw) -> int:
+        if how == "kept":
+            return 0
+        if how == "lost":
+            return len(self._names)
+        return below(draw, len(self._names) + 1)
 
     def _expire(self) -> None:
         """Mark as synced what the kernel would have written back by now."""
@@ -575,15 +600,15 @@ class Volume:
 
     def files(self) -> list[Inode]:
         """Return the regular files, ordered by inode number."""
-        found: dict[int, Inode] = {}
-        folders = [self.top]
-        while folders:
-            for inode in folders.pop().entries.values():
-                if inode.is_folder:
-                    folders.append(inode)
-                elif stat.S_ISREG(inode.mode):
-                    found[inode.number] = inode
+        found = {inode.number: inode for inode in self._walk() if stat.S_ISREG(inode.mode)}
         return [found[number] for number in sorted(found)]
+
+    def _walk(self) -> Iterator[Inode]:
+        waiting = [self.top]
+        while waiting:
+            inode = waiting.pop()
+            yield inode
+            waiting += inode.entries.values()
 
     def unsynced_totals(self) -> tuple[int, int]:
         """Return the number of bytes and of name changes that a power cut could undo."""
@@ -633,39 +658,5 @@ class Volume:
             del self._open[inode]
 
 
-def _is_reserved(inode: Inode, start: int, end: int) -> bool:
-    return any(first <= start and end <= last for first, last in inode.reserved)
-
-
-def _merged(ranges: list[tuple[int, int]]) -> list[tuple[int, int]]:
-    merged: list[tuple[int, int]] = []
-    for start, end in sorted(ranges):
-        if merged and start <= merged[-1][1]:
-            merged[-1] = (merged[-1][0], max(end, merged[-1][1]))
-        else:
-            merged.append((start, end))
-    return merged
-
-
-def gaps(ranges: list[tuple[int, int]], start: int, end: int) -> list[tuple[int, int]]:
-    """The parts from ``start`` to ``end`` that none of the ranges covers."""
-    edges = [start, *(edge for part in _merged(ranges) for edge in part), end]
-    parts = ((max(low, start), min(high, end)) for low, high in zip(edges[::2], edges[1::2], strict=True))
-    return [(low, high) for low, high in parts if low < high]
-
-
-def written_ranges(fd: int, until: int, since: int = 0) -> list[tuple[int, int]]:
-    ranges = []
-    end = since
-    while end < until:
-        try:
-            start = os.lseek(fd, end, os.SEEK_DATA)
-        except OSError as error:
-            if error.errno != errno.ENXIO:  # only a hole follows
-                raise
-            break
-        if start >= until:
-            break
-        end = min(until, os.lseek(fd, start, os.SEEK_HOLE))
-        ranges.append((start, end))
-    return ranges
+def _drop_reservations_beyond(inode: Inode, size: int) -> None:
+    inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]

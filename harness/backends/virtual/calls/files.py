@@ -6,7 +6,7 @@ import stat
 import struct
 from contextlib import suppress
 
-from harness.backends.boxes.disk.volume import PAGE
+from harness.backends.boxes.disk.ranges import PAGE
 from harness.backends.virtual import x86_64
 from harness.backends.virtual.calls.names import AT_CWD, locate, tracer_path, truncate
 from harness.backends.virtual.calls.table import handles
@@ -116,6 +116,21 @@ def _sync_regions(thread: Thread, disk: Disk, regions: list[Region]) -> Waiting:
         if error := (yield from disk.sync(thread, DiskFile(disk, -1, number), True, start, end)):
             return error
     return 0
+
+
+@handles("fchmodat", "fchmodat2")
+def set_mode(thread: Thread, directory: int, address: int, mode: int, *_: int) -> Result:
+    disk = thread.machine.disk
+    if disk is None:
+        return UNLOGGED
+    inode = disk.inode_at(_path_at(thread, directory, address))
+    if inode is not None and thread.execute_call() == 0:
+        disk.set_mode(inode, mode & 0o7777)
+    return UNLOGGED
+
+
+handles("chmod")(lambda thread, path, mode, *_: set_mode(thread, AT_CWD, path, mode))
+handles("fchmod")(lambda thread, fd, mode, *_: set_mode(thread, fd, 0, mode))
 
 
 @handles("utimensat")

@@ -11,7 +11,7 @@ from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.backends.boxes.disk.volume import Inode
+from harness.backends.boxes.disk.inodes import Inode
 from harness.backends.virtual import host_facts
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNLOGGED, Result
@@ -128,8 +128,8 @@ def bind_to_path(thread: Thread, address: int, size: int) -> Result:
 @handles("openat")
 def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -> Result:
     path, disk = thread.read_path(address), thread.machine.disk
-    if disk is not None and disk.failed:
-        disk.evict_closed_files()
+    if disk is not None:
+        _before_open(thread, disk, directory, path)
     if disk is not None and _is_project_bytecode(path):
         return -errno.ENOENT
     whole = path if path.startswith(b"/") or signed(directory) == AT_CWD else _absolute_path(thread, directory, path)
@@ -147,6 +147,15 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     if flags & os.O_TRUNC and not flags & os.O_PATH and inode.size:
         return truncate(thread, disk, inode, 0)
     return None
+
+
+def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes) -> None:
+    if disk.failed:
+        disk.evict_closed_files()
+    if disk.volume.risks.inherited:
+        inode = disk.inode_at(tracer_path(thread, directory, path))
+        if inode is not None and not inode.is_folder:
+            disk.volume.risks.opened(inode)
 
 
 def _is_project_bytecode(path: bytes) -> bool:

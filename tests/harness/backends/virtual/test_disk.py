@@ -11,6 +11,7 @@ import pytest
 
 from harness.backends.contract import CannotRun
 from harness.backends.virtual.messages import Program
+from tests.harness.backends import file_system_cases
 
 PROGRAMS = Path(__file__).with_name("disk_programs.py")
 LIKE_LINUX = re.findall(r"^def (like_linux_\w+)", PROGRAMS.read_text(), re.MULTILINE)
@@ -76,3 +77,25 @@ def test_exceeding_a_limit_ends_the_run_with_the_node_name(new_cluster, name, li
 
 def test_mapped_files_untouched_pages_and_forks_do_not_count_as_memory(new_cluster):
     assert run(new_cluster(memory_mb=48), "share_memory") == ["48"]
+
+
+@pytest.mark.parametrize("case", file_system_cases.CASES)
+def test_faults_have_the_outcome_of_ext4_and_xfs(cluster, case):
+    def step(name):
+        cluster.start_command(0, (sys.executable, "-S", file_system_cases.__file__, name))
+        cluster.finish(0)
+
+    step("prepare")
+    for condition in file_system_cases.CASES[case]:
+        cluster.simulation.set_disk_condition(0, condition, 1)
+    step(case)
+    cluster.simulation.cut_power(0, "lost", "")
+    step(f"after_{case}")
+
+
+def test_risky_disk_states_fire_triggers(cluster):
+    sites = ["file:send-unsynced log.*", "file:open-inherited log.*", "file:sync-over-inherited log.1 -> log.2"]
+    for script in ("echo a > log.1; echo done > /dev/udp/10.77.0.2/9", "cat log.1 > log.2; sync log.2"):
+        cluster.start_command(0, ("bash", "-c", script))
+        cluster.advance(5, lambda: 0 in cluster.exit_codes, watched=sites)
+    assert cluster.events == [(0, site) for site in sites]

@@ -151,7 +151,7 @@ def test_failed_sync_is_reported_once_per_descriptor_and_full_disk_rejects_write
     )
     assert value(cluster, "open('g', 'rb').read()") == b""
     cluster.simulation.set_disk_condition(0, "set_full", 1)
-    assert value(cluster, "error_of(os.mkdir, 'd'), error_of(os.write, os.open('f', os.O_WRONLY), bytes(99))") == (
+    assert value(cluster, "error_of(os.mkdir, 'd'), error_of(os.write, os.open('g', os.O_WRONLY), bytes(99))") == (
         28,
         28,
     )

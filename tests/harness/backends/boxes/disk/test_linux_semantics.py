@@ -15,6 +15,7 @@ import pytest
 from harness.backends.boxes.disk import server
 from harness.backends.boxes.disk.control import DiskGone
 from harness.backends.boxes.namespaces import mount
+from tests.harness.backends import file_system_cases
 from tests.harness.backends.boxes.disk.conftest import Disk, inside, names
 from tests.harness.backends.boxes.disk.test_operations import refused
 
@@ -55,7 +56,7 @@ def test_a_failed_sync_neither_shrinks_an_open_file_nor_undoes_a_truncation(tmp_
     disk.control.sync_error(True)
     with refused(errno.EIO):
         os.fsync(file)
-    assert os.pread(file, 99, 0) == b"old\0\0"
+    assert os.pread(file, 99, 0) == b"older"
     os.close(file)
     os.statvfs(disk.folder)  # answered after the close, which the kernel reports in the background
     disk.control.counts()
@@ -127,3 +128,27 @@ def test_full_host_disk_is_a_harness_error(tmp_path: Path) -> None:
     assert raised.value.errno != errno.ENOSPC
     with pytest.raises(DiskGone):
         disk.control.counts()
+
+
+@pytest.mark.parametrize("case", file_system_cases.CASES)
+@inside
+def test_faults_have_the_outcome_of_ext4_and_xfs(tmp_path, case):
+    disk = Disk(tmp_path)
+    os.chdir(disk.folder)
+    file_system_cases.prepare()
+    for condition in file_system_cases.CASES[case]:
+        disk.control.ask(condition, True)
+    getattr(file_system_cases, case)()
+    disk.control.power_cut("lost", "")
+    getattr(file_system_cases, f"after_{case}")()
+
+
+@inside
+def test_a_restarted_program_is_held_when_it_opens_an_unsynced_file(tmp_path):
+    disk = Disk(tmp_path)
+    (disk.folder / "log.1").write_bytes(b"record")
+    disk.control.ask("program_starts")
+    disk.control.watch(["file:open-inherited log.*"])
+    program = disk.program(Path("log.1").read_bytes)
+    assert disk.next_event(program).kind == "file:open-inherited log.*"
+    disk.cut_power(program)
