@@ -18,7 +18,7 @@ from harness.checkers.model import EFFECTS, KNOWN, LOCAL_READ, KeyValueModel, Ou
 from harness.checkers.roster import Roster, roster_of
 from harness.plugins.registry import plugin_for
 from harness.record.log_lines import Logs
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import AgentEvent, Ballot, Command, FaultEvent, Operation, RecordedRun, client_name
 from nemesis.plan import Plan
 
@@ -469,6 +469,7 @@ def conclude(
     violations: list[Violation],
     summary: str,
     stats: dict[str, Any] | None = None,
+    coverage: Coverage | None = None,
 ) -> CheckResult:
     """FAIL if there are violations, but INCONCLUSIVE if a part of the record that the checker needs has problems."""
     problems = [problem for part in needs for problem in case.problems[part]]
@@ -480,10 +481,11 @@ def conclude(
         text = f"the record is incomplete ({problems[0]})"
         if violations:
             text += f"; the recorded part would be a violation: {violations[0].sentence}"
-        return CheckResult(name, Verdict.INCONCLUSIVE, text, (), stats | {"suspicions": [v.rule for v in kept]}, about)
+        stats["suspicions"] = [violation.rule for violation in kept]
+        return CheckResult(name, Verdict.INCONCLUSIVE, text, (), stats, about, coverage=coverage)
     if violations:
-        return CheckResult(name, Verdict.FAIL, violations[0].sentence, kept, stats, about)
-    return CheckResult(name, Verdict.PASS, summary, (), stats, about)
+        return CheckResult(name, Verdict.FAIL, violations[0].sentence, kept, stats, about, coverage=coverage)
+    return CheckResult(name, Verdict.PASS, summary, (), stats, about, coverage=coverage)
 
 
 def brief(value: Any) -> str:

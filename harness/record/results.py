@@ -69,6 +69,22 @@ def times_ns(operation: dict[str, Any], started_ns: int) -> tuple[int | None, in
     return call_ns - started_ns, None if ret_ns is None else ret_ns - started_ns
 
 
+class Coverage(msgspec.Struct, frozen=True, omit_defaults=True):
+    """How much of its input a check examined."""
+
+    checked: int
+    total: int
+    unit: str
+    """What is counted, in the plural, such as ``acknowledged writes``."""
+    unreadable: int = 0
+    """How many items the check skipped because it could not read them."""
+    why: str = ""
+    """Why items were left unchecked."""
+
+    def __str__(self) -> str:
+        return f"{self.checked:,} of {self.total:,} {self.unit}"
+
+
 class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str
     verdict: Verdict
@@ -78,7 +94,9 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     about: str = ""
     """One sentence: the property this checker verifies."""
     not_tested: bool = False
-    """Whether the check is INCONCLUSIVE only because a kind of fault was unavailable. The run's verdict then ignores it."""
+    """Whether the check had no input, or lacked an unavailable kind of fault. The run's verdict then ignores it."""
+    coverage: Coverage | None = None
+    """None if the check could not run, and in older files."""
 
 
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:

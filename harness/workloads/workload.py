@@ -33,7 +33,7 @@ METHODS = {
     "count": "count(key) returns the value of a counter",
     "enqueue": "enqueue(queue, value)",
     "dequeue": "dequeue(queue) returns the removed value, or None if the queue is empty",
-    "transfer": "transfer(source, target, amount)",
+    "transfer": "transfer(source, target, amount) raises Refused, or returns False, if it moves nothing",
     "balances": "balances() returns {account: balance} for all accounts at once",
     "txn": 'txn([["append", key, value], ["r", key, None], ["w", key, value]]) returns the steps with the reads filled in',
     "acquire": "acquire(lock) returns an increasing fencing token, or None",
@@ -68,6 +68,17 @@ class Request(msgspec.Struct, frozen=True):
         return list(self.arguments) or None
 
 
+class Backlog(msgspec.Struct, frozen=True):
+    """What a consumer has yet to receive."""
+
+    request: Request
+    """The request that fetches the next part."""
+    size: int
+    """The number of missing records."""
+    description: str
+    """Completes "client 3 …", such as "is at offset 4 of t0, which ends at 9"."""
+
+
 class Workload:
     """Base of all workloads. One object serves all clients of one process."""
 
@@ -86,6 +97,12 @@ class Workload:
     """The isolation level of transactions, or the consistency level of registers and sets; None: the system's."""
     final_reads_agree: ClassVar[bool] = False
     """Whether the system counts as converged only once all nodes give equal answers to the final requests (``last``)."""
+    reads_may_lag: ClassVar[bool] = False
+    """Whether the model accepts stale reads. The final reads are then repeated until all nodes agree."""
+    has_consumers: ClassVar[bool] = False
+    """Whether each client must catch up after the faults; see ``backlog``."""
+    generation = 0
+    """The plan's ``workload.generation``."""
     mix: ClassVar[dict[str, float]] = {}
     """Method -> its share of the requests; ``function`` picks methods with these weights. ``--mix`` overrides it."""
     stateless_clients: ClassVar[bool] = False
@@ -131,6 +148,25 @@ class Workload:
 
     def probe(self, node: int) -> Request | None:
         """The next request of the reader that is pinned to this node."""
+        return None
+
+    def with_key(self, request: Request, key: Any) -> Request:
+        """The same request for another key, if the workload allows that. Used to probe a node that owns only some keys."""
+        return request
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        """The answer as it is recorded and checked. Raises ``UnreadableAnswer`` if it has the wrong type."""
+        return answer
+
+    def mark_end(self) -> None:
+        """Called after the final heal. Consumers must receive everything that has been acknowledged by now."""
+
+    def backlog(self, client: int) -> Backlog | None:
+        """What this client lacks of the records before ``mark_end``; None if it has caught up."""
+        return None
+
+    def next_page(self, request: Request, received: Any) -> Request | None:
+        """The request that continues a final read, if the list ``received`` so far stops short of the end."""
         return None
 
     def answered(self, client: int, request: Request, answer: Any) -> None:

@@ -1,0 +1,58 @@
+"""Convert clients' answers to the types that the models check."""
+
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any
+
+MAX_DIGITS = 1000
+
+
+class UnreadableAnswer(Exception):
+    """An answer has the wrong type. Its operation is recorded with an unknown outcome, and the run cannot pass."""
+
+
+def is_unreadable(error: str | None) -> bool:
+    """Whether an operation's recorded error is an ``UnreadableAnswer``."""
+    return error is not None and error.startswith(UnreadableAnswer.__name__)
+
+
+def wrong_type(what: str, expected: str, found: Any) -> UnreadableAnswer:
+    return UnreadableAnswer(
+        f"{what} must be {expected}, but the client returned {found!r:.60} ({type(found).__name__})"
+    )
+
+
+def as_integer(value: Any, what: str) -> int:
+    """Accepts 7, 7.0 and "7". ``what`` names the value in the error."""
+    if type(value) is int:
+        return value
+    if isinstance(value, str | float):
+        with suppress(ArithmeticError, ValueError):
+            number = Decimal(value)
+            if number.adjusted() < MAX_DIGITS and number == int(number):
+                return int(number)
+    raise wrong_type(what, "an integer", value)
+
+
+def as_list(value: Any, what: str) -> list[Any]:
+    """None counts as an empty list, which is how Go encodes one."""
+    if not isinstance(value, list | tuple | None):
+        raise wrong_type(what, "a list", value)
+    return list(value or ())
+
+
+def as_rows(value: Any, what: str, *columns: str) -> list[Any]:
+    """A list of lists, each with one item per column."""
+    rows = as_list(value, what)
+    if not all(isinstance(row, list | tuple) and len(row) == len(columns) for row in rows):
+        raise wrong_type(what, f"a list of [{', '.join(columns)}]", value)
+    return rows
+
+
+def comparable(answer: Any) -> Any:
+    """A hashable form of an answer that ignores the order of a set or a map."""
+    if isinstance(answer, dict):
+        answer = list(answer.items())
+    if isinstance(answer, list | tuple):
+        return frozenset(map(repr, answer)) or None
+    return answer
