@@ -21,3 +21,8 @@ def exit_evidence(code: int | None, lines: list[str], bug_line: str, process: st
     evidence: Evidence = {"code": code, "said": "\n".join(lines[-EXIT_OUTPUT_LINES:])}
     bugs = [line for line in lines if bug_line and re.search(bug_line, line)]
     return evidence | ({"bug": bugs[-1]} if bugs else {}) | ({"process": process} if process else {})
+
+
+def shell_code(code: int) -> int:
+    """Convert an exit code or a negated signal number to the code that a shell reports."""
+    return code if code >= 0 else 128 - code

@@ -158,10 +158,15 @@ class SetUp:
             return "\n  if it refuses to run as root, add refuses_root = True to the class"
         if CHANGES_USER.search(output) and images_of(self.system):
             return (
-                '\n  a node has only one user, so start as the one that the program switches to: Image(…, user="NAME")'
+                "\n  to switch users, the image must start as root, and boxes need newuidmap (package uidmap) and your "
+                "line in /etc/subuid and /etc/subgid; or use --backend virtual, or start as the final user: "
+                'Image(…, user="NAME")'
             )
-        if "read-only file system" in output.lower() and self.system.isolated:
-            return "\n  with isolated = True it can write only to node.folder, /tmp, /var, /run, /dev/shm and its home"
+        if "read-only file system" in output.lower():
+            return (
+                "\n  a node can write only to node.folder, /tmp, /var, /run, /dev/shm and its home; in boxes, "
+                "shared_directories adds directories of this machine"
+            )
         return self._install_advice(output).replace("; ", "\n  ") if self.ended else ""
 
     def _describe_unreachable(self, name: str) -> str:

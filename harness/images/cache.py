@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.files import cache_directory
+from harness.files import cache_directory, write_atomically
 from harness.images import fetch
 from harness.images.formats import Config, has_manifest, open_image, walk
 from harness.images.layers import ImageError
@@ -73,7 +73,9 @@ def obtain(name: str, folder: Path) -> Unpacked:
 
 def local_image(name: str, folder: Path) -> tuple[Path, str] | None:
     """The path and the tag, if the name is ``PATH`` or ``PATH:TAG``."""
-    whole, (path, _, tag) = folder / os.path.expanduser(name), os.path.expanduser(name).partition(":")  # noqa: PTH111
+    expanded = os.path.expanduser(name)  # noqa: PTH111
+    whole = folder / expanded
+    path, _, tag = expanded.partition(":")
     if whole.is_file() or whole.is_dir():
         return whole, ""
     is_image = (folder / path).is_dir() or FILE_NAME.fullmatch(path)  # for `etcd:3`, a file ./etcd may be a binary
@@ -111,8 +113,10 @@ def _fetched(name: str, folder: Path, cache: Path) -> Unpacked:
 
 def _unpack(path: Path, tag: str, incoming: Path) -> Unpacked:
     with open_image(path, tag) as source:
-        if (known := cached(source.digest)) is not None:
-            return known
+        known = cached(source.digest)
+        if known is not None:  # an earlier release may have stored fewer fields
+            write_atomically(known.root.with_name("config.json"), msgspec.json.encode(source.config))
+            return known._replace(config=source.config)
         entry, final = incoming / "entry", _cache() / source.digest.removeprefix("sha256:")
         (entry / "root").mkdir(parents=True)
         (entry / "root").chmod(0o755)
@@ -136,7 +140,8 @@ def _evict(incoming: Path) -> None:
 
 
 def _known_file(key: str) -> Path:
-    return _cache() / "known" / hashlib.sha256(key.encode(errors="replace")).hexdigest()
+    versioned = f"{Config.__struct_fields__} {key}"  # when Config gains a field, each image is read again
+    return _cache() / "known" / hashlib.sha256(versioned.encode(errors="replace")).hexdigest()
 
 
 def _known(key: str) -> Unpacked | None:

@@ -15,10 +15,18 @@ from typing import IO, Any, NamedTuple
 
 import msgspec
 
+from harness.images.digests import algorithm_of, blob_name, verify
 from harness.images.layers import DEPTH_MAX, METADATA_BYTES_MAX, Budget, Header, ImageError, apply_layer, resolve_in
 
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 OCI_TAG = "org.opencontainers.image.ref.name"
+MANIFEST_TYPES = (
+    "application/vnd.oci.image.index.v1+json",
+    "application/vnd.oci.image.manifest.v1+json",
+    "application/vnd.docker.distribution.manifest.list.v2+json",
+    "application/vnd.docker.distribution.manifest.v2+json",
+)
+PLATFORM = f"linux/{ARCHITECTURE}"
 KERNEL_DIRECTORIES = ("dev", "proc", "sys")
 
 
@@ -31,6 +39,8 @@ class Config(msgspec.Struct, frozen=True, rename="pascal"):
     cmd: list[str] | None = None
     working_dir: str | None = None
     volumes: dict[str, Any] | None = None
+    stop_signal: str | msgspec.UnsetType | None = msgspec.UNSET
+    """Left out of the encoding if unset, because the digests of directories in stored plans depend on the encoding."""
 
 
 class Source(NamedTuple):
@@ -52,7 +62,7 @@ def open_image(path: Path, tag: str) -> Iterator[Source]:
     if not has_manifest(path):
         yield _directory(path)
     elif path.is_dir():
-        yield _Manifests(lambda name: resolve_in(path, name).open("rb"), _size(path)).source(tag)
+        yield _Manifests(partial(_open_file, path), _size(path)).source(tag)
     else:
         try:
             archive = tarfile.open(path, tarinfo=Header)  # noqa: SIM115
@@ -66,8 +76,17 @@ def open_image(path: Path, tag: str) -> Iterator[Source]:
             yield _Manifests(partial(_open_member, archive, members), path.stat().st_size).source(tag)
 
 
+def _open_file(directory: Path, name: str) -> IO[bytes]:
+    path = resolve_in(directory, name)
+    if not path.is_file():
+        raise FileNotFoundError(f"{name!r} is missing")
+    return path.open("rb")
+
+
 def _open_member(archive: tarfile.TarFile, members: dict[str, tarfile.TarInfo], name: str) -> IO[bytes]:
-    if (member := members.get(posixpath.normpath(name))) is None or (file := archive.extractfile(member)) is None:
+    member = members.get(posixpath.normpath(name))
+    file = None if member is None else archive.extractfile(member)
+    if file is None:
         raise FileNotFoundError(f"{name!r} is missing")
     return file
 
@@ -82,8 +101,8 @@ class _Manifests:
         config_name, layers = self._docker(tag) if self._has("manifest.json") else self._oci(tag)
         text = self._read(config_name)
         image = msgspec.json.decode(text)
-        if (built_for := image.get("architecture") or ARCHITECTURE) != ARCHITECTURE:
-            raise ImageError(f"it was built for {built_for}; build it with --platform linux/{ARCHITECTURE}")
+        if _platform(image) != PLATFORM:
+            raise ImageError(f"it was built for {_platform(image)!r:.100}; build it with --platform {PLATFORM}")
         digests = image["rootfs"]["diff_ids"] or []
         if len(digests) != len(layers):
             raise ImageError(f"it has {len(layers)} layers, but its configuration lists {len(digests)}")
@@ -94,7 +113,7 @@ class _Manifests:
         budget = Budget(self._size)
         for name, digest in zip(layers, digests, strict=True):
             with self._open(name) as layer:
-                if apply_layer(layer, root, budget) != digest:
+                if apply_layer(layer, root, budget, algorithm_of(digest)) != digest:
                     raise ImageError(f"it is damaged: its layer {name!r} does not match the digest {digest!r}")
 
     def _docker(self, tag: str) -> tuple[str, list[str]]:
@@ -111,10 +130,9 @@ class _Manifests:
         for _ in range(4):  # an index may point to an index of platforms
             if "manifests" not in manifest:
                 break
-            entries = manifest["manifests"] or []
-            native = [one for one in entries if one.get("platform", {}).get("architecture") in (None, ARCHITECTURE)]
-            tagged = [([one.get("annotations", {}).get(OCI_TAG, "")], one) for one in native]
-            manifest, tag = self._json(_blob(_choose(tagged, tag))), ""
+            chosen = _choose(_runnable(manifest["manifests"] or []), tag)
+            manifest = self._json(_blob(chosen))
+            tag = ""
         return _blob(manifest["config"]), [_blob(layer) for layer in manifest["layers"] or []]
 
     def _has(self, name: str) -> bool:
@@ -129,6 +147,7 @@ class _Manifests:
             text = file.read(METADATA_BYTES_MAX + 1)
         if len(text) > METADATA_BYTES_MAX:
             raise ImageError(f"its file {name!r} is larger than the limit of {METADATA_BYTES_MAX >> 20} MB")
+        verify(name, text)
         return text
 
     def _json(self, name: str) -> Any:
@@ -136,7 +155,28 @@ class _Manifests:
 
 
 def _blob(descriptor: dict[str, Any]) -> str:
-    return "blobs/" + str(descriptor["digest"]).replace(":", "/")
+    return blob_name(descriptor["digest"])
+
+
+def _platform(described: dict[str, Any]) -> str:
+    """The platform of a configuration or an index entry. What it leaves open counts as this machine's."""
+    return f"{described.get('os') or 'linux'}/{described.get('architecture') or ARCHITECTURE}"
+
+
+def _runnable(entries: list[dict[str, Any]]) -> list[tuple[list[str], Any]]:
+    """Return (names, entry) for the entries of an index that run here. Of a tag's builds for this platform, only the first
+    with the lowest variant is kept: it runs on the most processors, so a plan gets the same image on every machine."""
+    found = []
+    tags_with_build = set()
+    for entry in sorted(entries, key=lambda one: (one.get("platform") or {}).get("variant") or "v1"):
+        built_for = entry.get("platform") or {}
+        tag = (entry.get("annotations") or {}).get(OCI_TAG, "")
+        is_manifest = "mediaType" not in entry or entry["mediaType"] in MANIFEST_TYPES
+        if is_manifest and _platform(built_for) == PLATFORM and tag not in tags_with_build:
+            found.append(([tag], entry))
+            if built_for:
+                tags_with_build.add(tag)
+    return found
 
 
 def _choose(images: list[tuple[list[str], Any]], tag: str) -> Any:
@@ -147,22 +187,21 @@ def _choose(images: list[tuple[list[str], Any]], tag: str) -> Any:
     if found and all(item.get("digest", item) == found[0].get("digest", found[0]) for item in found):
         return found[0]
     if not images:
-        raise ImageError(f"it holds no image for linux/{ARCHITECTURE}")
+        raise ImageError(f"it holds no image for {PLATFORM}")
     tags = ", ".join(repr(name) for names, _ in images for name in names if name) or "no tags"
-    raise ImageError(
-        f"{'it has no single image with that tag' if tag else 'choose one of its images with PATH:TAG'}; it has {tags}"
-    )
+    problem = "it has no single image with that tag" if tag else "choose one of its images with PATH:TAG"
+    raise ImageError(f"{problem}; it has {tags}")
 
 
 def walk(root: Path) -> Iterator[tuple[Path, os.stat_result]]:
-    """The directories, files and links below ``root``, in a fixed order and within the size limit."""
+    """The directories, files, links and FIFOs below ``root``, in a fixed order and within the size limit."""
     budget, waiting = Budget(), [root]
     while waiting:
         for path in sorted(waiting.pop().iterdir()):
             status = path.lstat()
             if len(path.parts) > DEPTH_MAX:
                 raise ImageError(f"it is nested more than {DEPTH_MAX} directories deep")
-            if stat.S_IFMT(status.st_mode) in (stat.S_IFDIR, stat.S_IFREG, stat.S_IFLNK):
+            if stat.S_IFMT(status.st_mode) in (stat.S_IFDIR, stat.S_IFREG, stat.S_IFLNK, stat.S_IFIFO):
                 budget.charge(status.st_size)
                 yield path, status
             if stat.S_ISDIR(status.st_mode) and not (path.parent == root and path.name in KERNEL_DIRECTORIES):
@@ -176,26 +215,54 @@ def _size(directory: Path) -> int:
 def _directory(root: Path) -> Source:
     """Read an image from an unpacked root file system, or from a runtime bundle written by ``umoci unpack``."""
     config = Config()
-    if (root / "config.json").is_file() and (root / "rootfs").is_dir():
-        process = msgspec.json.decode((root / "config.json").read_bytes())["process"]
-        user = "{uid}:{gid}".format_map({"uid": 0, "gid": 0} | process.get("user", {}))
-        named = {"User": user, "Env": process.get("env"), "Cmd": process.get("args"), "WorkingDir": process.get("cwd")}
-        root, config = root / "rootfs", msgspec.convert(named, Config)
-    entries, digest = list(walk(root)), hashlib.sha256(msgspec.json.encode(config))
+    settings, files = resolve_in(root, "config.json"), resolve_in(root, "rootfs")
+    if settings.is_file() and files.is_dir():
+        config = _bundle_config(msgspec.json.decode(settings.read_bytes()))
+        root = files
+    entries = list(walk(root))
+    # Stored plans hold this digest, so it leaves out what earlier releases ignored: the stop signal and FIFOs.
+    digest = hashlib.sha256(msgspec.json.encode(msgspec.structs.replace(config, stop_signal=msgspec.UNSET)))
     for path, status in entries:
-        content = str(path.readlink()) if stat.S_ISLNK(status.st_mode) else ""
-        if stat.S_ISREG(status.st_mode):
-            with path.open("rb") as file:
-                content = hashlib.file_digest(file, "sha256").hexdigest()
-        kind = stat.S_IFMT(status.st_mode) | status.st_mode & stat.S_IXUSR  # the other bits depend on the umask
-        digest.update(ascii((str(path.relative_to(root)), kind, content)).encode())
+        if not stat.S_ISFIFO(status.st_mode):
+            kind = stat.S_IFMT(status.st_mode) | status.st_mode & stat.S_IXUSR  # the other bits depend on the umask
+            digest.update(ascii((str(path.relative_to(root)), kind, _content(path, status))).encode())
 
     def copy(target: Path) -> None:
         for path, status in entries:
-            new = target / path.relative_to(root)
-            new.mkdir() if stat.S_ISDIR(status.st_mode) else shutil.copyfile(path, new, follow_symlinks=False)
-            if not stat.S_ISLNK(status.st_mode):
-                new.chmod(status.st_mode & 0o1777 | (0o700 if stat.S_ISDIR(status.st_mode) else 0o600))
-                os.utime(new, ns=(status.st_mtime_ns, status.st_mtime_ns))
+            _copy(path, status, target / path.relative_to(root))
 
     return Source(f"sha256:{digest.hexdigest()}", config, copy)
+
+
+def _bundle_config(bundle: dict[str, Any]) -> Config:
+    process = bundle["process"]
+    fields = {
+        "User": "{uid}:{gid}".format_map({"uid": 0, "gid": 0} | process.get("user", {})),
+        "Env": process.get("env"),
+        "Cmd": process.get("args"),
+        "WorkingDir": process.get("cwd"),
+        "StopSignal": (bundle.get("annotations") or {}).get("org.opencontainers.image.stopSignal"),
+    }
+    return msgspec.convert(fields, Config)
+
+
+def _content(path: Path, status: os.stat_result) -> str:
+    if stat.S_ISLNK(status.st_mode):
+        return str(path.readlink())
+    if stat.S_ISREG(status.st_mode):
+        with path.open("rb") as file:
+            return hashlib.file_digest(file, "sha256").hexdigest()
+    return ""
+
+
+def _copy(path: Path, status: os.stat_result, new: Path) -> None:
+    if stat.S_ISDIR(status.st_mode):
+        new.mkdir()
+    elif stat.S_ISFIFO(status.st_mode):
+        os.mkfifo(new)
+    else:
+        shutil.copyfile(path, new, follow_symlinks=False)
+    if not stat.S_ISLNK(status.st_mode):
+        owner_access = 0o700 if stat.S_ISDIR(status.st_mode) else 0o600
+        new.chmod(status.st_mode & 0o1777 | owner_access)
+        os.utime(new, ns=(status.st_mtime_ns, status.st_mtime_ns))

@@ -9,7 +9,9 @@ import gzip
 import hashlib
 import os
 import posixpath
+import re
 import shutil
+import stat
 import tarfile
 from pathlib import Path
 from typing import IO, Any, Self
@@ -26,6 +28,8 @@ METADATA_BYTES_MAX = 4 << 20
 DEPTH_MAX, LINKS_MAX = 200, 40
 WHITEOUT, OPAQUE = ".wh.", ".wh..wh..opq"
 CHUNK_BYTES = 1 << 20
+ZSTD_FRAME = re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18")
+"""The start of a data frame, or of a skippable one."""
 
 
 class ImageError(UserError):
@@ -68,13 +72,16 @@ class Header(tarfile.TarInfo):
 
 def resolve_in(root: Path, path: str) -> Path:
     """Where ``path`` leads for a process whose root directory is ``root``. It need not exist. Raises OSError."""
-    waiting, here, links = path.split("/")[::-1], root, 0
+    waiting = path.split("/")[::-1]
+    here, links = root, 0
     while waiting:
         name = waiting.pop()
+        entry = here / name
         if name == "..":
             here = here if here == root else here.parent
-        elif (entry := here / name).is_symlink() and name not in ("", "."):
-            if (links := links + 1) > LINKS_MAX:
+        elif name not in ("", ".") and entry.is_symlink():
+            links += 1
+            if links > LINKS_MAX:
                 raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)
             target = str(entry.readlink())
             waiting += target.split("/")[::-1]
@@ -84,22 +91,32 @@ def resolve_in(root: Path, path: str) -> Path:
     return here
 
 
-def apply_layer(layer: IO[bytes], root: Path, budget: Budget) -> str:
+def copy_entry(source: str | Path, target: str | Path) -> None:
+    """Copy a file, a link or a FIFO with its mode and times."""
+    if stat.S_ISFIFO(os.lstat(source).st_mode):
+        os.mkfifo(target)
+        shutil.copystat(source, target)
+    else:
+        shutil.copy2(source, target, follow_symlinks=False)
+
+
+def apply_layer(layer: IO[bytes], root: Path, budget: Budget, algorithm: str = "sha256") -> str:
     """Unpack a seekable, possibly compressed tar file onto ``root``. Returns the digest of the uncompressed bytes."""
-    stream, writer = _Hashing(_decompressed(layer)), _Writer(root)
+    stream = _Hashing(_decompressed(layer), algorithm)
+    writer = _Writer(root)
     with tarfile.open(fileobj=stream, mode="r|", tarinfo=Header, bufsize=1 << 16) as archive:  # type: ignore[call-overload]
         for member in archive:
             budget.charge(member.size)
             writer.add(member, archive)
     while padding := stream.read(CHUNK_BYTES):
         budget.charge(len(padding))
-    return f"sha256:{stream.hash.hexdigest()}"
+    return f"{algorithm}:{stream.hash.hexdigest()}"
 
 
 def _decompressed(layer: IO[bytes]) -> Any:
     magic = layer.read(4)
     layer.seek(0)
-    if magic == b"\x28\xb5\x2f\xfd":
+    if ZSTD_FRAME.fullmatch(magic):
         import zstandard
 
         return zstandard.ZstdDecompressor().stream_reader(layer, read_across_frames=True)
@@ -107,9 +124,9 @@ def _decompressed(layer: IO[bytes]) -> Any:
 
 
 class _Hashing:
-    def __init__(self, stream: IO[bytes]) -> None:
+    def __init__(self, stream: IO[bytes], algorithm: str) -> None:
         self._stream = stream
-        self.hash = hashlib.sha256()
+        self.hash = hashlib.new(algorithm)
         self._padding = bytes(2 * tarfile.BLOCKSIZE)
         """Zeros supplied at EOF, because `umoci insert` does not pad the last entry. The digest still detects truncation."""
 
@@ -170,6 +187,9 @@ class _Writer:
             path.chmod(member.mode & 0o1777 | 0o700)
         elif member.issym():
             path.symlink_to(member.linkname)
+        elif member.isfifo():
+            os.mkfifo(path)
+            path.chmod(member.mode & 0o777 | 0o600)
         elif member.islnk():
             os.link(self._resolve(member.linkname), path, follow_symlinks=False)
         elif member.isreg() and (content := archive.extractfile(member)) is not None:

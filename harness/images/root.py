@@ -1,11 +1,12 @@
 """What a backend needs to build the file system of a node from an unpacked image."""
 
 import shutil
+import signal
 from pathlib import Path
 
 import msgspec
 
-from harness.images.layers import resolve_in
+from harness.images.layers import copy_entry, resolve_in
 
 
 class Root(msgspec.Struct, frozen=True):
@@ -18,10 +19,13 @@ class Root(msgspec.Struct, frozen=True):
     """Maps each mount point in the image to the host path that is mounted there."""
     working_directory: str
     hostname: str
+    stop_signal: int = signal.SIGTERM.value
 
     def fill(self, folder: Path) -> None:
         """Initialize the volumes in the node's empty ``folder`` with the image's files at those paths, as Docker does."""
         for volume, relative in self.volumes.items():
-            (folder / relative).mkdir(parents=True, exist_ok=True)
-            if (content := resolve_in(Path(self.files), volume)).is_dir():
-                shutil.copytree(content, folder / relative, symlinks=True, dirs_exist_ok=True)
+            target = resolve_in(folder, relative)
+            target.mkdir(parents=True, exist_ok=True)
+            content = resolve_in(Path(self.files), volume)
+            if content.is_dir():
+                shutil.copytree(content, target, symlinks=True, copy_function=copy_entry, dirs_exist_ok=True)

@@ -10,9 +10,11 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path, PurePosixPath
 
+from harness.images.accounts import find_account
 from harness.images.cache import Unpacked, cached, local_image, obtain
 from harness.images.layers import ImageError, resolve_in
 from harness.images.root import Root
+from harness.images.signals import signal_number
 from harness.systems.find import folder_of
 from harness.systems.hooks import images_of
 from harness.systems.system import Cluster, Node, System
@@ -70,7 +72,11 @@ class Container:
         own_entrypoint = image.entrypoint is not None
         self._entrypoint = tuple(filter(None, (image.entrypoint if own_entrypoint else config.entrypoint) or ()))
         self._cmd = tuple((image.cmd if image.cmd is not None or own_entrypoint else config.cmd) or ())
-        self.user, self.group, home = self._account(image.user or config.user or "0")
+        try:
+            self.user, self.group, home = find_account(self._files, image.user or config.user or "0")
+            stop_signal = signal_number(image.stop_signal or config.stop_signal or "SIGTERM")
+        except LookupError as error:
+            raise ImageError(f"image {self._name}: {error}") from None
         shared = {name for other in cluster.nodes if other != node for name in hostnames(system, other)}
         if taken := shared & {node.name}:
             raise ImageError(f"the host name {taken.pop()} belongs to another node; reorder `roles`, or rename it")
@@ -86,7 +92,7 @@ class Container:
         if missing := [source for source in mounts.values() if not Path(source).exists()]:
             raise ImageError(f"image {self._name}: its mounts name {missing[0]}, which does not exist")
         directory = _absolute(image.working_dir or config.working_dir or "/")
-        self.root = Root(str(self._files), volumes, mounts, directory, hostname)
+        self.root = Root(str(self._files), volumes, mounts, directory, hostname, stop_signal)
 
     def _volumes(self, paths: Sequence[str]) -> dict[str, str]:
         """Map each volume to a path in the node's folder: the folder itself for a single volume, else a subdirectory."""
@@ -96,24 +102,6 @@ class Container:
                 raise ImageError(f"image {self._name}: {path} cannot be a volume; name the program's data directory")
         outer = sorted(str(path) for path in real if real.isdisjoint(path.parents))
         return {path: path.lstrip("/") if len(outer) > 1 else "." for path in outer}
-
-    def _account(self, account: str) -> tuple[int, int, str]:
-        """The user id, group id and home directory for ``USER`` or ``USER:GROUP``."""
-        user, _, group = account.partition(":")
-        entry = self._entry("passwd", user)
-        group = self._entry("group", group)[2] if group else entry[3]
-        if not (entry[2].isdecimal() and group.isdecimal()):
-            raise ImageError(f"image {self._name}: its /etc/passwd and /etc/group do not list the user {account!r}")
-        return int(entry[2]), int(group), entry[5] or "/"
-
-    def _entry(self, table: str, key: str) -> list[str]:
-        """Look up a name or id in /etc/passwd or /etc/group. Numeric ids and root get a default entry if unlisted."""
-        with suppress(OSError):
-            for line in resolve_in(self._files, f"/etc/{table}").read_text(errors="replace").splitlines():
-                fields = [*line.split(":"), *[""] * 6]
-                if key and key in (fields[0], fields[2]):
-                    return fields
-        return [key, "", "0" if key == "root" else key, "0", "", "/"]
 
     def command(self, words: Sequence[str], search_path: str) -> tuple[str, ...]:
         """Build the full command line from ``words``, the result of the system's ``command``. If ``words`` does not begin with

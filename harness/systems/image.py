@@ -31,3 +31,5 @@ class Image(msgspec.Struct, frozen=True):
     """Extra DNS names of the node, resolvable on all nodes and clients. The first is its host name, unless nodes share it."""
     more_volumes: Sequence[str] = ()
     """Directories that are on the simulated disk in addition to the image's ``Volumes``."""
+    stop_signal: str | None = None
+    """Overrides the image's ``StopSignal``: the signal for a graceful stop, such as ``SIGINT``."""

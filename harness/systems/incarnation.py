@@ -43,7 +43,7 @@ class Incarnation(msgspec.Struct, frozen=True):
     group: int
     """The user and group that the processes, and the node's files, appear to have."""
     isolated: bool
-    """If true, the node cannot change anything on the host."""
+    """If true, the node cannot see the other nodes' disks."""
     root: Root | None = None
 
 
@@ -71,6 +71,9 @@ def incarnation(
         own = {name: str(value) for name, value in system.environment(node, cluster).items()}
         files = dict(system.files(node, cluster)) if empty_disk else {}
         before = system.prepare(node, cluster) if empty_disk and has_hook(system, "prepare") else []
+    for name in files:
+        if Path(name).is_absolute() or Path(os.path.normpath(name)).is_relative_to(".."):
+            raise SystemMistake(f"{_name(system)}: files() names {name!r}; give a relative path inside node.folder")
     environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
     environment.pop("PYTHONUNBUFFERED", None)
     environment |= ON_TERMINAL if system.terminal else ON_PIPE

@@ -18,6 +18,7 @@ A subclass must define how a node starts (``command``) and how a client connects
 Every other method has a default. ``docs/your-system.md`` is the manual.
 """
 
+import subprocess
 import typing
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
@@ -25,6 +26,7 @@ from typing import ClassVar
 
 import msgspec
 
+from harness.systems import node_exec
 from harness.systems.awaiting import awaited
 from harness.systems.image import Image
 
@@ -55,6 +57,29 @@ class Node(msgspec.Struct, frozen=True, eq=False):
 
     def __hash__(self) -> int:
         return hash((self.name, self.address))
+
+    def exec(
+        self,
+        command: str | Sequence[object],
+        *,
+        input: str | bytes = "",
+        env: Mapping[str, object] | None = None,
+        user: str | None = None,
+        timeout_s: float = 30.0,
+        check: bool = False,
+    ) -> subprocess.CompletedProcess[str]:
+        """Run a program on this node, inside its image if it has one, as ``docker exec`` does. A string runs in ``/bin/sh``.
+
+        The program gets the node's files, network, environment and user, and dies with the node. The result has
+        ``returncode`` (127 if it cannot be started), ``stdout`` and ``stderr`` (at most 16 MB each). Raises ConnectionError
+        if the node is down, ``subprocess.TimeoutExpired``, and with ``check``, ``subprocess.CalledProcessError``.
+        """
+        request = node_exec.make_request(self.number, command, env or {}, user)
+        stdin = input.encode() if isinstance(input, str) else input
+        done = node_exec.run(self.name, request, stdin, timeout_s)
+        if check:
+            done.check_returncode()
+        return done
 
 
 class Cluster(msgspec.Struct, frozen=True):
@@ -102,7 +127,10 @@ class System:
     """If True, then in one of three generated runs a power cut can lose the files that a node has never synced since its first
     start. In all other runs, those files are made durable before the faults begin."""
     isolated: ClassVar[bool] = False
-    """Full isolation: a node can change nothing on the host. Otherwise only /tmp, /var, /run and /dev/shm are private."""
+    """In boxes, hide the other nodes' disks from each node. Virtual time and images always do."""
+    shared_directories: ClassVar[tuple[str, ...]] = ()
+    """Directories of your machine that nodes in boxes may write to, unless they run in an image. Everything else is private
+    to each node, or read-only."""
     refuses_root: ClassVar[bool] = False
     """Run the program as an ordinary user even if the harness runs as root. PostgreSQL needs this, for example."""
     terminal: ClassVar[bool] = True

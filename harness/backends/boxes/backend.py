@@ -45,6 +45,7 @@ from harness.backends.startup import listening
 from harness.clients.context import call_in_context
 from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import UserError
+from harness.images.signals import signal_name
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from harness.systems.container import containers, hostnames
@@ -158,7 +159,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         )
 
     def stop_agents(self) -> None:
-        """Send SIGTERM to all programs, and kill those that do not exit."""
+        """Ask all programs to stop, and kill those that do not exit."""
         everyone = list(range(len(self._members)))
         self.terminate(everyone)
         self.await_exit(everyone, int(STOP_S * 1e9))
@@ -370,8 +371,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             self._faults.resume([part.victim])
             for parent in (part,) if process or not member.processes else member.processes.values():
                 if isinstance(parent.victim, Tree):
-                    parent.victim.signal_children(psutil.Process.terminate)
-            evidence[member.name] = {"signal": "SIGTERM"}
+                    parent.victim.signal_children(member.ask_to_stop)
+            evidence[member.name] = {"signal": signal_name(member.stop_signal)}
             member.stop_if_empty()
         return evidence
 

@@ -101,7 +101,7 @@ class BoxHost:
             seen = {"code": notice.code, "processes_left": notice.left}
             self._note("background", (node.name,), self._exit_evidence(node, notice.process) | seen)
         elif notice.left and part.victim is not None:
-            part.victim.signal(psutil.Process.kill if unexpected else psutil.Process.terminate)
+            part.victim.signal(psutil.Process.kill if unexpected else node.ask_to_stop)
 
     def _on_exited(self, node: BoxedNode, notice: messages.Exited) -> None:
         if not node.alive:

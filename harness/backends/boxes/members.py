@@ -1,9 +1,11 @@
 """The harness's state for each node and its named processes, and the requests that start them."""
 
 import os
+import signal
 import time
 from pathlib import Path
 
+import psutil
 from msgspec.structs import replace
 
 from harness.backends.boxes.image_root import ASSERTIONS
@@ -48,6 +50,13 @@ class BoxedNode(Member):
     def part(self, process: str) -> Member:
         """Return the named process, or the whole node if the name is empty."""
         return self.processes[process] if process else self
+
+    @property
+    def stop_signal(self) -> int:
+        return self.container.root.stop_signal if self.container else signal.SIGTERM
+
+    def ask_to_stop(self, process: psutil.Process) -> None:
+        process.send_signal(self.stop_signal)
 
     def name_or_first(self, process: str) -> str:
         return process or next(iter(self.processes), "")

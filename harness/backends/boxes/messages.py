@@ -7,7 +7,7 @@ import msgspec
 from harness.images.root import Root
 from nemesis.sites import Sighting
 
-Role = Literal["node", "process", "helper", "switch", "disk"]
+Role = Literal["node", "process", "helper", "switch", "disk", "exec"]
 
 
 class NodeSetup(msgspec.Struct, frozen=True):
@@ -135,7 +135,7 @@ class SiteReached(msgspec.Struct, frozen=True, tag=True):
 
 
 class Ready(msgspec.Struct, frozen=True, tag=True):
-    """The setup is complete."""
+    """The setup is complete. A node's init sends it to the supervisor when its box is complete."""
 
 
 class Started(msgspec.Struct, frozen=True, tag=True):

@@ -10,11 +10,18 @@ import struct
 from enum import IntFlag
 from pathlib import Path
 
+from harness.backends.boxes.subordinate_ids import map_subordinate_ids
+
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _PR_DROP_CAPABILITY = 24
 _PR_SET_CHILD_SUBREAPER = 36
+_PR_SET_SECUREBITS, _NO_SETUID_FIXUP = 28, 4
+_PR_CAP_AMBIENT, _RAISE = 47, 2
+_CAPABILITY_VERSION = 0x20080522
+_SHARED_CAPABILITIES = (1, 3, 10)
+"""DAC_OVERRIDE, FOWNER, NET_BIND_SERVICE"""
 _DETACH = 2
 _MOUNT_SETATTR, _HERE, _RECURSIVE, _READ_ONLY = 442, -100, 0x8000, 1
 _HOST_CAPABILITIES = (2, 16, 17, 21, 22, 25, 27)
@@ -78,6 +85,20 @@ def drop_host_capabilities() -> None:
         _check(_libc.prctl(_PR_DROP_CAPABILITY, ctypes.c_ulong(capability)), "drop a capability")
 
 
+def keep_file_access() -> None:
+    """Let this process's programs use all files after they have switched users. An unpacked image has no owners, so they
+    could otherwise not write to their own directories. Raises OSError."""
+    header = struct.pack("Ii", _CAPABILITY_VERSION, 0)
+    sets = (ctypes.c_uint32 * 6)()  # effective, permitted and inheritable, in two halves
+    _check(_libc.capget(header, sets), "read the capabilities")
+    sets[2] = sum(1 << capability for capability in _SHARED_CAPABILITIES)
+    _check(_libc.capset(header, sets), "set the inheritable capabilities")
+    for capability in _SHARED_CAPABILITIES:
+        arguments = map(ctypes.c_ulong, (_RAISE, capability, 0, 0))
+        _check(_libc.prctl(_PR_CAP_AMBIENT, *arguments), "raise an ambient capability")
+    _check(_libc.prctl(_PR_SET_SECUREBITS, ctypes.c_ulong(_NO_SETUID_FIXUP)), "keep capabilities")
+
+
 def adopt_orphans() -> None:
     """Make this process the parent of its orphaned descendants. Raises OSError."""
     _check(_libc.prctl(_PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)), "become a subreaper")
@@ -93,11 +114,11 @@ def set_process_name(name: str) -> None:
     _libc.prctl(_PR_SET_NAME, name.encode()[:15])
 
 
-def unshare_all() -> None:
+def unshare_all(subordinate_ids: bool = False) -> None:
     """Move this process and its future children into new namespaces of every kind, with private mounts. For root this works
     even where user namespaces are forbidden. Raises OSError."""
     try:
-        enter_user_namespace()
+        enter_user_namespace(subordinate_ids)
     except OSError:
         if os.getuid():
             raise
@@ -105,20 +126,17 @@ def unshare_all() -> None:
     mount("none", Path("/"), flags=Mount.RECURSIVE | Mount.PRIVATE)
 
 
-def enter_user_namespace() -> None:
+def enter_user_namespace(subordinate_ids: bool = False) -> None:
     """Enter a new user namespace as its root. On the host, the process keeps its user id.
 
-    If the caller is an ordinary user, only that user is mapped. If it is root, all users keep their ids. Raises OSError.
+    If the caller is root, all users keep their ids. Otherwise only the caller is mapped and, with ``subordinate_ids``, any
+    further ids that the machine grants it. Raises OSError.
     """
-    user, group = os.getuid(), os.getgid()
-    maps = {"uid": f"0 {user} 1", "gid": f"0 {group} 1"}
-    if user == 0:
-        maps = {name: _identity_map(Path(f"/proc/self/{name}_map").read_text()) for name in maps}
     ready, signal_ready = os.pipe()
     mapper = os.fork()  # only a process outside the namespace can map several users
     if mapper == 0:
         os.close(signal_ready)
-        os._exit(_write_maps(os.getppid(), maps, groups_too=user == 0) if os.read(ready, 1) else 1)
+        os._exit(_write_maps(os.getppid(), subordinate_ids) if os.read(ready, 1) else 1)
     try:
         unshare(Space.USERS)
         os.write(signal_ready, b"x")
@@ -148,13 +166,16 @@ def _identity_map(existing: str) -> str:
     return "\n".join(f"{inside} {inside} {count}" for inside, _, count in rows)
 
 
-def _write_maps(pid: int, maps: dict[str, str], groups_too: bool) -> int:
+def _write_maps(pid: int, subordinate_ids: bool) -> int:
     """Return 0, or the error number."""
     try:
-        if not groups_too:
-            Path(f"/proc/{pid}/setgroups").write_text("deny")
-        for name, text in maps.items():
-            Path(f"/proc/{pid}/{name}_map").write_text(text)
+        for kind, own_id in (("uid", os.getuid()), ("gid", os.getgid())):
+            file = Path(f"/proc/{pid}/{kind}_map")
+            if os.getuid() == 0:
+                file.write_text(_identity_map(Path(f"/proc/self/{kind}_map").read_text()))
+            elif not (subordinate_ids and map_subordinate_ids(pid, kind, own_id)):
+                Path(f"/proc/{pid}/setgroups").write_text("deny")
+                file.write_text(f"0 {own_id} 1")
     except OSError as error:
         return error.errno or 1
     return 0

@@ -23,7 +23,7 @@ from harness.backends.boxes.messages import Notice, Program, Setup, Start
 from harness.backends.boxes.namespaces import Mount, Space
 from harness.backends.boxes.private_files import make_private
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
-from harness.backends.exits import CRASHES
+from harness.backends.exits import CRASHES, shell_code
 from harness.backends.launcher import receive_request
 from harness.ipc.children import Children
 from harness.record import assertions
@@ -54,6 +54,8 @@ def run_node(
     except OSError as error:
         tell(messages.Failed(f"cannot create the box of {setup.nodes[order.node].name}: {error}"))
         return CANNOT_RUN
+    if channel is not None:
+        channel.send(messages.encode(messages.Ready()))
     if order.programs[0].name and channel is not None:
         return _NamedPrograms(order, channel, tell).run(outputs)
     return _supervise(order, order.programs[0], outputs[0], tell)
@@ -159,7 +161,7 @@ def _supervise(request: Start, program: Program, streams: Sequence[int], notify:
     pid = os.fork()
     if pid == 0:
         try:
-            os.write(write_end, _exec(request, program, streams).encode(errors="replace"))
+            os.write(write_end, execute_program(request, program, streams).encode(errors="replace"))
         finally:
             os._exit(CANNOT_RUN)
     for fd in (write_end, *streams):
@@ -173,17 +175,20 @@ def _supervise(request: Start, program: Program, streams: Sequence[int], notify:
     return _wait_for_all(request, program.name, pid, notify)
 
 
-def _exec(request: Start, program: Program, streams: Sequence[int]) -> str:
+def execute_program(request: Start, program: Program, streams: Sequence[int]) -> str:
     """Execute the program in this process. Returns only on failure, with an error message."""
     try:
         os.setsid()
         for fd, source in enumerate(streams):
             os.dup2(source, fd)
-        for number in (signal.SIGINT, signal.SIGPIPE, signal.SIGCHLD):
+        for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP, signal.SIGPIPE, signal.SIGCHLD):
             signal.signal(number, signal.SIG_DFL)
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         if request.isolated:
             namespaces.drop_host_capabilities()
+        if request.root is not None:
+            namespaces.adopt_orphans()  # as process 1 of a container does
+            namespaces.keep_file_access()
         if request.user:
             namespaces.become_user(request.user, request.group)
     except OSError as error:
@@ -205,7 +210,7 @@ def _wait_for_all(request: Start, name: str, program: int, notify: Notify) -> in
         try:
             pid, status = os.wait()
         except ChildProcessError:
-            return code if code >= 0 else 128 - code
+            return shell_code(code)
         ended = os.waitstatus_to_exitcode(status)
         if pid == program or (in_background and (ended in CRASHES or not _children())):
             code, in_background = ended, not ended

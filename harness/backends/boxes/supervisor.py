@@ -30,13 +30,16 @@ from harness.backends.boxes.messages import Notice, Program, Request, RestartPro
 from harness.backends.boxes.namespaces import Mount, Space
 from harness.backends.boxes.network import CLIENTS_ADDRESS
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
+from harness.backends.boxes.node_exec import run_in_node
 from harness.backends.boxes.private_files import mount_scratch
+from harness.backends.boxes.subordinate_ids import reclaim
 from harness.backends.launcher import LauncherHandle, receive_request, send_notice, send_request
 from harness.backends.output import NodeOutput, open_streams
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, print_to
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
+from harness.systems import node_exec
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 
 CLIENTS = "clients"
@@ -57,10 +60,14 @@ class _Output(msgspec.Struct, frozen=True):
     log_file: NodeOutput
 
 
-class _Channel(msgspec.Struct, frozen=True):
-    node: int
-    incarnation: int
+class _Channel(msgspec.Struct):
+    """The connection to a node's init."""
+
+    start: Start
     end: socket.socket
+    pidfd: int
+    ready: bool = False
+    """Whether the init has built its box, so that other processes can join it."""
 
 
 class _Server:
@@ -78,11 +85,15 @@ class _Server:
         self.channels: dict[int, _Channel] = {}
         self.assertion_files = AssertionFiles()
         self.poll = select.poll()
+        self.plain_folders: list[Path] = []
+        """The directories of the host that serve as disks, on a machine without FUSE."""
         self.sites = SiteWatcher()
+        self.exec_calls, self.exec_callers = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
 
     def run(self) -> None:
         self.poll.register(self.control, select.POLLIN)
         self.poll.register(self.children.wake, select.POLLIN)
+        self.poll.register(self.exec_calls, select.POLLIN)
         while True:
             for fd, _ in self.poll.poll():
                 if fd in self.outputs:
@@ -92,9 +103,13 @@ class _Server:
                     self.assertion_files.serve()
                 elif fd in self.channels:
                     self._read_init(fd)
+                elif fd == self.exec_calls.fileno():
+                    self._start_exec()
                 elif fd == self.control.fileno():
                     data, fds = receive_request(self.control)
                     if not data:
+                        for folder in self.plain_folders:
+                            reclaim(folder)
                         return
                     self._handle(messages.decode_request(data), fds)
 
@@ -142,6 +157,7 @@ class _Server:
         else:
             for node_setup in setup.nodes:
                 namespaces.mount(node_setup.backing, Path(node_setup.folder), flags=Mount.BIND)
+                self.plain_folders.append(Path(node_setup.backing))
         if setup.network:
             detour = network.make_hub()
             self._fork("switch", 0, 1, {fds[0], detour}, lambda: self._run_switch(fds[0], detour))
@@ -201,13 +217,13 @@ class _Server:
         streams = [fd for program in request.programs for fd in self._open_streams(request, program)]
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         near.setblocking(False)
-        self.channels[near.fileno()] = _Channel(request.node, request.incarnation, near)
-        self.poll.register(near, select.POLLIN)
         namespaces.unshare(Space.PROCESSES)
         try:
             keep = {box, *streams, far.fileno(), self.control.fileno()}
             run = partial(run_node, self._setup, request, box, streams, self._notify, far)
-            self._fork("node", request.node, request.incarnation, keep, run)
+            pid = self._fork("node", request.node, request.incarnation, keep, run)
+            self.channels[near.fileno()] = _Channel(request, near, os.pidfd_open(pid))
+            self.poll.register(near, select.POLLIN)
         finally:
             namespaces.enter(self.processes, Space.PROCESSES)
             far.close()
@@ -217,7 +233,7 @@ class _Server:
     def _restart_process(self, request: RestartProcess) -> None:
         """Restart a named program. If the node has died, its exit notice serves as the answer."""
         for channel in self.channels.values():
-            if (channel.node, channel.incarnation) == (request.node, request.incarnation):
+            if (channel.start.node, channel.start.incarnation) == (request.node, request.incarnation):
                 streams = self._open_streams(request, request.program)
                 with suppress(BrokenPipeError, ConnectionResetError):
                     send_request(channel.end, messages.encode(request), streams)
@@ -231,14 +247,31 @@ class _Server:
             data, _ = receive_request(channel.end)
         except BlockingIOError:
             return
-        if data:
-            notice = messages.decode_notice(data)
-            assert isinstance(notice, messages.Exited)
-            self._drain_output(channel.node, notice.process)
-            self._notify(notice)
+        if not data:
+            self.poll.unregister(fd)
+            self.channels.pop(fd).end.close()
+            os.close(channel.pidfd)
             return
-        self.poll.unregister(fd)
-        self.channels.pop(fd).end.close()
+        notice = messages.decode_notice(data)
+        if isinstance(notice, messages.Exited):
+            self._drain_output(channel.start.node, notice.process)
+            self._notify(notice)
+        else:
+            channel.ready = True
+
+    def _start_exec(self) -> None:
+        """Serve a call of ``Node.exec``. If the node is down, closing the descriptors is the answer."""
+        _, fds = receive_request(self.exec_calls)
+        call = node_exec.Channels(*fds)
+        node = call.read_request().node
+        for fd in list(self.channels):  # the caller may have heard of a start before this process has
+            self._read_init(fd)
+        for channel in self.channels.values():
+            if channel.ready and channel.start.node == node:
+                run = partial(run_in_node, self._setup, channel.start, channel.pidfd, call)
+                self._fork("exec", node, channel.start.incarnation, {channel.pidfd, *fds}, run)
+        for fd in fds:
+            os.close(fd)
 
     def _open_streams(self, request: Start | RestartProcess, program: Program) -> list[int]:
         setup = self._setup
@@ -288,15 +321,17 @@ class _Server:
             socket.sethostname(CLIENTS)
             self._notify(messages.Started("helper", request.number, 1))
             self.control.close()
+            node_exec.connect(partial(send_request, self.exec_callers, b"exec"))
             function, arguments = pickle.loads(request.function)
             function(SeqQueue.from_fd(os.dup(queue)), *arguments)
             return 0
 
-        self._fork("helper", request.number, 1, {box, queue, self.control.fileno()}, run)
+        self._fork("helper", request.number, 1, {box, queue, self.control.fileno(), self.exec_callers.fileno()}, run)
 
-    def _fork(self, role: Role, number: int, incarnation: int, keep: set[int], run: Callable[[], int]) -> None:
-        name = role if role == "switch" else f"{CLIENTS if role == 'helper' else role}-{number + 1}"
-        log = "supervisor" if role == "node" else name
+    def _fork(self, role: Role, number: int, incarnation: int, keep: set[int], run: Callable[[], int]) -> int:
+        names = {"switch": "switch", "helper": f"{CLIENTS}-{number + 1}"}
+        name = names.get(role, f"{role}-{number + 1}")
+        log = "supervisor" if role in ("node", "exec") else name
 
         def child() -> int:
             close_all_but(keep)
@@ -304,13 +339,14 @@ class _Server:
             print_to(Path(self._setup.directory) / "logs" / f"{log}.log")
             return run()
 
-        self.children.fork(_Child(role, number, incarnation), child)
+        return self.children.fork(_Child(role, number, incarnation), child)
 
     def _reap(self) -> None:
         for _, child, code in self.children.reap():
             if child.role == "node":
                 self._drain_output(child.number)
-            self._notify(messages.Exited(child.role, child.number, child.incarnation, code))
+            if child.role != "exec":
+                self._notify(messages.Exited(child.role, child.number, child.incarnation, code))
 
 
 class SupervisorError(HarnessFault):
@@ -345,7 +381,7 @@ def main() -> None:
     os.set_inheritable(control_fd, False)
     namespaces.set_process_name("supervisor")
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    namespaces.unshare_all()
+    namespaces.unshare_all(subordinate_ids=True)
     namespaces.die_with_parent()
     if os.getppid() != parent:
         return

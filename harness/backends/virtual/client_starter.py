@@ -18,8 +18,10 @@ from typing import NoReturn
 from harness.backends.virtual import shortcuts
 from harness.backends.virtual.clock import ClockPages
 from harness.backends.virtual.instructions import Instructions
+from harness.backends.virtual.node_exec import submit
 from harness.backends.virtual.supervisor import become_tracee
 from harness.ipc.seq_queue import SeqQueue
+from harness.systems import node_exec
 
 RUN_DIRECTORY = "/proc/self/fd/4"
 """The path of the run's directory inside a client process. It is the same in every run."""
@@ -90,6 +92,7 @@ def _become_client(startup: int, queue: int, directory: int, working_directory: 
         os.closerange(5, 2**31 - 1)
         pages.map_here(shared=True)
         shortcuts.use_in_this_process()
+        node_exec.connect(submit)
         Instructions().enable_traps()
         os.environ.update(environment, PYTHONDONTWRITEBYTECODE="1")
         sys.dont_write_bytecode = True  # a new .pyc file would change how the next run imports

@@ -9,6 +9,7 @@ from zlib import crc32
 
 from harness.backends.virtual import call_log
 from harness.backends.virtual.clock import NodeClock
+from harness.backends.virtual.identity import Owner
 from harness.backends.virtual.tracee import Process, Thread
 from nemesis.dates import date_ns
 from nemesis.plan_data import Virtual
@@ -62,6 +63,8 @@ class Machine:
         self.shared_futexes: dict[int, list[Thread]] = {}
         self.modified_ns: dict[tuple[int, int], int] = {}
         """Device and inode of a file outside the disk -> when it was written, by the node's wall clock."""
+        self.file_owners: dict[tuple[int, int], Owner] = {}
+        """Device and inode of a file -> its simulated owner; see ``user_calls.py``."""
         self.stable_numbers: dict[tuple[int, int], int] = {}
         """Device and inode of a socket or pipe -> the number that the programs see instead."""
         self.devices: dict[int, int] = {}

@@ -18,6 +18,7 @@ from harness.backends.virtual.launcher import USE_BOXES
 from harness.backends.virtual.limits import limit_message
 from harness.backends.virtual.messages import FOLDERS, DiskSetting, Ended, Program
 from harness.checkers.blackbox.runtime_errors import reason
+from harness.images.signals import signal_name
 from harness.record import assertions
 from harness.record.log_lines import last_lines
 from harness.systems.container import Container
@@ -81,6 +82,10 @@ class VirtualNode:
         """Whether a process runs. The node also counts as up if a fault has stopped a named process, not the whole node."""
         return any(part.alive or (name and part.kept_down and not self.stopping) for name, part in self.parts.items())
 
+    @property
+    def stop_signal(self) -> str:
+        return signal_name(self.container.root.stop_signal) if self.container else "SIGTERM"
+
     def selected(self, process: str) -> list[ProgramState]:
         return [part for name, part in self.parts.items() if process in ("", name)]
 
@@ -132,7 +137,7 @@ class VirtualNode:
         self._tracer.kill(self.number, process or None)
 
     def terminate(self, process: str, upgrade: bool) -> bool:
-        """Send SIGTERM. Returns whether anything was running."""
+        """Send the stop signal. Returns whether anything was running."""
         self.node = replace(self.node, upgrades=self.node.upgrades + upgrade)
         self.expect_end(process)
         if running := self.runs(process):

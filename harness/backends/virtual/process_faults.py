@@ -52,7 +52,7 @@ class ProcessFaults:
         evidence: Evidence = {}
         for node in self._select(agents, process):
             if node.terminate(process, upgrade):
-                evidence[node.name] = {"signal": "SIGTERM"}
+                evidence[node.name] = {"signal": node.stop_signal}
         return evidence
 
     def await_exit(self, agents: list[int], within_ns: int, process: str = "") -> Evidence:

@@ -86,7 +86,7 @@ class Box:
 
     def __init__(self, name: str, address: str, image: Root | None = None) -> None:
         """Call this after ``make_disk`` for this node, and before ``mount_disk`` for any node."""
-        self.name, self._image = name, image
+        self.name, self.image = name, image
         self._namespaces = {"net": make_box(address)}
         with _restoring_namespaces():
             enter(self._namespaces["net"], Space.NETWORK)
@@ -104,6 +104,11 @@ class Box:
                 enter_image(image, SCRATCH / name, {path: path for path in shared}, "", "127.0.0.1 localhost\n")
             self._root = os.open("/", os.O_PATH)
         self._at_boot = set(self._volatile_files())
+
+    @property
+    def root(self) -> Path:
+        """The node's root directory. Use ``resolve_in`` for paths below it, because links would lead to the host."""
+        return Path(f"/proc/self/fd/{self._root}")
 
     def _volatile_files(self) -> Iterator[str]:
         """The files that a reboot removes. A directory comes after its entries."""
@@ -129,9 +134,9 @@ class Box:
         for name, space in _NAMESPACES.items():
             enter(self._namespaces[name], space)
         os.chdir(FOLDERS / self.name)
-        if self._image is not None:
+        if self.image is not None:
             unshare(Space.MOUNTS)
-            mount_volumes(self._image, FOLDERS / self.name)
+            mount_volumes(self.image, FOLDERS / self.name)
 
 
 def _wait_for_interface(any_socket: int) -> None:

@@ -10,7 +10,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, assert_never
 
-from harness.backends.boxes.namespaces import become_user, drop_host_capabilities
 from harness.backends.boxes.network import CLIENTS_ADDRESS
 from harness.backends.exits import CRASHES
 from harness.backends.output import OutputLog, open_streams
@@ -27,8 +26,10 @@ from harness.backends.virtual.limits import CHECK_EVERY_NS, check_limits
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.messages import FOLDERS, Descriptor, DiskSetting, Ended, Program, Setup
 from harness.backends.virtual.network import Address, Network
+from harness.backends.virtual.node_exec import EXEC_CALL, Execs, is_exec
+from harness.backends.virtual.programs import fork_program, give_identity
 from harness.backends.virtual.scheduler import Scheduler
-from harness.backends.virtual.supervisor import Supervisor, become_tracee, processor_s
+from harness.backends.virtual.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracee import Process
 from harness.record import assertions
 from nemesis.draws import stream
@@ -69,6 +70,7 @@ class Simulation:
         """Node, program and a refused call that an earlier start of it outlived. It explains no later exit."""
         self._started_ns: int | None = None
         self._injections: dict[int, list[faults.Injection]] = {}
+        self._execs = Execs()
         self._paused: set[Machine] = set()
         calls_per_turn = self.scheduler.stream("preemption").choice(CALLS_PER_TURN)
         for machine, box, home in zip(self.nodes, self._boxes, homes, strict=True):
@@ -128,34 +130,26 @@ class Simulation:
         machine, box = self.nodes[node], self._boxes[node]
         machine.powered = True
         self.disk(node).volume.program_starts()
-
-        def prepare() -> None:
-            box.enter()
-            os.closerange(3, 2**31 - 1)
-            signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-            signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
-            drop_host_capabilities()
-            if program.user:
-                become_user(program.user, program.group)
-
-        def fork(fds: Sequence[int]) -> int:
-            run = partial(os.execvpe, program.command[0], program.command, program.environment)
-            return os.fork() or become_tracee(fds, prepare, run)
-
-        return self._spawn(machine, program.name, program.log, fork, program.terminal)
+        self._execs.node_started(machine, box, program)
+        fork = partial(fork_program, box, program)
+        process = self._spawn(machine, program.name, program.log, fork, program.terminal)
+        give_identity(process, box, program)
+        return process.pid
 
     def start_helper(self, name: str, call: bytes, queue: Descriptor) -> int:
         """Start a process on the clients' machine that calls the pickled function with ``queue``. Returns its id."""
         environment = self.setup.environment | {assertions.VARIABLE: str(sandbox.ASSERTIONS / f"{name}.1.jsonl")}
         fork = partial(self._starter.start, self.supervisor.pages, environment, call, queue, self.directory)
         try:
-            return self._spawn(self.clients, name, f"{name}.log", fork, terminal=False)
+            process = self._spawn(self.clients, name, f"{name}.log", fork, terminal=False)
         finally:
             os.close(queue)
+        process.handlers = process.handlers | {EXEC_CALL: self._execs.handle_call}
+        return process.pid
 
     def _spawn(
         self, machine: Machine, name: str, log_name: str, fork: Callable[[Sequence[int]], int], terminal: bool
-    ) -> int:
+    ) -> Process:
         tracer_ends, program_ends = open_streams(terminal)
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
         events = self.setup.log_events if machine.number >= 0 else {}
@@ -183,9 +177,12 @@ class Simulation:
             printed = os.read(tracer_ends[-1], 4096).decode(errors="replace")
             raise OSError(f"a process for {machine.name} cannot be set up: {printed}")
         self._logs[machine, name] = (log, streams, process.pid)
-        return process.pid
+        return process
 
     def _on_end(self, process: Process, code: int) -> None:
+        self._execs.process_ended(process, code)
+        if is_exec(process):
+            return
         machine, name = process.machine, process.program
         log, streams, first = self._logs[machine, name]
         others = self._processes(machine, name)
@@ -219,9 +216,10 @@ class Simulation:
 
     def terminate(self, node: int, name: str | None) -> None:
         self.pause(node, name, False)
+        image = self.nodes[node].image
         for process in self._processes(self.nodes[node], name):
-            if process.parent is None:
-                send_signal(process, signal.SIGTERM)
+            if process.parent is None and not is_exec(process):
+                send_signal(process, image.stop_signal if image else signal.SIGTERM)
 
     def pause(self, node: int, name: str | None, on: bool) -> None:
         machine = self.nodes[node]

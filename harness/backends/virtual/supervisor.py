@@ -12,7 +12,7 @@ from pathlib import Path
 from types import GeneratorType
 from typing import Any, NoReturn
 
-from harness.backends.virtual import call_log, go_runtime, seccomp, spinning, tracee, x86_64
+from harness.backends.virtual import call_log, go_runtime, seccomp, spinning, tracee, user_calls, x86_64
 from harness.backends.virtual.breakpoints import TRAPPED, Breakpoints
 from harness.backends.virtual.call_log import NO_RESULT, CallLog
 from harness.backends.virtual.calls import FILTER, HANDLERS, refuse
@@ -55,6 +55,8 @@ EXAMINED_PER_S = 4000
 """The longest spin loop to look for, in instructions per second that the thread has been computing."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
 _MPROTECT = x86_64.NUMBERS["mprotect"]
+_OUTSIDE_SCHEDULE = {_MPROTECT: HANDLERS[_MPROTECT], **user_calls.HANDLERS}
+"""Calls that must not affect the schedule. Allocators call mprotect at moments that may differ in a replay."""
 CANNOT_RUN = 127
 OPEN_FILES, MAX_OPEN_FILES = 16_384, 65_536
 """The soft and the hard limit. Some programs call close for every possible descriptor."""
@@ -65,7 +67,9 @@ def processor_s(who: int) -> float:
     return sum(resource.getrusage(who)[:2])
 
 
-def become_tracee(fds: Sequence[int], prepare: Callable[[], None], run: Callable[[], object]) -> NoReturn:
+def become_tracee(
+    fds: Sequence[int], prepare: Callable[[], None], run: Callable[[], object], call_filter: bytes = FILTER
+) -> NoReturn:
     """In a new process: call ``prepare`` untraced, and then ``run`` under the filter.
 
     ``fds``: the pipe on which to wait for the tracer, and standard input, output and error."""
@@ -84,7 +88,7 @@ def become_tracee(fds: Sequence[int], prepare: Callable[[], None], run: Callable
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(OPEN_FILES, hard_limit), hard_limit))
         stop_for_tracer = native_function(x86_64.BREAKPOINT_FUNCTION)
         prepare()
-        listener = seccomp.install(FILTER)
+        listener = seccomp.install(call_filter)
         stop_for_tracer(listener)
         os.close(listener)
         run()
@@ -325,10 +329,8 @@ class Supervisor:
                 continue
 
             thread.notification, number, a, b, c, d, e, f = unpack(received)
-            # Allocators call mprotect at moments that may differ in a replay, so it must not affect the schedule.
-            if number == _MPROTECT:
-                process.handlers[number](thread, a, b, c)
-                result, same_slice = None, True
+            if number in _OUTSIDE_SCHEDULE:
+                result, same_slice = self._answer_at_once(thread, number, a, b, c, d, e), True
                 continue
             if words[DEFERRED_BYTES]:
                 logged += complete_deferred(thread)
@@ -364,6 +366,13 @@ class Supervisor:
             if events:
                 scheduler.suspended = thread
                 yield
+
+    def _answer_at_once(self, thread: Thread, number: int, *arguments: int) -> int | None:
+        try:
+            result = _OUTSIDE_SCHEDULE[number](thread, *arguments)
+        except OSError as error:
+            return self._error_result(thread, error)
+        return None if result is UNLOGGED else result
 
     def _after_stop(self, thread: Thread, stop: int) -> Waiting:
         """Handle a ptrace stop. Returns the number of deferred calls completed, and whether the time slice continues."""

@@ -19,6 +19,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from harness.backends.virtual import seccomp, x86_64
+from harness.backends.virtual.identity import Identity
 from harness.backends.virtual.injected_code import SHORTCUTS
 from harness.backends.virtual.seccomp import CONTINUE, RESPONSE, SEND, libc
 from harness.backends.virtual.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
@@ -95,6 +96,8 @@ class Process:
         self.unreported = (0, 0)
         """The state change that the parent has not yet collected with wait: (WUNTRACED or WCONTINUED, signal)."""
         self.nice: int = 0 if parent is None else parent.nice
+        self.identity: Identity | None = None if parent is None else parent.identity
+        """The simulated user, if the process has one; see ``user_calls.py``."""
         self.parent_death_signal = 0
         self.vfork_parent: Thread | None = None
         self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from harness.backends.boxes.disk.ranges import PAGE
 from harness.backends.virtual import x86_64
-from harness.backends.virtual.calls.names import AT_CWD, locate, tracer_path, truncate
+from harness.backends.virtual.calls.names import AT_CWD, locate, resolved_path, truncate
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import UNLOGGED, Result, describe
 from harness.backends.virtual.devices import CHANGING, stable_device
@@ -27,6 +27,7 @@ BYTES_PER_INODE = 16_384
 _PUNCH_HOLE, _ZERO_RANGE = 2, 16
 _SYNCHRONOUSLY, _NO_FOLLOW, _NOW, _OMIT = 4, 0x100, 2**30 - 1, 2**30 - 2
 _TIME = struct.Struct("qi")
+_STAT_OWNER, _STATX_OWNER = 28, 20
 _STAT_BLOCKS, _STATX_BLOCKS = 64, 48
 _STATX_SIZE, _STATX_LINKS, _STATX_INODE, _STATX_TIMES, _STATX_DEVICE = 152, 16, 32, 64, 136
 
@@ -138,7 +139,8 @@ def set_times(thread: Thread, directory: int, address: int, times: int, flags: i
     seconds, part = struct.unpack("qq", thread.read(times + 16, 16)) if times else (0, _NOW)
     if part != _OMIT:
         time_ns = None if part == _NOW else seconds * 10**9 + part
-        _set_modified(thread, _path_at(thread, directory, address), time_ns, not flags & _NO_FOLLOW)
+        follow = not flags & _NO_FOLLOW
+        _set_modified(thread, _path_at(thread, directory, address, follow), time_ns, follow)
     return UNLOGGED
 
 
@@ -154,13 +156,13 @@ handles("utimes")(lambda thread, path, times, *_: set_times_in_microseconds(thre
 @handles("utime")
 def set_times_in_seconds(thread: Thread, address: int, times: int, *_: int) -> Result:
     time_ns = struct.unpack("q", thread.read(times + 8, 8))[0] * 10**9 if times else None
-    _set_modified(thread, tracer_path(thread, AT_CWD, thread.read_path(address)), time_ns)
+    _set_modified(thread, _path_at(thread, AT_CWD, address), time_ns)
     return UNLOGGED
 
 
-def _path_at(thread: Thread, directory: int, address: int) -> bytes:
+def _path_at(thread: Thread, directory: int, address: int, follow: bool = True) -> bytes:
     """The tracer's path for a directory descriptor and the address of a path. Address 0 means the descriptor itself."""
-    return tracer_path(thread, directory, thread.read_path(address) if address else b"")
+    return resolved_path(thread, directory, thread.read_path(address) if address else b"", follow)
 
 
 def _set_modified(thread: Thread, path: bytes, time_ns: int | None, follow: bool = True) -> None:
@@ -201,7 +203,8 @@ def _deterministic_status(
         return 1, machine.stable_number(device, number), links, epoch_ns, epoch_ns
     if device == machine.supervisor.proc_device:  # the link count of /proc depends on the host's processes
         number, links = (1, 2) if number == 1 else (1 + machine.stable_number(device, number), links)
-    device = stable_device(machine, device, b"" if device in machine.devices else _path_at(thread, directory, address))
+    path = b"" if device in machine.devices else _path_at(thread, directory, address, follow=not stat.S_ISLNK(mode))
+    device = stable_device(machine, device, path)
     if machine.image:  # ctime would reveal when the image was unpacked
         times = [times[0]] * 2
     if stat.S_ISDIR(mode):
@@ -214,6 +217,7 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int
     if _may_change(thread, directory, address) and thread.execute_call() == 0:
         data = bytearray(thread.read(buffer, x86_64.STAT_SIZE))
         device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
+        _show_owner(thread, data, _STAT_OWNER, device, number)
         times = [_read_time(data, x86_64.STAT_TIMES + 16 * place) for place in (1, 2)]
         device, number, links, modified_ns, changed_ns = _deterministic_status(
             thread, directory, address, device, number, mode, links, times
@@ -235,6 +239,7 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         data = bytearray(thread.read(buffer, _STATX_SIZE))
         links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
         device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))
+        _show_owner(thread, data, _STATX_OWNER, device, number)
         times = [_read_time(data, _STATX_TIMES + 16 * place) for place in (3, 2)]
         device, number, links, modified_ns, changed_ns = _deterministic_status(
             thread, directory, address, device, number, mode, links, times
@@ -247,6 +252,13 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         _write_times(data, _STATX_TIMES, (modified_ns, born_ns, changed_ns, modified_ns))
         thread.write(buffer, bytes(data))
     return UNLOGGED
+
+
+def _show_owner(thread: Thread, data: bytearray, offset: int, device: int, number: int) -> None:
+    identity = thread.process.identity
+    if identity is not None:
+        owner = thread.machine.file_owners.get((device, number), identity.owner)
+        struct.pack_into("II", data, offset, *owner)
 
 
 def _add_reserved_blocks(machine: Machine, data: bytearray, offset: int, device: int, number: int) -> None:

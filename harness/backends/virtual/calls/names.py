@@ -23,10 +23,12 @@ from harness.backends.virtual.waiting import RETRY_NS, SIGNALLED, sleep_until
 from harness.record import assertions
 
 AT_CWD = -100
-_ASSERTIONS = bytes(FOLDERS / assertions.FOLDER) + b"/"
+_ASSERTIONS = bytes(FOLDERS / assertions.FOLDER)
 _EXCHANGE = 2
 _LINK_IN_PROC = re.compile(rb"(^|fd/)\d+$|ns/\w+$")
 _MAX_LINKS = 40
+_NAMELESS = re.compile(rb"\w+:\[\w+\]|/dev/pts/\d+")
+"""Targets of links in /proc/PID/fd that have no name in the node's root: pipes, sockets and the tracer's terminals."""
 
 
 class Entry(NamedTuple):
@@ -60,6 +62,8 @@ def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple
             target = os.readlink(here + b"/" + part) if part and (parts or follow) else b""  # noqa: PTH115
         except OSError:
             target = b""
+        if not parts and here.endswith(b"/fd") and _NAMELESS.fullmatch(target):
+            return here, part
         if target and (links := links + 1) <= _MAX_LINKS:
             here = root if target.startswith(b"/") else here
             parts += target.split(b"/")[::-1]
@@ -67,6 +71,13 @@ def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple
             return here, part
         elif part:
             here += b"/" + part
+
+
+def resolved_path(thread: Thread, directory: int, path: bytes, follow: bool = True) -> bytes:
+    """Like ``tracer_path``, but links are resolved within the node's root. An empty path means the descriptor itself."""
+    if not path:
+        return tracer_path(thread, directory, path)
+    return b"/".join(_resolve(thread, directory, path, follow))
 
 
 def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Entry | None:
@@ -95,8 +106,16 @@ def _create(thread: Thread, place: Entry | None) -> Result:
     if (result := thread.execute_call()) >= 0:
         disk.adopt(place.folder, place.name, place.path)
         if new:
+            _record_owner(thread, place)
             thread.machine.scheduler.report(thread.machine.number, "created")
     return result
+
+
+def _record_owner(thread: Thread, place: Entry) -> None:
+    identity = thread.process.identity
+    if identity is not None and identity.owner.user:
+        status = os.lstat(place.path)
+        thread.machine.file_owners.setdefault((status.st_dev, status.st_ino), identity.owner)
 
 
 def _check_room(disk: Disk, place: Entry) -> None:
@@ -136,8 +155,8 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     if whole.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, whole)) is not None:
         return _open_text(thread, text, flags)
     if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL) and _is_named_pipe(thread, directory, path):
-        return _open_named_pipe(thread, tracer_path(thread, directory, path), flags)
-    if path.startswith(_ASSERTIONS) and flags & os.O_CREAT and not flags & os.O_APPEND:
+        return _open_named_pipe(thread, resolved_path(thread, directory, path), flags)
+    if path.rpartition(b"/")[0] == _ASSERTIONS and flags & os.O_CREAT and not flags & os.O_APPEND:
         assertions.move_aside(Path(os.fsdecode(path)))
     if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
         return UNLOGGED
@@ -174,10 +193,10 @@ def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
     if path.startswith(b"/") and not path.startswith(PRIVATE) and not thread.machine.image:
         return False
     try:
-        if not stat.S_ISFIFO(os.stat(tracer_path(thread, directory, path)).st_mode):  # noqa: PTH116
+        # Without an image, the node's links mostly lead to the same files for the tracer, which allows a quick answer.
+        if not thread.machine.image and not stat.S_ISFIFO(os.stat(tracer_path(thread, directory, path)).st_mode):  # noqa: PTH116
             return False
-        # Check again: the stat above follows a link such as /dev/stdout to the tracer's descriptor, not the thread's.
-        return stat.S_ISFIFO(os.lstat(b"/".join(_resolve(thread, directory, path, True))).st_mode)
+        return stat.S_ISFIFO(os.lstat(resolved_path(thread, directory, path)).st_mode)
     except OSError:
         return False
 

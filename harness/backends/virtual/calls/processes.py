@@ -49,6 +49,8 @@ def execute(thread: Thread, *_: int) -> Result:
     if not thread.machine.supervisor.execute(thread):
         return UNLOGGED
     thread.process.aio_contexts.clear()
+    if thread.process.identity is not None:
+        thread.process.identity = thread.process.identity.after_exec()
     return 0
 
 

@@ -1,0 +1,71 @@
+"""``Node.exec`` in boxes: a child of the supervisor joins a running node's namespaces, and runs the program there."""
+
+import os
+import select
+import signal
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.backends.boxes import namespaces
+from harness.backends.boxes.messages import Setup, Start
+from harness.backends.boxes.namespaces import Space
+from harness.backends.boxes.node import CANNOT_RUN, execute_program
+from harness.backends.boxes.sync_calls import forward_syncs
+from harness.backends.exits import shell_code
+from harness.images.accounts import find_account
+from harness.images.layers import resolve_in
+from harness.record import assertions
+from harness.systems.node_exec import Channels
+
+NODE_SPACES = Space.MOUNTS | Space.HOST_NAME | Space.IPC | Space.PROCESSES | Space.NETWORK
+
+
+def run_in_node(setup: Setup, start: Start, init: int, channels: Channels) -> int:
+    """Serve one call. ``init`` is a pidfd of the node's init, and ``start`` the request that has started it."""
+    try:
+        namespaces.enter(init, NODE_SPACES)
+        pid = os.fork()
+    except OSError:  # the node has just died
+        return 0
+    if pid == 0:
+        code = CANNOT_RUN
+        try:
+            code = _supervise(setup, start, channels)
+        except (OSError, LookupError) as error:
+            os.write(channels.stderr, f"{error}\n".encode(errors="replace"))
+        finally:
+            os._exit(code)
+    with suppress(OSError):  # the caller has stopped waiting
+        os.write(channels.status, bytes([_wait_for(pid)]))
+    return 0
+
+
+def _supervise(setup: Setup, start: Start, channels: Channels) -> int:
+    """Run the program and return its exit code. This process is in the node's pid namespace, so it dies with the node."""
+    request = channels.read_request()
+    folder = setup.nodes[start.node].folder
+    os.chdir(resolve_in(Path("/"), start.root.working_directory if start.root else folder))
+    if setup.disks and setup.sync_calls:
+        forward_syncs(Path(folder))
+    if request.user is not None:
+        account = find_account(Path("/"), request.user)
+        start = replace(start, user=account.user, group=account.group)
+    environment = start.environment | request.environment
+    environment.pop(assertions.VARIABLE, None)
+    program = replace(start.programs[0], command=request.command, environment=environment)
+    pid = os.fork()
+    if pid == 0:
+        raise OSError(execute_program(start, program, channels.streams))
+    readable, _, _ = select.select([os.pidfd_open(pid), channels.status], [], [])
+    if channels.status in readable:
+        os.kill(pid, signal.SIGKILL)
+        with suppress(ProcessLookupError):  # it had no process group yet
+            os.killpg(pid, signal.SIGKILL)
+    return _wait_for(pid)
+
+
+def _wait_for(pid: int) -> int:
+    _, status = os.waitpid(pid, 0)
+    return shell_code(os.waitstatus_to_exitcode(status))

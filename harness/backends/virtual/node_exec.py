@@ -1,0 +1,111 @@
+"""``Node.exec`` in virtual time. A client asks the tracer for it with a system call that Linux does not implement, so the
+program starts at the same virtual moment in every replay."""
+
+import os
+import select
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import count
+from typing import NamedTuple
+
+from harness.backends.exits import shell_code
+from harness.backends.virtual.machine import Machine
+from harness.backends.virtual.messages import Program
+from harness.backends.virtual.programs import fork_program, give_identity
+from harness.backends.virtual.sandbox import Box
+from harness.backends.virtual.seccomp import last_error, libc
+from harness.backends.virtual.supervisor import CANNOT_RUN
+from harness.backends.virtual.tracee import Process, Thread
+from harness.backends.virtual.x86_64 import NUMBERS
+from harness.images.accounts import find_account
+from harness.record import assertions
+from harness.systems.node_exec import Channels, ExecRequest
+
+EXEC_CALL = NUMBERS["tuxcall"]
+PREFIX = "exec:"
+"""How the names of these programs begin. The name of a node's own program cannot contain a colon."""
+
+
+def submit(channels: Channels) -> None:
+    """The client's side of the call. Raises OSError."""
+    if libc.syscall(EXEC_CALL, *channels) < 0:
+        raise last_error()
+
+
+def is_exec(process: Process) -> bool:
+    return process.program.startswith(PREFIX)
+
+
+class _Node(NamedTuple):
+    machine: Machine
+    box: Box
+    program: Program
+
+
+class Execs:
+    """The programs that hooks run on the nodes. Their exits go to their callers, and never count as a node's crash."""
+
+    def __init__(self) -> None:
+        self._nodes: dict[int, _Node] = {}
+        self._status_fds: dict[Process, int] = {}
+        self._numbers = count(1)
+
+    def node_started(self, machine: Machine, box: Box, program: Program) -> None:
+        """Later calls get the user and the environment of this program."""
+        self._nodes[machine.number] = _Node(machine, box, program)
+
+    def handle_call(self, thread: Thread, *arguments: int) -> int:
+        channels = Channels(*map(thread.process.borrow, arguments[: len(Channels._fields)]))
+        try:
+            request = channels.read_request()
+            node = self._nodes.get(request.node)
+            if node is not None and node.machine.processes:
+                self._start(node, request, channels)
+        except LookupError as error:
+            os.write(channels.stderr, f"{error!s:.1000}\n".encode())
+            os.write(channels.status, bytes([CANNOT_RUN]))
+        finally:
+            for fd in channels:
+                os.close(fd)
+        return 0
+
+    def _start(self, node: _Node, request: ExecRequest, channels: Channels) -> None:
+        machine, name = node.machine, f"{PREFIX}{next(self._numbers)}"
+        environment = node.program.environment | request.environment
+        environment.pop(assertions.VARIABLE, None)
+        program = node.program._replace(command=request.command, environment=environment)
+        if request.user is not None:
+            account = find_account(node.box.root, request.user)
+            program = program._replace(user=account.user, group=account.group)
+
+        def fork(wait_for_tracer: int) -> int:
+            return fork_program(node.box, program, [wait_for_tracer, *channels.streams])
+
+        process = machine.supervisor.spawn(machine, name, fork)
+        if process is None:
+            os.write(channels.status, bytes([CANNOT_RUN]))
+            return
+        give_identity(process, node.box, program)
+
+        def cancel(_events: int) -> None:
+            _kill([one for one in machine.processes if one.program == name])
+
+        status = self._status_fds[process] = os.dup(channels.status)
+        machine.scheduler.watch_descriptor(status, select.EPOLLIN, cancel)
+
+    def process_ended(self, process: Process, code: int) -> None:
+        """Call this for every process that ends."""
+        machine = process.machine
+        if process in self._status_fds:
+            status = self._status_fds.pop(process)
+            machine.scheduler.unwatch_descriptor(status)
+            with suppress(OSError):  # the caller has stopped waiting
+                os.write(status, bytes([shell_code(code)]))
+            os.close(status)
+        elif not is_exec(process) and all(map(is_exec, machine.processes)):
+            _kill(list(machine.processes))
+
+
+def _kill(processes: Sequence[Process]) -> None:
+    for process in reversed(processes):
+        process.machine.supervisor.kill(process)
