@@ -4,7 +4,7 @@ The system is ready when clients are served, has recovered when it passes a veri
 acknowledged write is still there after the last power cut.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, cast
 
 import msgspec
@@ -233,13 +233,22 @@ class BlackBoxProcedure:
         """Wait for the final reads while answers keep coming. Draining a long queue, say, can outlast the recovery time."""
         for _ in range(FINAL_READS_FACTOR):
             before = self._succeeded()
-            answered, starvation = self._run.wait_for_recovery(self._all_answered, self._run.plan.settle_ns)
-            if answered or self._succeeded() <= before:
+            over, starvation = self._run.wait_for_recovery(self._no_answer_is_due, self._run.plan.settle_ns)
+            if over or self._succeeded() <= before:
                 break
-        return answered, starvation
+        return self._all_answered(), starvation
 
-    def _all_answered(self) -> bool:
-        states = set(self._backend.clients.final_reads().values())
+    def _no_answer_is_due(self) -> bool:
+        """Nothing restarts a node that has exited by now, so waiting for its answer would not change the verdict."""
+        if not self._run.ends_early:
+            return self._all_answered()
+        exited = [view.name for view in self._backend.agents() if not view.up]
+        if len(exited) == len(self._run.names):
+            return bool(self._backend.clients.final_reads())
+        return self._all_answered() or self._all_answered(apart_from=exited)
+
+    def _all_answered(self, apart_from: Collection[str] = ()) -> bool:
+        states = {state for name, state in self._backend.clients.final_reads().items() if name not in apart_from}
         return "answered" in states and states <= {"answered", "refuses"}
 
     def stop(self) -> None:

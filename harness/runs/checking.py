@@ -11,6 +11,7 @@ from harness.checkers.verdict import assemble
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, RANK, CheckResult, Results, Verdict, write_results
 from harness.record.rows import RecordedRun
 from harness.record.store import read_environment
+from harness.runs import early_end
 from nemesis.plan import load_plan
 
 HARNESS = -1
@@ -40,6 +41,9 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
     for row in rows:
         if row.kind == "aborted":
             results = _without_failures(results, str(row.evidence.get("why")))
+        elif row.kind == early_end.NOTE and not results.violations:
+            remark = f"The faults ended early on a sign of {row.evidence['rule']}, which the whole run did not confirm."
+            results = replace(results, sentence=f"{results.sentence} {remark}")
     recorded = [str(row.evidence.get("error")) for row in rows if row.kind == "error"]
     results = with_harness_errors(results, list(dict.fromkeys([*recorded, *errors])))
     try:

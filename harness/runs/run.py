@@ -20,6 +20,7 @@ from pkgutil import resolve_name
 from typing import Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun, MeasuresCoverage
 from harness.backends.entry import BackendEntry
@@ -30,6 +31,7 @@ from harness.errors import HarnessFault, UserError, writing_to
 from harness.plugins.registry import plugin_for
 from harness.record.rows import FaultEvent, RowWriter
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
+from harness.runs import early_end
 from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.watchdog import Aborted, Watchdog
@@ -153,7 +155,7 @@ def with_time_to_settle(plan: Plan) -> Plan:
     """Return the plan at its time scale, with enough time after the heal. Plans shrunk in the simulator have none."""
     plan = scaled(plan, plan.timing.scale)
     least_ns = SETTLE_TIMEOUTS * plan.timing.election_timeout_ns
-    return msgspec.structs.replace(plan, settle_ns=max(plan.settle_ns, least_ns))
+    return replace(plan, settle_ns=max(plan.settle_ns, least_ns))
 
 
 class _Interrupted(Exception):
@@ -191,6 +193,8 @@ class Run:
         """Nodes that stay broken while the others must make progress."""
         self._interrupt_seen = False
         self._served = ServedDuringFaults()
+        self.ends_early = plan.virtual.end_early and backend.deterministic
+        self._early_checks = early_end.EarlyChecks(directory)
         self.backend = backend.load().open(plan, directory, data, self.note)
         self.names = tuple(view.name for view in self.backend.agents())
         self.watchdog = Watchdog(self.backend)
@@ -295,23 +299,52 @@ class Run:
         self.note("load", (), {"began_ns": backend.started_ns})
         backend.send_to_clients("start")
         scheduler.start()
+        shortened: Plan | None = None
         try:
-            while (now_ns := backend.now_ns()) < (planned_ns := scheduler.plan.duration_ns) or (
-                (scheduler.needs_more_time() or self._is_behind()) and now_ns < planned_ns + MAX_OVERTIME_NS
-            ):
-                next_ns = scheduler.next_time_ns()
-                until_ns = planned_ns if now_ns < planned_ns else now_ns + OVERTIME_STEP_NS
-                self._step((until_ns if next_ns is None else min(until_ns, next_ns)) - now_ns)
+            while (step_ns := self._next_step_ns()) is not None:
+                self._step(step_ns)
                 self._observe()
                 if self._procedure.should_end_early():
                     break
+                so_far = scheduler.plan
                 scheduler.advance(backend.now_ns())
                 if scheduler.verification.failed:
+                    break
+                if self.ends_early and self._new_episode_follows(so_far) and self._has_failed(so_far):
+                    shortened = replace(so_far, duration_ns=backend.now_ns())
                     break
                 backend.watch(scheduler.watched_kinds)
                 self._served.update(self._active_faults(), backend.client_totals(), backend.now_ns())
         finally:
-            self._save_executed_plan()
+            self._save_plan(shortened or self._executed_plan())
+
+    def _next_step_ns(self) -> int | None:
+        """The time until the scheduler has work again, or None if the faults are over."""
+        now_ns = self.backend.now_ns()
+        until_ns = self.scheduler.plan.duration_ns
+        if now_ns >= until_ns:
+            needs_overtime = self.scheduler.needs_more_time() or self._is_behind()
+            if not needs_overtime or now_ns >= until_ns + MAX_OVERTIME_NS:
+                return None
+            until_ns = now_ns + OVERTIME_STEP_NS
+        next_ns = self.scheduler.next_time_ns()
+        if next_ns is not None:
+            until_ns = min(until_ns, next_ns)
+        return until_ns - now_ns
+
+    def _new_episode_follows(self, so_far: Plan) -> bool:
+        """Whether ``so_far`` ends with a finished verification, and the storm has just added faults that have not begun."""
+        has_grown = 0 < len(so_far.faults) < len(self.scheduler.plan.faults)
+        if self.plan.storm is None or not has_grown:
+            return False
+        return so_far.faults[-1].kind == VERIFY and not self.scheduler.active()
+
+    def _has_failed(self, so_far: Plan) -> bool:
+        with self.watchdog.paused():
+            violation = self._early_checks.first_violation(so_far, self.backend.now_ns())
+        if violation is not None:
+            self.note(early_end.NOTE, (), {"rule": violation.rule})
+        return violation is not None
 
     def _active_faults(self) -> list[int]:
         return [index for index in self.scheduler.active() if self.scheduler.plan.faults[index].kind != VERIFY]
@@ -321,15 +354,18 @@ class Run:
         next_ns = self.scheduler.next_time_ns()
         return next_ns is not None and next_ns < self.scheduler.plan.duration_ns
 
-    def _save_executed_plan(self) -> None:
-        """Replace the stored plan with what really ran, if that differs."""
+    def _executed_plan(self) -> Plan:
         plan = self.scheduler.plan
         if plan is self.plan:
-            return
+            return plan
         last_ns = max((fault.at_ns or 0 for fault in plan.faults), default=0)
-        lasted_ns = max(self.plan.duration_ns, self.backend.now_ns(), last_ns + 1)
-        self.plan = msgspec.structs.replace(plan, duration_ns=lasted_ns)
-        write_plan(self.directory, self.plan)
+        return replace(plan, duration_ns=max(self.plan.duration_ns, self.backend.now_ns(), last_ns + 1))
+
+    def _save_plan(self, executed: Plan) -> None:
+        """Replace the stored plan with what really ran, if that differs."""
+        if executed is not self.plan:
+            self.plan = executed
+            write_plan(self.directory, executed)
 
     def _observe(self) -> None:
         """Pass each trigger event to the scheduler while its node is paused at that event, then resume the node."""

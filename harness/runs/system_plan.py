@@ -142,7 +142,8 @@ def plan_for(asked: PlanOptions) -> Plan:
     system = load(used)
     plan = replace(plan, system=replace(used, settings=drawn_settings(system.settings, seed) | used.settings))
     if asked.virtual:
-        plan = replace(plan, virtual=replace(_virtual(plan, system), lazy_leader=plan.storm is not None))
+        lazy_leader = plan.storm is not None or not plan.faults
+        plan = replace(plan, virtual=replace(_virtual(plan, system), lazy_leader=lazy_leader, end_early=True))
     validate(plan)
     return plan
 

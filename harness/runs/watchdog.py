@@ -52,6 +52,7 @@ class Watchdog:
         """Where the run was when it stalled; empty if it did not."""
         self._backend = backend
         self._beats = 0
+        self._paused = False
         self._unwinds = False
         self._signalled = False
         self._run_thread = threading.get_ident()
@@ -92,6 +93,15 @@ class Watchdog:
         finally:
             self._unwinds = False
 
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """The time in this block is not a stall. An interrupt still ends it."""
+        self._paused = True
+        try:
+            yield
+        finally:
+            self._paused = False
+
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
         if self._signalled:
             self._signalled = False
@@ -109,7 +119,9 @@ class Watchdog:
         while not self._done.wait(TICK_S):
             stall_s = self.stall_s  # read before the beats: ``load_begins`` beats, then lowers the limit
             progress = (self._beats, self._backend.heartbeats)
-            seen, idle_ticks = progress, idle_ticks + 1 if progress == seen else 0
+            idle = progress == seen and not self._paused
+            idle_ticks = idle_ticks + 1 if idle else 0
+            seen = progress
             if idle_ticks * TICK_S >= stall_s:
                 self.stalled_at = _describe(sys._current_frames()[self._run_thread])
             overdue = self.interrupted_s is not None and time.monotonic() - self.interrupted_s > GRACE_S

@@ -1,0 +1,54 @@
+"""Looks for a violation between the episodes of a generated plan, so that a failed run injects no more faults.
+
+The checkers read the record so far. They decide only when the faults end: the run still heals, settles and reads the final
+state, and its verdict comes from the whole record. The stored plan ends at the same point, so a replay needs no such check.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness.checkers.blackbox import assertions, consistency, crashes, log_agreement
+from harness.checkers.case import Case
+from harness.checkers.registry import guarded
+from harness.record.results import CheckResult, Violation
+from harness.record.rows import RecordedRun
+from nemesis.plan import Plan
+
+NOTE = "ended_early"
+OFTEN, SELDOM = 1.05, 1.6
+"""A check is repeated when the run has grown by this factor. Each reads the whole record, so this keeps the total linear."""
+
+
+@dataclass
+class _Check:
+    function: Callable[[Case], CheckResult | None]
+    growth: float
+    due_ns: int = 0
+
+
+class EarlyChecks:
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._checks = [
+            _Check(crashes.check, OFTEN),
+            _Check(assertions.check, OFTEN),
+            _Check(log_agreement.check, SELDOM),
+            _Check(consistency.check, SELDOM),
+        ]
+
+    def first_violation(self, plan: Plan, now_ns: int) -> Violation | None:
+        """Run the checks that are due. Call this when all of the plan's faults are over, and a verification has followed."""
+        due = [check for check in self._checks if check.due_ns <= now_ns]
+        if not due:
+            return None
+        case = Case(RecordedRun(self._directory), plan)
+        case.healed_ns = (
+            case.ended_ns
+        )  # the verification has restarted the nodes that were down, as the final heal does
+        for check in due:
+            check.due_ns = int(now_ns * check.growth)
+            result = guarded("", "", check.function, case)  # an error is reported when the whole record is checked
+            if result is not None and result.violations:
+                return result.violations[0]
+        return None
