@@ -6,7 +6,9 @@ Untrusted text cannot inject markup: sentences are escaped, values go into code 
 import re
 from collections.abc import Iterator, Sequence
 
+from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Verdict, Violation
+from reports.log_warnings import frequency
 from reports.model import RunModel
 from reports.page import headline, reproduce
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
@@ -17,6 +19,7 @@ from reports.wording import count, instant, shown, span
 MAX_BYTES = 60_000
 MAX_VIOLATIONS = 10
 MAX_FAULTS = 60
+MAX_WARNINGS = 15
 MAX_ANNOTATIONS = 10
 """GitHub shows ten errors per step."""
 _SPECIAL = re.compile(r"([\\`*_{}\[\]()#+.!|<>~&$-])")
@@ -76,6 +79,8 @@ def _blocks(model: RunModel) -> Iterator[str]:
     yield table(("", "", ""), [(name, f"**{value}**", about) for name, value, about in headline(model)])
     for check in model.checks:
         yield from _check(model, check)
+    if results:
+        yield from warning_blocks(results.warnings)
     if model.faults:
         yield f"### Faults ({sum(fault.landed for fault in model.faults)} of {len(model.faults)} took effect)"
         rows = [
@@ -95,6 +100,18 @@ def _blocks(model: RunModel) -> Iterator[str]:
             yield f"{MAX_FAULTS} of {count(len(model.faults), 'fault')}."
     if model.warnings:
         yield "### Warnings\n\n" + "\n".join(f"- {text(warning, 300)}" for warning in model.warnings[:20])
+
+
+def warning_blocks(warnings: LogWarnings) -> Iterator[str]:
+    """The section that lists the warnings of a run or a campaign, if any are notable."""
+    listed = warnings.notable[:MAX_WARNINGS]
+    if not listed:
+        return
+    yield "### Warnings in the logs"
+    yield "The nodes logged these only under faults. They do not change the verdict."
+    yield table(("times", "message"), [(frequency(warning), code(warning.message, 260)) for warning in listed])
+    if more := len(warnings.under_faults) - len(listed):
+        yield f"The report lists {more:,} more."
 
 
 def _check(model: RunModel, check: CheckResult) -> Iterator[str]:

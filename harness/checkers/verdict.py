@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from harness.checkers import not_tested
 from harness.checkers.blackbox import failovers
+from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.case import Call, Case
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.availability import NAME as AVAILABILITY
@@ -102,6 +103,7 @@ def assemble(
         metrics=metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability_of(case))
         | {"availability_by_kind": by_kind},
         environment=dict(environment),
+        warnings=warnings_of(case),
         files={name: about for name, about in FILES.items() if (directory / name).exists()},
     )
 

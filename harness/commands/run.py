@@ -28,6 +28,7 @@ from harness.commands.output import MARKS, MAX_SENTENCE, emit, print_headline
 from harness.commands.progress import Terminal
 from harness.errors import UserError
 from harness.record.results import Results, leading_violation
+from reports.log_warnings import terminal_lines
 from reports.wording import count, instant, shown
 
 
@@ -164,6 +165,7 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
             for check in results.checks
             for violation in check.violations[:5]
         ],
+        "log_warnings": results.warnings.under_faults,
         "counts": results.counts,
         "metrics": results.metrics,
         "reproduce": results.reproduce,
@@ -191,7 +193,7 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
             click.echo(f"      {violation.rule}: {shown(violation.sentence, MAX_SENTENCE)}")
             if weaker := violation.details.get("weaker_levels"):
                 click.echo(f"      weaker levels: {weaker}")
-    for line in coverage_lines(directory):
+    for line in (*coverage_lines(directory), *terminal_lines(results.warnings)):
         click.echo(f"  {shown(line, MAX_SENTENCE)}")
     for warning in warnings:
         click.echo(f"  warning: {warning}")

@@ -13,6 +13,7 @@ import msgspec
 
 from harness.errors import UserError
 from harness.files import write_atomically
+from harness.record.log_warnings import LogWarnings
 
 SCHEMA_VERSION = 1
 
@@ -155,6 +156,8 @@ class Results(msgspec.Struct, frozen=True):
     """Kinds of fault that the run would have used, but that were unavailable: kind -> why."""
     verifications: tuple[FaultResult, ...] = ()
     """The plan's `verify` steps. The evidence of each has its `outcome`: passed, failed or skipped."""
+    warnings: LogWarnings = LogWarnings()
+    """The exceptions and error messages that nodes logged only under faults. They do not change the verdict."""
 
     @property
     def violations(self) -> list[Violation]:

@@ -1,0 +1,135 @@
+"""Recognizes exceptions and error messages in common log formats, and masks the parts that vary."""
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+import msgspec
+
+from harness.record.log_warnings import Kind
+
+HINT = re.compile(
+    r'err|exception|fatal|panic|crit|severe|emer|ftl|traceback|\b[ef]\d{4}|": ?(?:"[ef]"|[56]0,)|\[e\]| # | e \|'
+)
+"""Every line that ``error_at`` recognizes contains this once it is in lower case."""
+LONGEST_LINE, LONGEST_JSON, LONGEST_MESSAGE = 1000, 20_000, 160
+TRACEBACK_LINES = 200
+
+_ERROR_LEVELS = "error|erro|err|fatal|fata|ftl|panic|dpanic|critical|crit|severe|emerg|emer"
+_LEVELS = f"{_ERROR_LEVELS}|warning|warn|wrn|notice|note|info|inf|log|debug|dbg|trace"
+_ERROR_LEVEL = re.compile(f"{_ERROR_LEVELS}|e|f|50|60", re.IGNORECASE)  # 50 and 60: pino and Bunyan
+_WARNING_LEVEL = re.compile("warning|warn|w|40", re.IGNORECASE)
+_TEXT_LEVEL = re.compile(
+    r"^([IWEF])\d{4,8} [\d:.]+ +\d+ "  # glog
+    r"|\d ([DINWE]) \| "  # capnslog
+    rf"|\b({_LEVELS.upper()})\b"
+    rf"|(?i:[\[<\t]({_LEVELS}|[iwe]) ?[\]>\t])"
+    rf"|(?i:^[\d\W]*({_LEVELS}):)"  # at the start, or after a timestamp
+)
+_REDIS_ERROR = re.compile(r"^\d+:[MSCX] [\w :.]+ # (.*(?:error|fail|can't|unable|corrupt).*)", re.IGNORECASE)
+_LOGGER = re.compile(r"^(?:\[.*?\]|[\w.$]+) +- ")
+"""The thread or class that Java's loggers print before the message."""
+_LOGFMT_FIELD = re.compile(r'(?<!\S)([\w.@]+)=("(?:[^"\\]|\\.)*"|\S*)')
+_LEVEL_KEYS = ("level", "lvl", "severity", "levelname", "log.level", "@level", "s")
+_MESSAGE_KEYS = ("msg", "message", "@message", "event")
+_ERROR_KEYS = ("error", "err", "exception")
+
+_EXCEPTION = re.compile(r'(?:Caused by: |Exception in thread ".*?" )?([\w.$]+(?:Exception|Error)(?:: .*)?)')
+_FRAME = re.compile(r"\s+at (?:\S+/)?([\w.$<>]+)")
+_PYTHON_FRAME = re.compile(r'\s+File ".*", line \d+, in (\S+)')
+_GO_PANIC = re.compile(r"^panic: .*|\bpanic serving .*|\bruntime error: .*")
+
+_NETWORK = re.compile(
+    r"connection.{0,12}(refused|reset|closed|lost|loss|abort|broken)|broken.?pipe|timed.?out|timeout(?![=\w])"
+    r"|deadline.?exceeded|no.?route.?to.?host|unreachable (host|network)|(host|network) is unreachable"
+    r"|closed.?(network|channel)|(socket|connect|timeout)(exception|error)|end.?of.?stream|(?<!unexpected )\bEOF\b",
+    re.IGNORECASE,
+)
+_VARIABLE_WORD = re.compile(r"(?<![^\W_])[^\W\d_]*\d[^\W_]*")
+_UUID = re.compile(r"\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b", re.IGNORECASE)
+_WILDCARDS = re.compile(r"\*(?:[-.:,/_>+ ]*\*)+")
+
+
+class LoggedError(NamedTuple):
+    kind: Kind
+    message: str
+    """The masked message."""
+    position: int
+    """The index of the line that has the message."""
+
+
+def error_at(lines: Sequence[str], position: int) -> LoggedError | None:
+    """Return the exception or error that begins at this line, if there is one."""
+    line = lines[position][:LONGEST_LINE]
+    if line.startswith("Traceback (most recent call last)"):
+        return _python_exception(lines, position)
+    if exception := _EXCEPTION.fullmatch(line):
+        frame = _FRAME.match(lines[position + 1]) if position + 1 < len(lines) else None
+        return _logged("exception", exception[1], position, frame[1] if frame else "")
+    if fields := _fields(lines[position]):
+        message = _structured_error(fields)
+    elif panic := _GO_PANIC.search(line):
+        return _logged("exception", panic[0], position)
+    else:
+        message = _text_error(line)
+    return _logged("error", message, position) if message else None
+
+
+def _logged(kind: Kind, text: str, position: int, function: str = "") -> LoggedError:
+    text = " ".join(text[:LONGEST_LINE].split())
+    masked = _VARIABLE_WORD.sub("*", _UUID.sub("*", text))
+    message = _WILDCARDS.sub("*", masked)[:LONGEST_MESSAGE]
+    if function:
+        class_and_method = ".".join(function.split(".")[-2:])
+        message += f" (in {class_and_method[:LONGEST_MESSAGE]})"
+    return LoggedError("network" if _NETWORK.search(text) else kind, message, position)
+
+
+def _python_exception(lines: Sequence[str], start: int) -> LoggedError | None:
+    """The exception is the first line after the frames that is not indented."""
+    function = ""
+    for position in range(start + 1, min(start + TRACEBACK_LINES, len(lines))):
+        line = lines[position][:LONGEST_LINE]
+        if frame := _PYTHON_FRAME.match(line):
+            function = frame[1]
+        elif line and not line.startswith(" "):
+            return _logged("exception", line, position, function)
+    return None
+
+
+def _fields(line: str) -> dict[str, Any]:
+    """The fields of a line in JSON or logfmt; empty for any other line."""
+    if line.startswith("{") and len(line) <= LONGEST_JSON:
+        with suppress(msgspec.DecodeError, RecursionError):
+            fields = msgspec.json.decode(line, type=dict[str, Any])
+            nested = fields.get("fields")  # Rust's tracing
+            return fields | nested if isinstance(nested, dict) else fields
+    fields = {key: value.strip('"') for key, value in _LOGFMT_FIELD.findall(line[:LONGEST_LINE])}
+    return fields if _first(fields, _LEVEL_KEYS) and _first(fields, _MESSAGE_KEYS + _ERROR_KEYS) else {}
+
+
+def _first(fields: dict[str, Any], keys: Sequence[str]) -> str:
+    return next((str(fields[key]) for key in keys if fields.get(key)), "")
+
+
+def _structured_error(fields: dict[str, Any]) -> str:
+    """The message of an error, or of a warning that carries an error."""
+    level = _first(fields, _LEVEL_KEYS)
+    error = _first(fields, _ERROR_KEYS)
+    if _ERROR_LEVEL.fullmatch(level) or (error and _WARNING_LEVEL.fullmatch(level)):
+        return ": ".join(part for part in (_first(fields, _MESSAGE_KEYS), error) if part)
+    return ""
+
+
+def _text_error(line: str) -> str:
+    """The text after the line's level, if that is an error. Only the first level counts, as a message may quote another."""
+    if redis := _REDIS_ERROR.match(line):
+        return redis[1]
+    level = _TEXT_LEVEL.search(line)
+    if level is None or line.startswith(("\t", "    ")):  # an indented line belongs to a stack trace
+        return ""
+    name = next(group for group in level.groups() if group)
+    if not _ERROR_LEVEL.fullmatch(name):
+        return ""
+    return _LOGGER.sub("", line[level.end() :].lstrip("]:|- \t"))

@@ -1,0 +1,23 @@
+"""The warnings of a run or a campaign, for the terminal."""
+
+from harness.record.log_warnings import LogWarning, LogWarnings
+from reports.wording import count, shown
+
+SHOWN = 4
+
+
+def terminal_lines(warnings: LogWarnings) -> list[str]:
+    """The most notable warnings below a heading; empty if there are none, or only some about the network."""
+    listed = warnings.notable[:SHOWN]
+    if not listed:
+        return []
+    lines = ["warnings, logged only under faults (they do not change the verdict):"]
+    lines += [f"  {frequency(warning)}  {shown(warning.message, 220)}" for warning in listed]
+    if more := len(warnings.under_faults) - len(listed):
+        lines.append(f"  and {more:,} more in the report")
+    return lines
+
+
+def frequency(warning: LogWarning) -> str:
+    runs = f" in {count(warning.runs, 'run')}" if warning.runs > 1 else ""
+    return f"{warning.count:,} ×{runs}"
