@@ -241,6 +241,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     end_early: bool = False
     """With `storm`, generate no more episodes once the run has a violation. With any plan, do not wait for the final reads
     of a node that has exited."""
+    lazy_threads: bool = False
+    """Let the idle threads of Go programs wake up to 10 ms late when they would find no work, which saves system calls."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -143,7 +143,9 @@ def plan_for(asked: PlanOptions) -> Plan:
     plan = replace(plan, system=replace(used, settings=drawn_settings(system.settings, seed) | used.settings))
     if asked.virtual:
         lazy_leader = plan.storm is not None or not plan.faults
-        plan = replace(plan, virtual=replace(_virtual(plan, system), lazy_leader=lazy_leader, end_early=True))
+        plan = replace(
+            plan, virtual=replace(_virtual(plan, system), lazy_leader=lazy_leader, end_early=True, lazy_threads=True)
+        )
     validate(plan)
     return plan
 

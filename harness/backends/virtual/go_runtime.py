@@ -18,8 +18,9 @@ import struct
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import islice
+from types import GeneratorType
 
-from harness.backends.virtual import x86_64
+from harness.backends.virtual import go_idle_threads, x86_64
 from harness.backends.virtual.calls import HANDLERS
 from harness.backends.virtual.descriptors import Result
 from harness.backends.virtual.injected_code import ADDRESSES
@@ -49,7 +50,12 @@ def prepare(thread: Thread, wait: Callable[[Thread], int]) -> None:
         entry = dict(struct.iter_unpack("QQ", thread.proc_file("auxv")))[_AT_ENTRY]
         for offset, code in patches:
             thread.write(entry + offset, code)
-        thread.process.handlers = _GO_HANDLERS
+        thread.process.handlers = _LAZY_HANDLERS if _has_lazy_threads(thread) else _GO_HANDLERS
+
+
+def _has_lazy_threads(thread: Thread) -> bool:
+    virtual = thread.machine.virtual
+    return virtual.lazy_threads and virtual.processors > 1
 
 
 # -- system calls
@@ -72,7 +78,10 @@ def _monitor_sleep(thread: Thread) -> Waiting:
     blocked thread only after seeing the thread blocked twice (or for 10 ms, if other processors are idle)."""
     machine = thread.machine
     thread.short_sleeps += 1
-    sleep_ns = MONITOR_SLEEP_NS if machine.virtual.processors == 1 else SHORT_MONITOR_SLEEP_NS
+    has_seen_all = (
+        machine.virtual.lazy_threads and thread.short_sleeps > 2
+    )  # no thread has blocked since its last sleep
+    sleep_ns = MONITOR_SLEEP_NS if machine.virtual.processors == 1 or has_seen_all else SHORT_MONITOR_SLEEP_NS
     if thread.short_sleeps > 1 and not (thread.signalled and takes_signal(thread)):
         machine.scheduler.block(thread, machine.monotonic() + sleep_ns)
         yield
@@ -88,7 +97,15 @@ def _poll(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int,
     return HANDLERS[_EPOLL_PWAIT](thread, fd, events, max_count, timeout_ms, mask, size)
 
 
+def _lazy_poll(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, size: int) -> Result:
+    result = _poll(thread, fd, events, max_count, timeout_ms, mask, size)
+    if type(result) is GeneratorType and max_count & 0xFFFFFFFF == _RUNTIME_EVENTS:
+        return go_idle_threads.poll_network(thread, result)
+    return result
+
+
 _GO_HANDLERS = SHORTCUT_HANDLERS | {_NANOSLEEP: _sleep, _EPOLL_PWAIT: _poll}
+_LAZY_HANDLERS = _GO_HANDLERS | {_EPOLL_PWAIT: _lazy_poll, x86_64.NUMBERS["futex"]: go_idle_threads.futex}
 
 
 # -- patches

@@ -102,6 +102,9 @@ class Process:
         self.vfork_parent: Thread | None = None
         self.handlers: dict[int, Callable[..., Any]] = {} if parent is None else parent.handlers
         self.monitor: Thread | None = None
+        self.poller: Thread | None = None
+        self.late_threads: list[Thread] = []
+        """In a Go program: the idle threads that do not run while ``poller`` waits; see ``go_idle_threads.py``."""
         self.shortcuts: dict[int, int] = {}
         """The tracer's copy of the nonzero entries in the process's table of shortcuts; see ``shortcuts.py``."""
 
@@ -138,7 +141,7 @@ class Thread:
     __slots__ = (
         "alive", "calls", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "loop", "machine", "notification",
         "number", "process", "registers", "retry_until", "short_sleeps", "signal", "signalled", "spins", "tid", "wait_count",
-        "waits", "yield_streak",
+        "waits", "waker", "yield_streak",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -164,6 +167,8 @@ class Thread:
         self.deadline_is_wall = False
         self.futex: tuple[dict[int, list[Thread]], int] | None = None
         """The futex queue in which the thread waits, as (table of queues, key)."""
+        self.waker: Thread = self
+        """The thread that last woke this one from a futex."""
         self.retry_until: int | None = None
         """Deadline of a call that the kernel restarts again and again."""
         self.signalled = False

@@ -78,6 +78,7 @@ def wake_waiters(thread: Thread, address: int, private: int, max_count: int) -> 
     woken = queue[: max(max_count, 1)] if private else queue[:]
     for one in woken:
         _dequeue(one)
+        one.waker = thread
         thread.machine.scheduler.wake(one)
     return min(len(woken), max(max_count, 1))
 

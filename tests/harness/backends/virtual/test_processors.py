@@ -135,14 +135,37 @@ int main(void) {
     return !done;
 }
 """
+GO_TICKER = """
+package main
+
+import "time"
+
+func main() {
+	ticks := make(chan int)
+	go func() {
+		for range ticks {
+		}
+	}()
+	var longest time.Duration
+	for tick := 0; tick < 300; tick++ {
+		began := time.Now()
+		time.Sleep(time.Millisecond)
+		ticks <- tick
+		if took := time.Since(began); took > longest {
+			longest = took
+		}
+	}
+	println(longest.Milliseconds())
+}
+"""
 needs_go = pytest.mark.skipif(not shutil.which("go"), reason="needs Go")
 
 
-def run_twice(new_cluster, folder, source, *options, processors):
+def run_twice(new_cluster, folder, source, *options, **virtual):
     """What the Go program prints, which must be the same both times, and the number of intercepted calls."""
     (folder / "main.go").write_text(source)
     subprocess.run(["go", "build", "-ldflags=-s", *options, "main.go"], cwd=folder, check=True)
-    clusters = [new_cluster(processors=processors) for _ in range(2)]
+    clusters = [new_cluster(**virtual) for _ in range(2)]
     for cluster in clusters:
         cluster.start_command(0, (str(folder / "main"),))
     assert clusters[0].finish(0) == clusters[1].finish(0)
@@ -203,6 +226,15 @@ def test_go_reads_sockets_without_the_tracer_until_the_descriptor_changes(new_cl
 def test_deferred_writes_of_a_go_program_behave_like_traced_ones(new_cluster, tmp_path):
     lines, _ = run_twice(new_cluster, tmp_path, GO_WRITER, processors=1)
     assert lines == ["resource temporarily unavailable", "true", "-1 broken pipe", "-1 connection reset by peer"]
+
+
+@pytest.mark.slow
+@needs_go
+def test_lazy_go_threads_save_calls_and_delay_timers_only_briefly(new_cluster, tmp_path):
+    _, eager_calls = run_twice(new_cluster, tmp_path, GO_TICKER, processors=2)
+    lines, lazy_calls = run_twice(new_cluster, tmp_path, GO_TICKER, processors=2, lazy_threads=True)
+    assert lazy_calls < 0.8 * eager_calls
+    assert int(lines[0]) <= 12  # virtual milliseconds
 
 
 @pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
