@@ -48,8 +48,8 @@ BOXES = "boxes"
 def report(quick: bool, say: Callable[[str], None]) -> Report:
     if missing := why_no_boxes():
         raise PeerFailed(f"no boxes on this machine: {missing}")
-    if missing := Etcd().missing if shutil.which("etcd") is None else "":
-        raise PeerFailed(f"etcd is missing: {missing}")
+    if shutil.which("etcd") is None and Etcd().missing:
+        raise PeerFailed(f"etcd is missing: {Etcd().missing}")
     turns, puts, seconds = (2, 100, 1.0) if quick else (12, 100, 5.0)
     locations = {"loopback, disk": "/var/tmp", "loopback, memory": "/dev/shm", BOXES: ""}
     measured: dict[str, dict[str, float]] = {}
@@ -64,7 +64,8 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
             measured[name] = {"ready_s": ready_s}
         say("puts, in turns")
         for turn in range(turns):
-            for name in reversed(locations) if turn % 2 else locations:
+            order = reversed(locations) if turn % 2 else locations
+            for name in order:
                 times[name] += clusters[name].put_latencies_ms(puts)
         for name in locations:
             say(f"{RATE} puts a second: {name}")
@@ -83,7 +84,8 @@ def report(quick: bool, say: Callable[[str], None]) -> Report:
         for name, found in measured.items()
     ]
     say("round trips")
-    trips = {name: _round_trips(2000 if quick else 10_000, fault=name == "on") for name in ("off", "on")}
+    trip_count = 2000 if quick else 10_000
+    trips = {"off": _round_trips(trip_count, fault=False), "on": _round_trips(trip_count, fault=True)}
     ratio = measured[BOXES]["p50_ms"] / measured["loopback, disk"]["p50_ms"]
     return Report(
         (

@@ -11,7 +11,8 @@ from pathlib import Path
 
 from benchmarks.measure import Report, Table, busy_share
 
-RUNS, QUICK_RUNS = 15, 5
+RUNS = 15
+QUICK_RUNS = 5
 TORTURE = Path(sys.executable).with_name("torture")
 
 

@@ -20,7 +20,8 @@ from harness.backends.boxes.machine import abilities
 from harness.backends.boxes.namespaces import Space, enter_user_namespace, unshare
 
 RECORD = b"x" * 100
-PAGE, LARGE = bytes(4096), bytes(1 << 20)
+PAGE = bytes(4096)
+LARGE = bytes(1 << 20)
 COLUMNS = ("appends with fdatasync /s", "writes of 4 KiB /s", "write MB/s", "read MB/s", "files made and removed /s")
 
 

@@ -19,7 +19,8 @@ from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan, Workload
 
-KILLS, QUICK_KILLS = 20, 3
+KILLS = 20
+QUICK_KILLS = 3
 FIRST_NS = 1 * SECOND
 PERIOD_NS = 1_250_000_000
 DOWN_NS = 600_000_000

@@ -16,7 +16,10 @@ from benchmarks.real import take
 from nemesis.plan import Plan, Reads
 
 OUTSTANDING = (1, 16)
-ROUNDS, SECONDS, QUICK_SECONDS = 2, 3.0, 0.5
+ROUNDS = 2
+SECONDS = 3.0
+QUICK_SECONDS = 0.5
+
 NAMES: dict[Reads, str] = {"log": "through the log", "index": "by index", "lease": "by lease"}
 
 

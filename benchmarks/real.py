@@ -28,7 +28,8 @@ from benchmarks.peers.etcd import Etcd
 from benchmarks.peers.paxos_package import PaxosPackage
 from benchmarks.peers.pysyncobj_cluster import PySyncObjCluster
 
-SECONDS, QUICK_SECONDS = 3.0, 1.0
+SECONDS = 3.0
+QUICK_SECONDS = 1.0
 ROUNDS = {1: 4}
 """Outstanding requests -> the number of A B B A rounds (default: 1). A single client waits for every process to wake up in
 turn, so on a shared machine its samples differ by 20 % or more."""
@@ -48,8 +49,13 @@ class Contest(msgspec.Struct, frozen=True):
     outstanding: tuple[int, ...]
 
 
-BUILT_IN, PYSYNCOBJ, ETCD, PAXOS = BuiltInPaxos(), PySyncObjCluster(), Etcd(), PaxosPackage()
-CLASSIC, CLASSIC_SINGLE = BuiltInPaxos("classic"), BuiltInPaxos("classic", batch=1)
+BUILT_IN = BuiltInPaxos()
+PYSYNCOBJ = PySyncObjCluster()
+ETCD = Etcd()
+PAXOS = PaxosPackage()
+
+CLASSIC = BuiltInPaxos("classic")
+CLASSIC_SINGLE = BuiltInPaxos("classic", batch=1)
 CONTESTS = (
     Contest("Logs in memory", (BUILT_IN, PYSYNCOBJ), "memory", (1, 16, 64)),
     Contest("Logs on disk", (BUILT_IN, ETCD, PYSYNCOBJ), "disk", (1, 16, 64)),
@@ -158,7 +164,8 @@ def _contest_table(contest: Contest, samples: list[Sample]) -> Table:
 def _notes(contest: Contest, samples: list[Sample]) -> Iterator[str]:
     yield f"A commit is an acknowledged write of {VALUE_BYTES} bytes; clients run in a closed loop; figures are medians."
     load = Load(contest.place, 1, SECONDS)
-    yield from dict.fromkeys(remark for system in contest.systems if (remark := system.remark(load)))
+    remarks = (system.remark(load) for system in contest.systems)
+    yield from dict.fromkeys(filter(None, remarks))
     seen = [one for one in samples if one.load.place == contest.place]
     contended = sum(one.busy_before > CONTENDED for one in seen)
     if contended:

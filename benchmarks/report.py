@@ -22,7 +22,8 @@ from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
 
 TORTURE = Path(sys.executable).with_name("torture")
-SECONDS, QUICK_SECONDS = 42, 3
+SECONDS = 42
+QUICK_SECONDS = 3
 RUN = (
     "run",
     "--rate",
@@ -36,7 +37,8 @@ RUN = (
     "--seed",
     "1",
 )
-BUILDS, OPENINGS = 3, 5
+BUILDS = 3
+OPENINGS = 5
 
 Say = Callable[[str], None]
 

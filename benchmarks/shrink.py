@@ -21,7 +21,8 @@ from nemesis.plan import Plan, Plant
 from paxos_impl.mutants.registry import Mutant, all_mutants
 
 STRATEGY = "portfolio"
-PLANS, QUICK_PLANS = 40, 4
+PLANS = 40
+QUICK_PLANS = 4
 SEEDS_MAX = 25
 """A bug that is not found within this many plans is skipped."""
 

@@ -31,10 +31,13 @@ from nemesis.plan import SECOND, Cluster, Deployment, Plan, Workload
 from paxos_impl.log import EMPTY_CHECKPOINT, checkpoint_name, frame_in_pieces
 from paxos_impl.sessions import StateImage
 
-KEYS, QUICK_KEYS = 1_000_000, 50_000
+KEYS = 1_000_000
+QUICK_KEYS = 50_000
 VALUE_BYTES = 100
-SECONDS, QUICK_SECONDS = 60, 5
-KILLS, QUICK_KILLS = 40, 3
+SECONDS = 60
+QUICK_SECONDS = 5
+KILLS = 40
+QUICK_KILLS = 3
 CLIENTS = 256
 LARGE_VALUE_BYTES = 4096
 BUSY_PROCESSES = 3

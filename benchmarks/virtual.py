@@ -25,14 +25,17 @@ from nemesis.plan import SECOND, load_plan
 
 SYSTEMS = ("raft_kv", "etcd", "redis", "nats", "pysyncobj", "antietcd", "postgresql", "zookeeper")
 SEEDS = int(os.environ.get("SEEDS", "4"))
-RATE, SECONDS, CALLS = 40.0, 10, 200_000
+RATE = 40.0
+SECONDS = 10
+CALLS = 200_000
 
 
 def report(quick: bool, say: Callable[[str], None]) -> Report:
     if missing := why_not():
         raise PeerFailed(missing)
     rows, notes = [], []
-    for system in SYSTEMS[:1] if quick else SYSTEMS:
+    systems = SYSTEMS[:1] if quick else SYSTEMS
+    for system in systems:
         say(system)
         try:
             rows.append(_replays(system, 1 if quick else SEEDS))

@@ -1,7 +1,11 @@
 """The consistency levels of registers and sets. ``harness/checkers/consistency/`` checks them."""
 
-LINEARIZABLE, SEQUENTIAL, READ_AFTER_WRITE = "linearizable", "sequential", "read-after-write"
-SESSION, EVENTUAL = "session", "eventual"
+LINEARIZABLE = "linearizable"
+SEQUENTIAL = "sequential"
+READ_AFTER_WRITE = "read-after-write"
+
+SESSION = "session"
+EVENTUAL = "eventual"
 WEAKER = {
     LINEARIZABLE: (SEQUENTIAL, READ_AFTER_WRITE, SESSION, EVENTUAL),
     SEQUENTIAL: (READ_AFTER_WRITE, SESSION, EVENTUAL),
@@ -20,8 +24,12 @@ ISOLATION = ("strict-serializable", "serializable", "snapshot-isolation", "read-
 
 def level_of(model: str, asked: str | None, declared: object) -> str | None:
     """The level that the workload ``asked`` for, or else the one that the system ``declared``, if it applies to ``model``."""
-    known = LEVELS if model in MODELS else ISOLATION if model == "multi-register" else ()
-    level = asked or (
-        declared if isinstance(declared, str) and declared in known and declared != LINEARIZABLE else None
-    )
-    return level and LEVELS.get(level, level)
+    if asked:
+        return LEVELS.get(asked, asked)
+    if not isinstance(declared, str) or declared == LINEARIZABLE:
+        return None
+    if model in MODELS:
+        return LEVELS.get(declared)
+    if model == "multi-register" and declared in ISOLATION:
+        return LEVELS.get(declared, declared)
+    return None

@@ -107,7 +107,9 @@ class AdaptiveScheduler(ChainedScheduler):
             return False
         up = {view.id for view in self.backend.agents() if view.up}
         targets, _ = self._targets(index, None)
-        if any(one in up and not (KINDS[kind].leaves == "stopped" and self.nodes.paused.get(one)) for one in targets):
+        if KINDS[kind].leaves == "stopped":
+            up = {one for one in up if not self.nodes.paused.get(one)}
+        if up.intersection(targets):
             return False
         return any(self._will_recover(one) for one in targets)
 

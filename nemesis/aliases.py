@@ -14,7 +14,8 @@ from nemesis.faults import Fault
 from nemesis.port import AgentView
 from nemesis.triggers import split_site
 
-LEADER, FOLLOWERS = "@leader", "@followers"
+LEADER = "@leader"
+FOLLOWERS = "@followers"
 _ALIAS = re.compile(r"@\w+")
 
 

@@ -31,7 +31,9 @@ REPORT_DELAY_NS = 150 * MILLISECOND
 """Clients report with a delay, so a success reported this soon after a fault began may predate the fault."""
 LOOK_AHEAD_NS = 400 * MILLISECOND
 """Frequent polling for the leader starts this long before a fault."""
-BIND, ARM, EXPIRE = 0, 1, 2
+BIND = 0
+ARM = 1
+EXPIRE = 2
 
 
 def successes(totals: Mapping[str, int]) -> int:
@@ -115,10 +117,13 @@ class ChainedScheduler(Scheduler):
         """Whether the leader may be changing, or a fault may soon need it to choose its targets."""
         soon_ns = self.backend.now_ns() + LOOK_AHEAD_NS
         changing = bool(self._active) or self.backend.leader() is None
-        return changing or bool(self._triggers.waiting()) or any(time_ns <= soon_ns for time_ns in self._starts_ns())
+        if changing or self._triggers.waiting():
+            return True
+        return any(time_ns <= soon_ns for time_ns in self._starts_ns())
 
     def _starts_ns(self) -> list[int]:
-        return [time_ns for time_ns, edge, _ in self._due if edge == BEGIN] + [window[0] for window in self._windows]
+        timed = [time_ns for time_ns, edge, _ in self._due if edge == BEGIN]
+        return timed + [time_ns for time_ns, *_ in self._windows]
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         kinds = [kind]

@@ -67,8 +67,11 @@ def targets(cluster: Cluster, *, it: bool = False) -> st.SearchStrategy[str]:
     """Targets that exist in the cluster. ``it=True`` adds the target ``it`` (the node that fired the fault's trigger)."""
     names = [name for name, _ in members(cluster)]
     roles = sorted({role for _, role in members(cluster)})
-    simple = [target for target in TARGETS if ":" not in target and target != "leaders" and (it or target != "it")]
-    return st.sampled_from([*simple, *(f"agent:{name}" for name in names), *(f"role:{role}" for role in roles)])
+    left_out = {"leaders"} if it else {"leaders", "it"}
+    choices = [target for target in TARGETS if ":" not in target and target not in left_out]
+    choices += [f"agent:{name}" for name in names]
+    choices += [f"role:{role}" for role in roles]
+    return st.sampled_from(choices)
 
 
 def trigger_texts(cluster: Cluster, most: int = 100) -> st.SearchStrategy[str]:

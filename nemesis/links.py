@@ -85,7 +85,8 @@ class Links:
             return {}
         kind, tally, links = self._tallies.pop(fault)
         for link in links:
-            if left := tuple(rule for rule in self.by_link.get(link, ()) if rule.fault != fault):
+            left = tuple(rule for rule in self.by_link.get(link, ()) if rule.fault != fault)
+            if left:
                 self.by_link[link] = left
             else:
                 self.by_link.pop(link, None)

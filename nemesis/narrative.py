@@ -32,10 +32,15 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
     for fault, nodes in faults:
         if fault.kind in (VERIFY, "surge"):
             continue
-        who = "the network" if ignores_target(fault) else " and ".join(nodes) if len(nodes) < 3 else ", ".join(nodes)
-        verb = "{was} partitioned" if ignores_target(fault) else _PAST.get(fault.kind, f"had the fault {fault.kind}")
-        did = verb.format(was="were" if len(nodes) > 1 else "was", name=fault.params.get("name"))
-        clauses.append(f"{'' if who == previous else f'{who} '}{did}{_site(event_of(fault.trigger))}")
+        if ignores_target(fault):
+            who = "the network"
+            verb = "{was} partitioned"
+        else:
+            who = " and ".join(nodes) if len(nodes) < 3 else ", ".join(nodes)
+            verb = _PAST.get(fault.kind, f"had the fault {fault.kind}")
+        clause = verb.format(was="were" if len(nodes) > 1 else "was", name=fault.params.get("name"))
+        clause += _site(event_of(fault.trigger))
+        clauses.append(clause if who == previous else f"{who} {clause}")
         previous = who
     return ", then ".join(clauses)
 

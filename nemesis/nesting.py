@@ -19,7 +19,8 @@ class Nesting:
 
     def too_deep_at(self, piece: bytes) -> int | None:
         """The offset in this piece at which the nesting exceeds ``MAX_DEPTH``, if it does."""
-        start, self.escaped = int(self.escaped), False
+        start = 1 if self.escaped else 0
+        self.escaped = False
         if self.inside != b";" and self._shallow(piece[start:]):
             return None
         for found in _TOKEN.finditer(piece, start):
@@ -27,7 +28,9 @@ class Nesting:
             if token == b"\\":
                 self.escaped = True
             elif self.inside:
-                self.inside = b"" if token == (b'"' if self.inside == b'"' else b"\n") else self.inside
+                closing = b'"' if self.inside == b'"' else b"\n"
+                if token == closing:
+                    self.inside = b""
             elif token in b'";':
                 self.inside = token
             elif token in b"[{(":

@@ -30,9 +30,13 @@ class PlanError(ValueError):
     """An invalid plan. Each of ``problems`` is one line that names a field and its mistake."""
 
     def __init__(self, where: str, problems: list[str]) -> None:
-        shown = [one if len(one) < 1000 else f"{one[:500]} … {one[-400:]}" for one in problems[:MAX_PROBLEMS]]
-        more = [f"… and more; only the first {MAX_PROBLEMS} are listed"] if len(problems) > MAX_PROBLEMS else []
-        super().__init__("\n  ".join([f"{where} is not a valid plan:", *shown, *more]))
+        lines = [f"{where} is not a valid plan:"]
+        for problem in problems[:MAX_PROBLEMS]:
+            shortened = problem if len(problem) < 1000 else f"{problem[:500]} … {problem[-400:]}"
+            lines.append(shortened)
+        if len(problems) > MAX_PROBLEMS:
+            lines.append(f"… and more; only the first {MAX_PROBLEMS} are listed")
+        super().__init__("\n  ".join(lines))
         self.where = where
         self.problems = problems
 

@@ -96,8 +96,10 @@ class Tree(Victim):
         """The combined status: ``gone`` or stopped if all processes are; otherwise the status of one that is not stopped."""
         if _state(self.process) == GONE:
             return GONE
-        alive = [state for process in self.members() if (state := _state(process)) != GONE]
-        return next((state for state in alive if state not in _STOPPED), alive[0] if alive else psutil.STATUS_IDLE)
+        alive = [state for state in map(_state, self.members()) if state != GONE]
+        if not alive:
+            return psutil.STATUS_IDLE
+        return next((state for state in alive if state not in _STOPPED), alive[0])
 
     def kill(self) -> None:
         """The kernel kills the others only once init has run. Until then they could finish the step that a trigger holds."""
@@ -124,7 +126,9 @@ def _children(process: psutil.Process) -> list[psutil.Process]:
     with suppress(psutil.NoSuchProcess, FileNotFoundError, ProcessLookupError):
         if not _LISTS_CHILDREN:
             return process.children()
-        for listing in Path(f"/proc/{process.pid}/task").glob("*/children") if process.is_running() else ():
+        if not process.is_running():
+            return []
+        for listing in Path(f"/proc/{process.pid}/task").glob("*/children"):
             with suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
                 for pid in listing.read_text().split():
                     with suppress(psutil.NoSuchProcess):

@@ -50,13 +50,20 @@ class Stutterer:
             raise Finished("gone")
         if not self.tree:
             return fields[0]
-        alive = [state for pid in _descendants(self.pid) if (state := _stat(pid)[0]) not in "ZX"]
-        return next((state for state in alive if state not in "Tt"), alive[0] if alive else "I")
+        states = (_stat(pid)[0] for pid in _descendants(self.pid))
+        alive = [state for state in states if state not in "ZX"]
+        if not alive:
+            return "I"
+        return next((state for state in alive if state not in "Tt"), alive[0])
 
     def signal(self, number: int) -> None:
         self.state()
         reached: set[int] = set()
-        while fresh := [pid for pid in (_descendants(self.pid) if self.tree else [self.pid]) if pid not in reached]:
+        while True:
+            pids = _descendants(self.pid) if self.tree else [self.pid]
+            fresh = [pid for pid in pids if pid not in reached]
+            if not fresh:
+                return
             for pid in fresh:
                 try:
                     os.kill(pid, number)

@@ -43,26 +43,19 @@ def resolve(target: str, agents: Sequence[AgentView], *, leader: int | None, it:
     ``it``: the agent that triggered the fault. Raises ValueError for an unknown target.
     """
     views = sorted(agents, key=lambda view: view.id)
-
-    def some(candidates: Sequence[AgentView], count: int) -> list[int]:
-        among = [view for view in candidates if view.up] or candidates
-        return sorted(view.id for view in sample(draw, among, count))
-
+    electorate = voters(views)
     if target == "one":
-        return some(views, 1)
+        return _some(views, 1, draw)
     if target == "minority":
-        return some(voters(views), minority_size(len(voters(views))))
+        return _some(electorate, minority_size(len(electorate)), draw)
     if target == "majority":
-        return some(voters(views), majority_size(len(voters(views))))
+        return _some(electorate, majority_size(len(electorate)), draw)
     if target == "all":
         return [view.id for view in views]
-    leaders = [view for view in views if view.leads]
     if target == "leaders":
-        return [view.id for view in leaders] or resolve("leader", agents, leader=leader, it=it, draw=draw)
-    if target == "leader" and len(leaders) > 1:
-        return some(leaders, 1)
+        return [view.id for view in views if view.leads] or _one_leader(views, leader, draw)
     if target == "leader":
-        return [leader] if leader is not None else some(_possible_leaders(views), 1)
+        return _one_leader(views, leader, draw)
     kind, _, name = target.partition(":")
     if kind == "others":
         spared = it if it is not None else leader
@@ -72,11 +65,26 @@ def resolve(target: str, agents: Sequence[AgentView], *, leader: int | None, it:
     if target == "it":
         return [it] if it is not None else []
     if kind == "role":
-        return some([view for view in views if plays(view, name)], 1)
+        return _some([view for view in views if plays(view, name)], 1, draw)
     if kind == "agent":
         names = name.split(",")
         return [view.id for view in views if view.name in names]
     raise ValueError(f"unknown target {target!r}")
+
+
+def _some(candidates: Sequence[AgentView], count: int, draw: Draw) -> list[int]:
+    """Choose among the candidates that are up, or among all if none is."""
+    among = [view for view in candidates if view.up] or candidates
+    return sorted(view.id for view in sample(draw, among, count))
+
+
+def _one_leader(views: Sequence[AgentView], leader: int | None, draw: Draw) -> list[int]:
+    leaders = [view for view in views if view.leads]
+    if len(leaders) > 1:
+        return _some(leaders, 1, draw)
+    if leader is not None:
+        return [leader]
+    return _some(_possible_leaders(views), 1, draw)
 
 
 def _possible_leaders(views: Sequence[AgentView]) -> list[AgentView]:

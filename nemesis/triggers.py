@@ -144,14 +144,9 @@ def parse_trigger(text: str) -> Trigger:
             f"trigger {text!r}: unknown event {kind!r}{did_you_mean(kind, WATCHABLE)}; allowed: {', '.join(WATCHABLE)}"
             f", or a word that begins with {', '.join((SAID, FAULT, *PREFIXES))}"
         )
-    nth = 1
-    if words and words[0] == "first":
-        words.pop(0)
-    elif words and (ordinal := _ORDINAL.fullmatch(words[0])):
-        nth = int(ordinal[1])
-        words.pop(0)
-        if nth < 1:
-            raise TriggerError(f"trigger {text!r}: counting starts at 1st")
+    nth = _pop_ordinal(words)
+    if nth < 1:
+        raise TriggerError(f"trigger {text!r}: counting starts at 1st")
     if words in ([], ["any"]):
         return Trigger(kind, nth, slot=slot, in_a_life=in_a_life)
     if len(words) == 2 and words[0] == "agent":
@@ -162,6 +157,16 @@ def parse_trigger(text: str) -> Trigger:
         f"trigger {text!r}: cannot read {' '.join(words)!r} before {kind!r};"
         f" allowed: [first | 2nd | 3rd …] [any | agent NAME | {' | '.join(ROLES)}]"
     )
+
+
+def _pop_ordinal(words: list[str]) -> int:
+    """Remove a leading word such as ``first`` or ``2nd``, and return its number. The default is 1."""
+    if not words:
+        return 1
+    ordinal = _ORDINAL.fullmatch(words[0])
+    if ordinal or words[0] == "first":
+        del words[0]
+    return int(ordinal[1]) if ordinal else 1
 
 
 def ordinal(number: int) -> str:

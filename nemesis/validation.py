@@ -234,7 +234,9 @@ def _virtual(plan: Plan) -> Iterator[str]:
 
 
 def _costs(plan: Plan) -> Iterator[str]:
-    for name in () if plan.costs is None else plan.costs.__struct_fields__:
+    if plan.costs is None:
+        return
+    for name in plan.costs.__struct_fields__:
         value = getattr(plan.costs, name)
         if not 0 <= value < math.inf or (name == "slower" and not value):
             yield f"costs.{name}: must be finite and {'positive' if name == 'slower' else 'not negative'}, not {value}"
@@ -254,6 +256,17 @@ def _fault(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]])
     kind = KINDS.get(fault.kind)
     if kind is None:
         yield f"{where}.kind: {unknown_name('fault', fault.kind, KINDS)}"
+    yield from _fault_start(where, fault, plan, members)
+    if fault.duration_ns < -1:
+        yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"
+    elif fault.duration_ns == 0 and kind is not None and kind.lasts:
+        yield f"{where}.duration_ns: a {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
+    yield from _target(f"{where}.target", fault, members, has_own_roles=plan.cluster.deployment == "system")
+    if kind is not None:
+        yield from _fault_params(where, fault, members)
+
+
+def _fault_start(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]]) -> Iterator[str]:
     if fault.at_ns is not None and fault.trigger is not None:
         yield f"{where}: has both at_ns and trigger; a fault begins at a time or at a trigger, leave one out"
     elif fault.at_ns is not None:
@@ -272,15 +285,10 @@ def _fault(where: str, fault: Fault, plan: Plan, members: list[tuple[str, str]])
             f"{where}.after_ns: counts from a trigger, but this fault has none; remove after_ns and add its value to "
             "at_ns"
         )
-    if fault.duration_ns < -1:
-        yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"
-    elif fault.duration_ns == 0 and kind is not None and kind.lasts:
-        yield (
-            f"{where}.duration_ns: a {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
-        )
-    yield from _target(f"{where}.target", fault, members, has_own_roles=plan.cluster.deployment == "system")
-    if kind is None:
-        return
+
+
+def _fault_params(where: str, fault: Fault, members: list[tuple[str, str]]) -> Iterator[str]:
+    kind = KINDS[fault.kind]
     for name, value in fault.params.items():
         if name not in kind.params:
             hint = f"{did_you_mean(name, kind.params)}; allowed: {_list(kind.params) or 'none'}"

@@ -16,7 +16,10 @@ from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import SECOND
 from nemesis.port import Evidence
 
-PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
+PASSED = "passed"
+FAILED = "failed"
+SKIPPED = "skipped"
+
 REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
 """Matches actions that take a node out of service, so it need not serve clients. Actions with an undo action count too."""
 MAX_TCP_BACKOFF_NS = 120 * SECOND

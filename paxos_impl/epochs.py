@@ -39,25 +39,29 @@ def needs_epoch(command: Command) -> bool:
 
 
 def bound_to(command: Command, epoch: int | None) -> Command:
-    places = {place for place, _ in _tests(command)}
-    guard = [[IN_EPOCH, "", epoch] if place in places else test for place, test in enumerate(command.expected)]
+    guard = list(command.expected)
+    for place, _ in _tests(command):
+        guard[place] = [IN_EPOCH, "", epoch]
     return msgspec.structs.replace(command, expected=guard)
 
 
 def writes_epoch(command: Command) -> bool:
-    lists = command.value if command.f == "multi" else [[[command.f, command.key, None]]]
-    return any(key == EPOCH_KEY and f != "read" for operations in lists for f, key, _ in operations)
+    if command.f != "multi":
+        return command.key == EPOCH_KEY and command.f != "read"
+    return any(key == EPOCH_KEY and f != "read" for operations in command.value for f, key, _ in operations)
 
 
 def _tests(command: Command) -> list[tuple[int, Any]]:
     """(index in the guard, epoch) of each epoch test."""
     if command.f != "multi" or not isinstance(command.expected, list | tuple):
         return []
-    return [
-        (place, test[2])
-        for place, test in enumerate(command.expected)
-        if isinstance(test, list | tuple) and len(test) == 3 and test[0] == IN_EPOCH  # the leader refuses other shapes
-    ]
+    found = []
+    for place, test in enumerate(command.expected):
+        if isinstance(test, list | tuple) and len(test) == 3:  # the leader refuses other shapes
+            kind, _, epoch = test
+            if kind == IN_EPOCH:
+                found.append((place, epoch))
+    return found
 
 
 class Epochs:

@@ -44,7 +44,8 @@ class Grants(Agent):
     def is_leased_to_others(self, ballot: Ballot) -> bool:
         """Whether a lease forbids promising this ballot. Its proposer's own lease does not: that node has stepped down."""
         now_ns = self.context.now_ns
-        return any(now_ns < end_ns and node != ballot[1] for node, end_ns in self.leased_until_ns.items())
+        _, proposer = ballot
+        return any(now_ns < end_ns and node != proposer for node, end_ns in self.leased_until_ns.items())
 
     def must_wait_for_leases(self, ballot: Ballot) -> bool:
         """A lease also blocks the Prepare, because a candidate may have collected its pre-votes earlier."""

@@ -57,7 +57,11 @@ class Marker:
     def open(self) -> None:
         """Read the marker of earlier incarnations. Call it before the log creates any file."""
         names = self.files.names()
-        found = [(int(match[1]), int(match[2] or 0)) for match in map(_NAME.fullmatch, names) if match]
+        found = []
+        for name in names:
+            if match := _NAME.fullmatch(name):
+                since, votes_from = match.group(1, 2)
+                found.append((int(since), int(votes_from or 0)))
         if found:
             self.since, self.votes_from = max(found)
             self._name_file()

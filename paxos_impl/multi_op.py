@@ -77,7 +77,9 @@ def number(found: Any) -> int:
 
 
 def reads_too_much(result: list[Any]) -> bool:
-    return sum(len(text) for found in result[1] if type(found) is list for text in found if text) > MAX_READ_CHARACTERS
+    lists = (found for found in result[1] if type(found) is list)
+    characters = sum(len(text) for texts in lists for text in texts if text)
+    return characters > MAX_READ_CHARACTERS
 
 
 def problem_with_multi(command: Command) -> str | None:
@@ -90,10 +92,11 @@ def problem_with_multi(command: Command) -> str | None:
         return f"a multi has at most {MAX_PARTS} tests and operations, not {len(guard) + len(operations)}"
     for known, parts in ((TESTS, guard), (OPERATIONS, operations)):
         for part in parts:
-            if not _is_list(part) or len(part) != 3 or part[0] not in known or type(part[1]) is not str:
+            kind, key, value = part if _is_list(part) and len(part) == 3 else ("", None, None)
+            if kind not in known or type(key) is not str:
                 return f"a part of a multi is [{' or '.join(known)}, key, value], not {reprlib.repr(part)}"
-            if not _fits(*part):
-                return f"the value of {part[0]} in a multi cannot be {reprlib.repr(part[2])}"
+            if not _fits(kind, key, value):
+                return f"the value of {kind} in a multi cannot be {reprlib.repr(value)}"
     return None
 
 

@@ -57,9 +57,12 @@ class Operator:
     def on_reply(self, source: int, reply: MembersReply, now_ns: int) -> None:
         if reply.client != self.client or reply.seq != self.seq or not self.pending:
             return
-        change, self._answered = self.pending[0], True
+        change = self.pending[0]
+        self._answered = True
         if reply.status in (OK, MALFORMED):
-            change.status, change.why, self._members_since = reply.status, reply.why, reply.of
+            change.status = reply.status
+            change.why = reply.why
+            self._members_since = reply.of
             self.pending.popleft()
             self._begin(now_ns)
             return

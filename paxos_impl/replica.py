@@ -203,12 +203,12 @@ class Replica(Agent, LocalRoles):
         commit = learner.snapshots.chosen_in_log()
         votes = self.acceptor.votes
         decided = learner.chosen.decided
-        chosen = tuple(
-            (at, decided[at])
-            for at in slots_above(decided, slot)
-            if not (at <= commit and at in votes and votes[at][1] is decided[at])  # otherwise the vote holds the value
-        )
-        return self.acceptor.checkpoint(slot, learner.snapshots.data, self.proposer.leadership.round, chosen)
+        chosen = []
+        for at in slots_above(decided, slot):
+            vote_holds_value = at <= commit and at in votes and votes[at][1] is decided[at]
+            if not vote_holds_value:
+                chosen.append((at, decided[at]))
+        return self.acceptor.checkpoint(slot, learner.snapshots.data, self.proposer.leadership.round, tuple(chosen))
 
     def on_checkpoint_durable(self, slot: int) -> None:
         """The acceptor compacts its log together with the learner, after the learner's snapshot is durable."""

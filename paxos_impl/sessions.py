@@ -26,7 +26,10 @@ from paxos_impl.members import Members
 from paxos_impl.messages import EXPIRED, NEW_EPOCH, OK, Command
 from paxos_impl.multi_op import READ_TOO_MUCH, reads_too_much
 
-APPLIED, DUPLICATE, OUTDATED = "applied", "duplicate", "outdated"
+APPLIED = "applied"
+DUPLICATE = "duplicate"
+OUTDATED = "outdated"
+
 PLACES_IN_VALUE = 1 << 16
 FORGOTTEN = "forgotten"
 """A placeholder for a result that is not kept. It is unambiguous, because no mutating command returns a string."""
@@ -158,8 +161,10 @@ class StateMachine(Epochs):
         """
         if command.f == "read":
             return None
-        if command.f == "cas" and isinstance(result[1], list) and length_of(result[1]) > MAX_TEXT_BYTES:
-            return FORGOTTEN
+        if command.f == "cas":
+            seen = result[1]
+            if isinstance(seen, list) and length_of(seen) > MAX_TEXT_BYTES:
+                return FORGOTTEN
         return result
 
     def forget_long_results(self) -> None:

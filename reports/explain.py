@@ -276,11 +276,12 @@ def _value(letter: str) -> str:
 
 def votes_recovered(item: ProtocolEvent) -> dict[int, Ballot]:
     """slot -> ballot of the votes that were recovered from a log."""
-    return {
-        pair[0]: tuple(pair[1])
-        for pair in item.event.extra or ()
-        if isinstance(pair, list | tuple) and len(pair) == 2 and isinstance(pair[1], list | tuple)
-    }
+    votes = {}
+    for pair in item.event.extra or ():
+        match pair:
+            case [slot, list() | tuple() as ballot]:
+                votes[slot] = tuple(ballot)
+    return votes
 
 
 def _outcome(item: ProtocolEvent) -> tuple[object, set[int]]:

@@ -59,10 +59,12 @@ def write_index(store: Path) -> Path:
 
 def entries(store: Path) -> list[Entry]:
     """The runs of a store, newest first: directories two levels down; links such as ``latest`` are skipped."""
-    runs = (run for run in store.glob("*/*") if run.is_dir() and not run.is_symlink() and not run.parent.is_symlink())
-    return sorted(
-        (_entry(run.parent.name, run) for run in runs), key=lambda entry: (entry.run, entry.test), reverse=True
-    )
+    found = []
+    for run in store.glob("*/*"):
+        is_link = run.is_symlink() or run.parent.is_symlink()
+        if run.is_dir() and not is_link:
+            found.append(_entry(run.parent.name, run))
+    return sorted(found, key=lambda entry: (entry.run, entry.test), reverse=True)
 
 
 def _entry(test: str, run: Path) -> Entry:

@@ -83,11 +83,12 @@ def event_lanes(model: RunModel) -> list[Lane]:
 def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
     """Fault category (process, link, disk, ...) -> the merged, sorted periods in which such a fault was active."""
     found: dict[str, list[tuple[int, int]]] = {}
-    bars = sorted((bar for lane in lanes for bar in lane.bars if bar.landed), key=lambda bar: bar.begin_ns)
-    for bar in bars:
+    bars = [bar for lane in lanes for bar in lane.bars if bar.landed]
+    for bar in sorted(bars, key=lambda bar: bar.begin_ns):
         spans = found.setdefault(bar.device, [])
         if spans and bar.begin_ns <= spans[-1][1]:
-            spans[-1] = (spans[-1][0], max(spans[-1][1], bar.end_ns))
+            begin_ns, end_ns = spans[-1]
+            spans[-1] = (begin_ns, max(end_ns, bar.end_ns))
         else:
             spans.append((bar.begin_ns, bar.end_ns))
     return found
@@ -96,7 +97,8 @@ def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
 def _rows(bars: list[Bar], room: int) -> list[list[Bar]]:
     rows: list[list[Bar]] = []
     for bar in bars:
-        if free := next((row for row in rows if row[-1].end_ns <= bar.begin_ns), None):
+        free = next((row for row in rows if row[-1].end_ns <= bar.begin_ns), None)
+        if free:
             free.append(bar)
         elif len(rows) < room:
             rows.append([bar])

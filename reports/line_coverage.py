@@ -116,10 +116,12 @@ def section(directory: Path) -> dict[str, object] | None:
     coverage = read_coverage(directory)
     if not coverage.programs:
         return None
-    text = "" if coverage.partial else "".join(f"{line}\n" for line in lcov(coverage))
+    if coverage.partial:
+        return {"programs": [], "lcov": ""}
+    text = "".join(f"{line}\n" for line in lcov(coverage))
     if text:
         write_atomically(directory / LCOV, text.encode())
-    return {"programs": [] if coverage.partial else programs(coverage), "lcov": LCOV if text else ""}
+    return {"programs": programs(coverage), "lcov": LCOV if text else ""}
 
 
 def lcov(coverage: Coverage) -> Iterator[str]:

@@ -16,7 +16,8 @@ from reports.operations import operation_rows
 
 MAX_LINES = 400
 MAX_NOTABLE = 150
-BEFORE_NS, AFTER_NS = 1_000_000_000, 200_000_000
+BEFORE_NS = 1_000_000_000
+AFTER_NS = 200_000_000
 ROUTINE_THRESHOLD = 10
 """A line is routine if more than this many lines in the window start with the same words, ignoring numbers."""
 _NUMBERS = re.compile(r"[0-9a-f]*\d[0-9a-f]*")

@@ -140,12 +140,14 @@ class RunModel:
 
     def fault_spans(self, begin_ns: int, end_ns: int) -> list[tuple[FaultResult, int, int]]:
         """The faults that were active at some point in this interval, each with its start and end time."""
-        spans = (
-            (fault, fault.begin_ns, self.duration_ns if fault.end_ns is None else fault.end_ns)
-            for fault in self.all_faults
-            if fault.landed and fault.begin_ns is not None
-        )
-        return sorted((one for one in spans if one[1] <= end_ns and one[2] >= begin_ns), key=lambda one: one[1])
+        spans = []
+        for fault in sorted(self.all_faults, key=lambda fault: fault.begin_ns or 0):
+            if not fault.landed or fault.begin_ns is None:
+                continue
+            fault_end_ns = self.duration_ns if fault.end_ns is None else fault.end_ns
+            if fault.begin_ns <= end_ns and fault_end_ns >= begin_ns:
+                spans.append((fault, fault.begin_ns, fault_end_ns))
+        return spans
 
     @property
     def window_ns(self) -> int:
@@ -212,13 +214,18 @@ def load(directory: Path) -> RunModel:
     )
     edges = [msgspec.structs.replace(row, time_ns=row.time_ns - started) for row in faults]
     times = [row.time_ns - started for row in history] + [row.time_ns for row in edges]
-    duration = max(1_000_000, results.duration_ns if results else 0, *times, *(last.time_ns for last in protocol[-1:]))
+    if results:
+        times.append(results.duration_ns)
+    if protocol:
+        times.append(protocol[-1].time_ns)
+    duration = max([1_000_000, *times])
     operations = _operations_table(history, started, duration, warnings)
     learned, values = _learned_table(protocol)
     snapshots = sorted((item.agent, item.event.slot) for item in protocol if item.event.kind == "installed")
     names = zip(operations["process"].tolist(), operations["seq"].tolist(), strict=True)
     shrink = None
-    if (path := directory / SHRINK_FACTS).is_file():
+    path = directory / SHRINK_FACTS
+    if path.is_file():
         shrink = _read_or_warn(
             lambda: msgspec.json.decode(path.read_bytes(), type=ShrinkFacts), None, SHRINK_FACTS, warnings
         )
@@ -291,8 +298,9 @@ def _agent_events(directory: Path, folder: str, warnings: list[str]) -> Iterable
 
 
 def _first_time(history: list[Operation], faults: list[FaultEvent], events: list[tuple[AgentEvent, str, int]]) -> int:
-    if began := [int(row.evidence["began_ns"]) for row in faults if row.kind == "load" and row.edge == "note"]:
-        return began[0]
+    for fault in faults:
+        if fault.kind == "load" and fault.edge == "note":
+            return int(fault.evidence["began_ns"])
     times = [row.time_ns for row in history] + [row.intended_ns for row in history if row.intended_ns]
     times += [row.time_ns for row in faults] + [row.time_ns for row, _, _ in events]
     return min(times, default=0)
@@ -302,7 +310,8 @@ def _operations_table(history: list[Operation], started: int, duration: int, war
     begun: dict[tuple[int, int], Operation] = {}
     ended: dict[tuple[int, int], Operation] = {}
     for row in history:
-        (begun if row.type == "invoke" else ended)[row.process, row.seq] = row
+        side = begun if row.type == "invoke" else ended
+        side[row.process, row.seq] = row
     twice = len(history) - len(begun) - len(ended)
     orphans = len(ended.keys() - begun.keys())
     begun |= {name: row for name, row in ended.items() if name not in begun}
@@ -340,17 +349,22 @@ def _operations_table(history: list[Operation], started: int, duration: int, war
 
 def _shown_value(asked: Any, end: Operation | None) -> Any:
     """The value that was read, or else the operation's argument."""
-    return end.value if end is not None and end.type == "ok" and end.f == "read" else asked
+    if end is not None and end.type == "ok" and end.f == "read":
+        return end.value
+    return asked
 
 
 def _final_faults(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:
     """The faults injected after the workload, one for each kind that began."""
-    kinds = list(dict.fromkeys(row.kind for row in edges if row.fault < 0 and row.edge == "begin"))
-    return tuple(
-        msgspec.structs.replace(fault, kind=f"final {kind}", describe=f"final {fault.describe}")
-        for kind in kinds
-        for fault in _faults_from_record([row for row in edges if row.fault < 0 and row.kind == kind], operations)
-    )
+    final_edges = [row for row in edges if row.fault < 0]
+    kinds = dict.fromkeys(row.kind for row in final_edges if row.edge == "begin")
+    found = []
+    for kind in kinds:
+        faults = _faults_from_record([row for row in final_edges if row.kind == kind], operations)
+        found += [
+            msgspec.structs.replace(one, kind=f"final {kind}", describe=f"final {one.describe}") for one in faults
+        ]
+    return tuple(found)
 
 
 def _faults_from_record(edges: list[FaultEvent], operations: pd.DataFrame) -> tuple[FaultResult, ...]:

@@ -34,10 +34,13 @@ def moments(model: RunModel) -> tuple[Moment, ...]:
     if not model.is_black_box:
         return ()
     lines = [Line(line.time_ns, line.source, line.text) for line in model.logs.lines]
-    events = [(row.time_ns - model.started_ns, text) for row in model.fault_rows if (text := _event_text(row))]
-    events.insert(0, (min([0, *(line.time_ns for line in lines[:1]), *(time for time, _ in events[:1])]), "start"))
+    times = [line.time_ns for line in lines]
+    rows = [row for row in model.fault_rows if _event_text(row)]
+    event_times = [row.time_ns - model.started_ns for row in rows]
+    start_ns = min([0, *times[:1], *event_times[:1]])
+    events = [(start_ns, "start"), *zip(event_times, map(_event_text, rows), strict=True)]
     found: list[Moment] = []
-    times, end = [line.time_ns for line in lines], 0
+    end = 0
     for (time_ns, what), (until_ns, _) in pairwise([*events, (model.duration_ns + 1, "")]):
         first = bisect_left(times, time_ns, end)
         end = bisect_left(times, until_ns, first)
@@ -55,7 +58,9 @@ def _event_text(row: FaultEvent) -> str:
         return f"{who} is the leader"
     if row.edge == "note":
         return ""
-    name = "final " if row.fault < 0 else ""
     if row.kind == "heal":
         return "all faults are healed"
-    return f"{name}{row.kind}{f' of {who}' if who else ''} {'begins' if row.edge == 'begin' else 'ends'}"
+    name = f"final {row.kind}" if row.fault < 0 else row.kind
+    if who:
+        name += f" of {who}"
+    return f"{name} begins" if row.edge == "begin" else f"{name} ends"

@@ -79,11 +79,8 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
     margin = max(1_000, (end - begin) // 12)
     begin, end = max(0, begin - margin), end + margin
     keys = set(table["key"][list(numbers)])
-    others = [
-        row
-        for row, key in enumerate(table["key"].tolist())
-        if key in keys and row not in numbers and ended[row] >= begin and invoke[row] <= end
-    ]
+    same_keys = [row for row, key in enumerate(table["key"].tolist()) if key in keys and row not in numbers]
+    others = [row for row in same_keys if ended[row] >= begin and invoke[row] <= end]
     others.sort(key=lambda row: (outcome[row] != "ok", min(abs(invoke[row] - invoke[one]) for one in numbers)))
     drawn = sorted([*numbers, *others[:MAX_CONTEXT]], key=lambda row: invoke[row])
 
@@ -164,9 +161,9 @@ def time_ticks(begin_ns: int, end_ns: int) -> list[tuple[int, str]]:
         decimals = max(0, 9 - math.floor(math.log10(step)))
         return [(time, f"{time / 1e9:.{decimals}f} s") for time in times]
     origin = times[0] // 1_000_000 * 1_000_000
-    return [
-        (time, f"{f'{origin / 1e9:.3f} s ' if time == times[0] else ''}+{(time - origin) / 1e6:g} ms") for time in times
-    ]
+    labels = [f"+{(time - origin) / 1e6:g} ms" for time in times]
+    labels[0] = f"{origin / 1e9:.3f} s {labels[0]}"
+    return list(zip(times, labels, strict=True))
 
 
 def operation_rows(model: RunModel, violation: Violation) -> dict[int, int]:

@@ -184,7 +184,9 @@ def with_code(text: str) -> Markup:
     parts = text.split("`")
     if len(parts) % 2 == 0:
         return escape(text)
-    return Markup().join(Markup("<code>{}</code>").format(one) if index % 2 else one for index, one in enumerate(parts))
+    for index in range(1, len(parts), 2):
+        parts[index] = Markup("<code>{}</code>").format(parts[index])
+    return Markup().join(parts)
 
 
 def _digest(text: str) -> str:
@@ -218,7 +220,9 @@ def _findings(
             groups.setdefault((check, violation.rule), []).append(violation)
     made = []
     leading = leading_violation(model.checks)
-    wanted = model.shrink.rule if model.shrink else leading.rule if leading else ""
+    wanted = leading.rule if leading else ""
+    if model.shrink:
+        wanted = model.shrink.rule
     ordered = sorted(groups.items(), key=lambda item: item[0][1] != wanted)
     drawn_slots: dict[int, str] = {}
     for index, ((check, _), group) in enumerate(ordered[:rules]):
@@ -230,7 +234,7 @@ def _findings(
         if picture is not None and violation.slot is not None:
             drawn_slots[violation.slot] = violation.rule
         when = run_time(model, violation.time_ns)
-        during = tuple(fault_name(fault) for fault in active_faults(model, when)) if violation.time_ns else ()
+        during = tuple(map(fault_name, active_faults(model, when))) if violation.time_ns else ()
         finding = Finding(
             check=check,
             violation=violation,

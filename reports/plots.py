@@ -353,7 +353,8 @@ def _draw_recovery(panel: Axes, begun: list[FaultResult]) -> None:
     if not faults:
         _empty(panel, "no faults")
         return
-    waits = [wait for fault in faults for wait in (fault.first_ok_after_begin_ns, fault.first_ok_after_heal_ns) if wait]
+    waits = [fault.first_ok_after_begin_ns or 0 for fault in faults]
+    waits += [fault.first_ok_after_heal_ns or 0 for fault in faults]
     limit = max([*waits, 1e6]) / 1e6 * 1.18
     panel.set_xlim(0, limit)
     panel.set_ylim(len(faults) - 0.45, -0.55)
@@ -381,7 +382,10 @@ def _draw_recovery(panel: Axes, begun: list[FaultResult]) -> None:
 
 def _lane_names(kinds: list[str]) -> list[str]:
     """A kind is named at its first lane; further lanes, for overlapping faults, have no label."""
-    return [ascii_shown(kind, 14) if index == 0 or kinds[index - 1] != kind else "" for index, kind in enumerate(kinds)]
+    previous_kinds = [None, *kinds]
+    return [
+        "" if kind == previous else ascii_shown(kind, 14) for previous, kind in zip(previous_kinds, kinds, strict=False)
+    ]
 
 
 def _fault_name(fault: FaultResult) -> str:
@@ -399,11 +403,19 @@ def _shade(panel: Axes, lanes: list[Lane]) -> None:
 def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
     """Put a title above the panel on the left, and the legend on the right."""
     panel.set_title(title, loc="left", fontsize=8.5, color=QUIET, pad=5)
-    if found := panel.get_legend_handles_labels()[0] if handles is None else handles:
+    if handles is None:
+        handles, _ = panel.get_legend_handles_labels()
+    if handles:
         panel.legend(
-            handles=found, loc="lower right", bbox_to_anchor=(1.0, 1.0), ncols=len(found), borderaxespad=0.15,
-            handlelength=1.3, columnspacing=1.4, handletextpad=0.5,
-        )  # fmt: skip
+            handles=handles,
+            loc="lower right",
+            bbox_to_anchor=(1.0, 1.0),
+            ncols=len(handles),
+            borderaxespad=0.15,
+            handlelength=1.3,
+            columnspacing=1.4,
+            handletextpad=0.5,
+        )
 
 
 def _empty(panel: Axes, words: str) -> None:

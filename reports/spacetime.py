@@ -165,7 +165,8 @@ class Layout:
         self.end_ns = times[-1]
         self.lane_width = max(MIN_LANE_WIDTH, min(MAX_LANE_WIDTH, (WIDTH - GUTTER - margin // 2) // len(lanes)))
         self.xs = {name: GUTTER + self.lane_width * (index + 0.5) for index, name in enumerate(lanes)}
-        self.pauses = ["", *(span(late - early) if late - early > _PAUSE_NS else "" for early, late in pairwise(times))]
+        gaps_ns = [0, *(late - early for early, late in pairwise(times))]
+        self.pauses = [span(gap_ns) if gap_ns > _PAUSE_NS else "" for gap_ns in gaps_ns]
         """For each row, the length of a long pause before it, or ""."""
         heights = (ROW + (PAUSE_ROOM if pause else 0) for pause in self.pauses)
         self.ys = list(accumulate(heights, initial=HEAD - 0.1 * ROW))[1:]
@@ -216,7 +217,8 @@ def diagram(model: RunModel, violation: Violation) -> Diagram | None:
         kept = [*range(MAX_STEPS // 4), *range(total - 3 * MAX_STEPS // 4, total)]
         wanted = [wanted[index] for index in kept]
         remarks = [remarks[index] for index in kept]
-    lanes = [name for name in model.agents if name in violation.agents or any(item.agent == name for item in wanted)]
+    involved = {item.agent for item in wanted}.union(violation.agents)
+    lanes = [name for name in model.agents if name in involved]
     layout = Layout(lanes, [item.time_ns for item in wanted], MARGIN)
     arrows = _arrows(model, layout, slots, {item.event.ballot for item in wanted if item.event.ballot is not None})
     durable = tuple(dict.fromkeys(_durable(wanted, sent_at or {}, reader, layout, slots)))
@@ -420,8 +422,8 @@ def _label(item: ProtocolEvent, slots: tuple[int, ...]) -> str:
         ballot = item.event.ballot
         state = [f"promise {ballot_name(ballot)}" if ballot is not None and ballot[0] >= 0 else "no promise"]
         if slots and item.event.slot < slots[-1]:
-            votes = votes_recovered(item)
-            state += [f"vote {ballot_name(votes[slot])}" if slot in votes else "no vote" for slot in slots[-1:]]
+            vote = votes_recovered(item).get(slots[-1])
+            state.append("no vote" if vote is None else f"vote {ballot_name(vote)}")
         return f"{word}: {', '.join(state)}"
     where = f" {item.event.slot}" if len(slots) > 1 and item.event.kind in _SLOT_KINDS | {"applied"} else ""
     if item.event.ballot:

@@ -165,10 +165,17 @@ def sign_test(base_only: int, head_only: int) -> float:
 def _log_ratios(base: Sequence[float | None], head: Sequence[float | None]) -> Floats:
     """The logarithm of head / base for each pair. None counts as infinite, and equals another None."""
     _check_pairs(base, head)
-    if invalid := [value for value in (*base, *head) if value is not None and not value > 0]:
-        raise ValueError(f"{invalid[0]} is not a positive value; a ratio needs positive numbers")
-    ratios = (1.0 if old == new else (new or math.inf) / (old or math.inf) for old, new in zip(base, head, strict=True))
-    return np.array([math.log(ratio) if ratio else -math.inf for ratio in ratios])
+    for value in (*base, *head):
+        if value is not None and not value > 0:
+            raise ValueError(f"{value} is not a positive value; a ratio needs positive numbers")
+    return np.array([_log_ratio(old, new) for old, new in zip(base, head, strict=True)])
+
+
+def _log_ratio(old: float | None, new: float | None) -> float:
+    if old == new:
+        return 0.0
+    ratio = (new or math.inf) / (old or math.inf)
+    return math.log(ratio) if ratio else -math.inf
 
 
 def _median_of_rows(rows: Floats) -> Floats:

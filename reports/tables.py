@@ -63,8 +63,12 @@ def fault_rows(model: RunModel) -> list[FaultRow]:
     edges = np.concatenate(([0], done, [model.duration_ns]))
     rows = []
     for fault in sorted(faults[:MAX_FAULTS], key=lambda fault: fault.index):
-        never = fault.first_ok_after_heal_ns is None
-        recovered = "not healed" if fault.end_ns is None else "never" if never else "yes"
+        if fault.end_ns is None:
+            recovered = "not healed"
+        elif fault.first_ok_after_heal_ns is None:
+            recovered = "never"
+        else:
+            recovered = "yes"
         outage = _longest_outage(edges, fault, model.duration_ns)
         rows.append(FaultRow(fault, evidence_text(fault.evidence), outage, recovered))
     return rows
@@ -126,29 +130,28 @@ def coverage(model: RunModel) -> Coverage:
     functions = tuple((shown(name, 24), tuple(totals[name, outcome] for outcome in OUTCOMES)) for name in names)
     landed = [fault for fault in model.faults if fault.landed]
     kinds = list(dict.fromkeys(fault.kind for fault in model.faults))
-    cells = tuple(
-        (kind, tuple(sum(fault.kind == kind and name in fault.targets for fault in landed) for name in model.agents))
-        for kind in kinds
-    )
-    empty = tuple(
-        f"{shown(kind, 24)} never hit {joined([name for name, hits in zip(model.agents, row, strict=True) if not hits], 'or')}"
-        for kind, row in cells
-        if not all(row)
-    )
+    cells, empty = [], []
+    for kind in kinds:
+        hits = Counter(name for fault in landed if fault.kind == kind for name in set(fault.targets))
+        cells.append((kind, tuple(hits[name] for name in model.agents)))
+        spared = [name for name in model.agents if not hits[name]]
+        if spared:
+            empty.append(f"{shown(kind, 24)} never hit {joined(spared, 'or')}")
     results = model.results
     done = model.completions_ns("ok")
     inside = np.zeros(len(done), dtype=np.bool_)
     for fault, begin_ns, end_ns in model.fault_spans(0, model.duration_ns):
         inside |= (fault.index >= 0) & (done >= begin_ns) & (done <= end_ns)
-    points = (found for check in model.checks if isinstance(found := check.stats.get("situations"), list | tuple))
+    reported = (check.stats.get("situations") for check in model.checks)
+    points = (found for found in reported if isinstance(found, list | tuple))
     return Coverage(
         functions=functions,
         inside=int(inside.sum()),
         planned=len(model.faults),
         landed=len(landed),
         agents=model.agents,
-        cells=cells,
-        empty=empty,
+        cells=tuple(cells),
+        empty=tuple(empty),
         unused=tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)),
         checks=tuple(
             (shown(check.name, 60), str(check.verdict), shown(check.summary, 400), shown(check.about, 400))

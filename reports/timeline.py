@@ -113,7 +113,9 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
 
 
 def _availability_data(kind: str, found: Availability) -> dict[str, Any]:
-    windows = [1 if ok else 0 if tried else None for tried, ok in zip(found.tried, found.succeeded, strict=True)]
+    """A window is 1 if an operation succeeded in it, 0 if all failed, and None if none was tried."""
+    counts = zip(found.tried, found.succeeded, strict=True)
+    windows = [int(ok > 0) if ok or tried else None for tried, ok in counts]
     return {"kind": kind, "window_s": found.width_ns / 1e9, "windows": windows}
 
 

@@ -189,7 +189,8 @@ def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
         if item.target and item.target != item.lane:
             lost = item.arrives_ns is None
             to_x = layout.xs[item.target]
-            stop = x + 0.8 * (to_x - x) if lost else to_x - MARK_RADIUS / 3 * (1 if to_x > x else -1)
+            direction = 1 if to_x > x else -1
+            stop = x + 0.8 * (to_x - x) if lost else to_x - MARK_RADIUS / 3 * direction
             to_y = y + ROW / 2 if item.arrives_ns is None else max(y + ROW / 2, layout.y_at(item.arrives_ns))
             arrows.append(Arrow(x, y, stop, to_y, lost, sentence))
     bands = tuple(replace(band, label="") for band in layout.fault_bands(model))

@@ -78,7 +78,9 @@ def instant(ns: int | None) -> str:
 def count(number: float | None, noun: str = "") -> str:
     """``1,024 operations``, ``1 operation``; the noun is given in the singular."""
     text = "—" if number is None else f"{number:,.0f}"
-    return f"{text} {noun if number == 1 else noun + 's'}" if noun else text
+    if not noun:
+        return text
+    return f"{text} {noun}" if number == 1 else f"{text} {noun}s"
 
 
 def share(number: float | None) -> str:

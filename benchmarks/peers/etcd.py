@@ -22,7 +22,8 @@ NODES = 3
 START_S = 20.0
 ANSWER_S = 10.0
 PUT = "/etcdserverpb.KV/Put"
-KEY_FIELD, VALUE_FIELD = 1, 2
+KEY_FIELD = 1
+VALUE_FIELD = 2
 
 
 class Etcd:

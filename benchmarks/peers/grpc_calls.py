@@ -13,8 +13,18 @@ import socket
 import struct
 
 _PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-_DATA, _HEADERS, _RESET, _SETTINGS, _PING, _GO_AWAY, _WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
-_END_STREAM, _ACK, _END_HEADERS = 1, 1, 4
+_DATA = 0
+_HEADERS = 1
+_RESET = 3
+_SETTINGS = 4
+_PING = 6
+_GO_AWAY = 7
+_WINDOW_UPDATE = 8
+
+_END_STREAM = 1
+_ACK = 1
+_END_HEADERS = 4
+
 _LARGEST_WINDOW = 2**31 - 1
 _FIRST_WINDOW = 65_535
 _READ_BYTES = 1 << 16

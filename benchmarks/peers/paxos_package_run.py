@@ -17,7 +17,10 @@ from paxos.sim import System
 
 from benchmarks.measure import VALUE_BYTES, Outcome
 
-PROPOSERS, ACCEPTORS, LEARNERS = 1, 3, 2
+PROPOSERS = 1
+ACCEPTORS = 3
+LEARNERS = 2
+
 SETTLE_S = 1.0
 
 

@@ -217,7 +217,8 @@ class RealTimeBackend(Generic[AnyMember]):
             evidence = self._faults.kill(victims)
             gone = self._wait(lambda: not any(member.alive for member in running), self.death_s)
         if not gone:
-            states = {one.name: one.victim.state() if one.victim else "never started" for one in running if one.alive}
+            survivors = [member for member in running if member.alive]
+            states = {one.name: one.victim.state() if one.victim else "never started" for one in survivors}
             left = ", ".join(f"{name} ({state})" for name, state in states.items())
             raise BackendError(f"these processes were killed but did not exit within {self.death_s:g} s: {left}")
         return evidence
@@ -249,7 +250,8 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def _victims(self, agents: Iterable[int]) -> list[Victim]:
         self.listen()
-        return [victim for one in agents if (victim := self._members[one].victim) is not None]
+        victims = (self._members[agent].victim for agent in agents)
+        return [victim for victim in victims if victim is not None]
 
     def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
         """Process reports until ``done()`` or the timeout. Set ``for_system`` when waiting for the system under test;

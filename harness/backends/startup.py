@@ -212,8 +212,12 @@ class SetUp:
 
     def nodes_with_truncated_logs(self) -> list[str]:
         """Return the nodes that printed more than a log can hold."""
-        logs = {node.name: self.logs.glob(f"{node.name}.*.log") for node in self.backend.cluster.nodes}
-        return [name for name, paths in logs.items() if any(path.stat().st_size > FIRST_BYTES for path in paths)]
+        names = []
+        for node in self.backend.cluster.nodes:
+            logs = self.logs.glob(f"{node.name}.*.log")
+            if any(log.stat().st_size > FIRST_BYTES for log in logs):
+                names.append(node.name)
+        return names
 
 
 def _printable(line: str) -> str:

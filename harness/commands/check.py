@@ -188,8 +188,10 @@ def _details(result: CheckResult) -> Iterator[str]:
         for name, value in violation.details.items():
             if name == "possible_states":
                 continue  # the reasons already list them
-            for one in value if isinstance(value, list) else [value]:
-                yield f"{name.replace('_', ' ')}: {_operation(one) if isinstance(one, dict) and 'process' in one else one}"
+            items = value if isinstance(value, list) else [value]
+            for item in items:
+                is_operation = isinstance(item, dict) and "process" in item
+                yield f"{name.replace('_', ' ')}: {_operation(item) if is_operation else item}"
     for note in (*result.stats.get("notes", ()), *result.stats.get("other_models", ())):
         yield f"note: {note}"
     if faults := result.stats.get("faults"):

@@ -17,7 +17,13 @@ def command(as_json: bool) -> int:
     if as_json:
         return emit_result(exit_code, findings=findings)
     for finding in findings:
-        mark, colour = ("✔", "cyan") if finding.ok else ("✘" if finding.required else "–", "magenta")
+        if finding.ok:
+            mark = "✔"
+        elif finding.required:
+            mark = "✘"
+        else:
+            mark = "–"
+        colour = "cyan" if finding.ok else "magenta"
         click.secho(f"{mark} {finding.name:28}", fg=colour, nl=False)
         click.echo(f" {finding.what}")
     return exit_code

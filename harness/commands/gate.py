@@ -154,7 +154,9 @@ def _write_baseline(
     from harness.regression import gate
 
     broken = gate.broken_runs(plans, measured, store)
-    exit_code = 130 if measured.interrupted else 1 if broken else 0
+    exit_code = 1 if broken else 0
+    if measured.interrupted:
+        exit_code = 130
     if exit_code == 0:
         with writing_to(path, "--baseline"):
             gate.write_baseline(path, gate.hash_of_plans(plans_path), salts, measured.figures)

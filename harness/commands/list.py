@@ -60,22 +60,35 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
     if not rows:
         click.echo(f"no {what}" + (f" in {store}: start one with `torture run`" if what == "runs" else ""))
         return 0
-    if what == "strategies":  # show the descriptive name; JSON keeps the older name in "strategy"
-        rows = [
-            {"strategy": row["name"], "also": None if row["name"] == row["strategy"] else row["strategy"]}
-            | ({"weight": row["weight"]} if any(one["weight"] for one in rows) else {})
-            | {"about": row["about"]}
-            for row in rows
-        ]
-    lines = [list(rows[0]), *(["-" if value is None else str(value) for value in row.values()] for row in rows)]
-    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    for line in lines:
-        click.echo("  ".join(map(str.ljust, line, widths)).rstrip())
+    _print_table(_strategies_for_display(rows) if what == "strategies" else rows)
     if what == "faults":
         click.echo("\n" + "\n".join(map(_describe_parameter, parameters())), err=True)
     if what in LEGENDS:
         click.echo(f"\n{LEGENDS[what]}", err=True)
     return 0
+
+
+def _strategies_for_display(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Put the descriptive name first. JSON keeps the older name in "strategy"."""
+    has_weights = any(row["weight"] for row in rows)
+    shown = []
+    for row in rows:
+        old_name = None if row["name"] == row["strategy"] else row["strategy"]
+        cells = {"strategy": row["name"], "also": old_name, "weight": row["weight"], "about": row["about"]}
+        if not has_weights:
+            del cells["weight"]
+        shown.append(cells)
+    return shown
+
+
+def _print_table(rows: list[dict[str, Any]]) -> None:
+    lines = [list(rows[0])]
+    for row in rows:
+        cells = ["-" if value is None else str(value) for value in row.values()]
+        lines.append(cells)
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    for line in lines:
+        click.echo("  ".join(map(str.ljust, line, widths)).rstrip())
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
@@ -198,8 +211,9 @@ def _checks() -> list[dict[str, Any]]:
     from harness.checkers.registry import BLACK_BOX_CHECKS
     from harness.paxos.checkers.registry import CHECKERS
 
-    paxos, others = ([(name, about) for name, about, _ in checkers] for checkers in (CHECKERS, BLACK_BOX_CHECKS))
-    systems = dict.fromkeys(paxos, "multi-paxos") | {one: "all" if one in paxos else "others" for one in others}
+    systems = {(name, about): "multi-paxos" for name, about, _ in CHECKERS}
+    for name, about, _ in BLACK_BOX_CHECKS:
+        systems[name, about] = "all" if (name, about) in systems else "others"
     systems[evidence.NAME, evidence.ABOUT] = "all"
     return [{"check": name, "systems": which, "about": about} for (name, about), which in systems.items()]
 

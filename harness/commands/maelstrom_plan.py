@@ -106,7 +106,8 @@ def _faults(options: dict[str, Any], seed: int, duration_ns: int, note: Callable
     for kind in kinds:
         if kind not in FAULTS:
             raise UserError(f"--nemesis {kind}{did_you_mean(kind, FAULTS)}: the choices are {', '.join(FAULTS)}")
-    if options["node_count"] == 1 and (on_links := [kind for kind in kinds if KINDS[kind].device == "link"]):
+    on_links = [kind for kind in kinds if KINDS[kind].device == "link"]
+    if options["node_count"] == 1 and on_links:
         note(f"--nemesis {','.join(on_links)} has no effect on a single node")
         kinds = [kind for kind in kinds if kind not in on_links]
     draw = stream(f"{seed}/maelstrom")

@@ -221,9 +221,10 @@ def _measure(options: Options, names: list[str] | None, progress: ProgressPrinte
     state = options.state
     state_file.create(state)
     one_each = options.trials is None and options.mutants is not None and not options.power
+    default_strategies = (PORTFOLIO, *power.RIVALS) if options.power else (PORTFOLIO,)
     result = matrix.run_matrix(
         names,
-        options.strategies or ((PORTFOLIO, *power.RIVALS) if options.power else (PORTFOLIO,)),
+        options.strategies or default_strategies,
         options.budget,
         jobs=options.jobs,
         bases=1 if one_each else options.trials,
@@ -271,11 +272,14 @@ def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
     from harness.search.time_limit import loading
     from paxos_impl.mutants.registry import load_file
 
-    wanted = None if ids is None else [[part.strip() for part in one.split("+")] for one in ids.split(",")]
+    wanted = None
+    if ids is not None:
+        wanted = [[part.strip() for part in combination.split("+")] for combination in ids.split(",")]
     if mutants is not None:
         with loading(str(mutants)):
             found = list(load_file(mutants))
-        wanted = [[id_] for id_ in found] if wanted is None else wanted
+        if wanted is None:
+            wanted = [[id_] for id_ in found]
         wanted = [[_in_file(part, mutants, found) for part in parts] for parts in wanted]
     return None if wanted is None else ["+".join(parts) for parts in wanted]
 
@@ -303,8 +307,12 @@ def _confirm(result: MatrixResult, options: Options) -> int:
     progress = None if options.as_json else show
     found = confirmation.confirm_all(result.trials, tries=options.tries, state=state, progress=progress)
     interrupted = len(found) < len(confirmation.first_kills(result.trials))
-    code = 3 if not found else 0 if all(one.lockstep for one in found) else 1
-    code = EXIT_INTERRUPTED if interrupted and code != 1 else code
+    if not all(one.lockstep for one in found):
+        code = 1
+    elif interrupted:
+        code = EXIT_INTERRUPTED
+    else:
+        code = 0 if found else 3
     if options.as_json:
         emit_result(code, confirmations=found)
     else:

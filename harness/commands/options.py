@@ -77,7 +77,8 @@ class Name(click.ParamType[str]):
         names = self.names()
         if value not in names:
             close = difflib.get_close_matches(str(value), names, n=1)
-            close = close or [name for name in names if value and name.startswith(str(value))]
+            if value and not close:
+                close = [name for name in names if name.startswith(str(value))]
             hint = f"; did you mean {close[0]!r}?" if close else "."
             self.fail(f"unknown {self.what} {value!r}{hint} The choices are: {', '.join(names)}", param, ctx)
         return str(value)
@@ -206,8 +207,9 @@ def only_with(option: str, given: bool, *names: str) -> None:
 def api_options(options: dict[str, Any]) -> dict[str, Any]:
     """Convert the command's options to keyword arguments of the Python API, omitting those that were not given."""
     types = {one.name: one.type for one in click.get_current_context().command.params}
-    return {
-        name: f"{value}ns" if isinstance(types[name], Duration) else value
-        for name, value in options.items()
-        if value is not None and (value != () or name == "faults")
-    }
+    arguments = {}
+    for name, value in options.items():
+        if value is None or (value == () and name != "faults"):
+            continue
+        arguments[name] = f"{value}ns" if isinstance(types[name], Duration) else value
+    return arguments

@@ -177,10 +177,10 @@ def _plotting_libraries() -> str:
 
 
 def _browser() -> str:
-    found = next((path for name in BROWSERS if (path := shutil.which(name))), None)
-    if found is None:
-        raise Missing("chromium is not installed; only this project's browser tests need it (apt-get install chromium)")
-    return found
+    for name in BROWSERS:
+        if path := shutil.which(name):
+            return path
+    raise Missing("chromium is not installed; only this project's browser tests need it (apt-get install chromium)")
 
 
 def _etcd() -> str:

@@ -89,14 +89,16 @@ def calibrate_virtual(
 ) -> Calibration:
     """Runs each plan ``pool_salts`` (at least 2 × SALTS) times, and SALTS times with each planted slowdown."""
     pool = range(FIRST_POOL_SALT, FIRST_POOL_SALT + pool_salts)
-    measured = []
-    for factor, salts in ((1.0, pool), *((factor, pool[:SALTS]) for _, factor in REAL_SLOWDOWNS)):
+    slowdowns = [(factor, pool[:SALTS]) for _, factor in REAL_SLOWDOWNS]
+    all_figures = []
+    for factor, salts in [(1.0, pool), *slowdowns]:
         longer = [with_election_timeout(plan, factor) for plan in plans]
-        measured.append(measure_all(longer, salts, jobs=jobs, progress=progress))
-        if measured[-1].interrupted:
+        measured = measure_all(longer, salts, jobs=jobs, progress=progress)
+        if measured.interrupted:
             nothing = Rate("interrupted", 0, 0)
             return Calibration("virtual time", "interrupted", nothing, nothing, (), True)
-    same, *slow = ([[run.figures for run in many] for many in one.runs] for one in measured)
+        all_figures.append([[run.figures for run in runs_of_plan] for runs_of_plan in measured.runs])
+    same, *slow = all_figures
     draw = Random(0).random
     alarms = undecided = 0
     seen: Counter[str] = Counter()
@@ -167,9 +169,9 @@ def _sample_pairs(runs: Sequence[WallFigures], pairs: int, draw: Draw) -> tuple[
 
 def table(found: Calibration) -> str:
     rows = [_cells(found.false_alarms, "worse (a false alarm)"), _cells(found.cannot_tell, "cannot tell")]
-    rows += [
-        _cells(rate, "cannot tell" if rate.what.startswith("cannot tell") else "worse (found)") for rate in found.power
-    ]
+    for rate in found.power:
+        decision = "cannot tell" if rate.what.startswith("cannot tell") else "worse (found)"
+        rows.append(_cells(rate, decision))
     columns = ("what was done to head", "decision", "times", "share", "95 % interval")
     return f"{found.kind}: {found.of_what}.\n\n{markdown_table(columns, rows)}"
 

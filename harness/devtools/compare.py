@@ -170,8 +170,8 @@ def recorded(path: Path) -> Baseline | list[Results] | None:
         return None
     if (path / "results.json").is_file():
         return [read_results(path)]
-    found = [one for depth in ("*", "*/*") for one in path.glob(f"{depth}/results.json") if not one.parent.is_symlink()]
-    runs = [read_results(one.parent) for one in found]
+    files = [*path.glob("*/results.json"), *path.glob("*/*/results.json")]
+    runs = [read_results(file.parent) for file in files if not file.parent.is_symlink()]
     return sorted(runs, key=lambda run: run.started_ns) or None
 
 

@@ -34,7 +34,8 @@ from paxos_impl.process.panel import PANEL_BYTES
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 IN_FLIGHT = 32
 TIMEOUT_S = 30.0
-SMALL_BYTES, LARGE_BYTES = 16, 16_000
+SMALL_BYTES = 16
+LARGE_BYTES = 16_000
 KEYS = 100
 MANY_KEYS, MANY_BYTES = 2_000, 100
 """Number of keys and bytes per value for the snapshot load. The node can encode a state of this size in a single step."""

@@ -13,6 +13,14 @@ def is_numeric(column: Iterable[str]) -> bool:
 
 def markdown_table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
     """Columns of numbers are right-aligned. A cell may be a docstring: its line breaks and double backticks are converted."""
-    cells = [[" ".join(str(cell).replace("``", "`").split()).replace("|", "\\|") for cell in row] for row in rows]
-    rule = ["---:" if is_numeric(row[index] for row in cells) else "---" for index in range(len(columns))]
+    cells = [[_cell_text(cell) for cell in row] for row in rows]
+    rule = []
+    for index in range(len(columns)):
+        column = (row[index] for row in cells)
+        rule.append("---:" if is_numeric(column) else "---")
     return "".join(f"| {' | '.join(line)} |\n" for line in (columns, rule, *cells))
+
+
+def _cell_text(cell: object) -> str:
+    one_line = " ".join(str(cell).split())
+    return one_line.replace("``", "`").replace("|", "\\|")

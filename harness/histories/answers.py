@@ -42,19 +42,25 @@ def apply_completion(
         op.result = (False, event.seen) if event.applied is False else (True, None)
     else:
         op.result = event.seen if f == "append" and isinstance(event.seen, int) else None
-    if value in (None, ()) or value == op.value:
-        return ""
+    if value not in (None, ()) and value != op.value:
+        _apply_differing_value(op, value, completed_value, note, regular)
+    return ""
+
+
+def _apply_differing_value(
+    op: Op, value: Any, completed_value: bool, note: Callable[[str], None], regular: bool
+) -> None:
+    """Handle a completion that should echo its invocation's value, but has another one."""
+    is_pair = isinstance(value, tuple) and len(value) == 2
     if op.value is None:
         op.value = value
-    elif completed_value and (f != "cas" or (isinstance(value, tuple) and len(value) == 2)):
-        # The value may be a pair, [version value].
-        version_filled_in = isinstance(value, tuple) and len(value) == 2 and op.value == (None, value[1])
+    elif completed_value and (op.f != "cas" or is_pair):
+        version_filled_in = is_pair and op.value == (None, value[1])  # [version value]
         if not version_filled_in:
-            note(f"{f} {show_value(op.value)} completes as {show_value(value)}; the completion's value is used")
+            note(f"{op.f} {show_value(op.value)} completes as {show_value(value)}; the completion's value is used")
         op.value = value
     elif regular:
         raise NeedsGeneralReader
-    return ""
 
 
 def step_mismatch(asked: Any, answered: Any) -> str:
@@ -64,14 +70,17 @@ def step_mismatch(asked: Any, answered: Any) -> str:
     if len(asked) != len(answered):
         return f"{len(asked)} steps were requested, but {len(answered)} were returned"
     for requested, returned in zip(asked, answered, strict=True):
-        is_read = requested[0] in READS
-        if (
-            requested[1] != returned[1]
-            or is_read != (returned[0] in READS)
-            or (not is_read and requested != returned and _normalized_step(requested) != _normalized_step(returned))
-        ):
+        if requested != returned and not _answers_step(requested, returned):
             return f"the request has the step {show_value(requested)}, but the reply has {show_value(returned)}"
     return ""
+
+
+def _answers_step(requested: tuple[Any, ...], returned: tuple[Any, ...]) -> bool:
+    f, key = requested[:2]
+    returned_f, returned_key = returned[:2]
+    if key != returned_key or (f in READS) != (returned_f in READS):
+        return False
+    return f in READS or _normalized_step(requested) == _normalized_step(returned)
 
 
 def _normalized_step(step: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -83,9 +92,12 @@ def nil_reads_as_unknown(steps: Any) -> Any:
     """A transaction's steps, with reads of nil treated as unknown."""
     if not isinstance(steps, tuple):
         return UNKNOWN if steps is None else steps
-    return tuple(
-        (step[0], step[1], UNKNOWN)
-        if isinstance(step, tuple) and len(step) == 3 and step[2] is None and step[0] in READS
-        else step
-        for step in steps
-    )
+    return tuple(map(_nil_read_as_unknown, steps))
+
+
+def _nil_read_as_unknown(step: Any) -> Any:
+    if isinstance(step, tuple) and len(step) == 3:
+        f, key, value = step
+        if value is None and f in READS:
+            return f, key, UNKNOWN
+    return step

@@ -43,8 +43,10 @@ def _insert_invocations(events: list[Event], task: ReadTask) -> list[Event]:
     following: dict[int, Event] = {}
     previous: dict[Any, int] = {}
     for position, event in enumerate(completions):
-        if event.process is None or task.clients_unordered:
-            event.process = f"{'of' if event.process is None else f'{event.process},'} transaction {position + 1}"
+        if event.process is None:
+            event.process = f"of transaction {position + 1}"
+        elif task.clients_unordered:
+            event.process = f"{event.process}, transaction {position + 1}"
         event.time = event.index = None
         invocation = Event("invoke", event.process, "txn", event.value, event.line)
         if event.process in previous:
@@ -52,6 +54,9 @@ def _insert_invocations(events: list[Event], task: ReadTask) -> list[Event]:
         else:
             first.append(invocation)
         previous[event.process] = position
-    return first + [
-        one for position, event in enumerate(completions) for one in (event, following.get(position)) if one
-    ]
+    interleaved = []
+    for position, event in enumerate(completions):
+        interleaved.append(event)
+        if position in following:
+            interleaved.append(following[position])
+    return first + interleaved

@@ -79,9 +79,14 @@ def _parse_number(token: str) -> Any:
         found = _NUMBER.match(token)
         if found is not None:
             sign, decimal, hexadecimal, octal, base, digits = found.groups()
-            value = int(
-                decimal or hexadecimal or octal or digits, int(base or (10 if decimal else 16 if hexadecimal else 8))
-            )
+            if decimal:
+                value = int(decimal)
+            elif hexadecimal:
+                value = int(hexadecimal, 16)
+            elif octal:
+                value = int(octal, 8)
+            else:
+                value = int(digits, int(base))
             return -value if sign == "-" else value
         if "/" in token:
             ratio = Fraction(token)
@@ -167,11 +172,14 @@ def forms(
         text = decode_utf8(piece[:cut], path, line)
         matches = list(TOKEN.finditer(text))
         end = matches.pop().start() if matches and data else len(text)  # the last token may continue in the next chunk
-        matches = [match for match in matches if match[0][0] != ";"] if ";" in text else matches
+        if ";" in text:  # drop comments
+            matches = [match for match in matches if not match[0].startswith(";")]
         counted = 0
         try:
             for at, found in _maps([match[0] for match in matches]):
-                line += text.count("\n", counted, counted := matches[at].start())
+                start = matches[at].start()
+                line += text.count("\n", counted, start)
+                counted = start
                 yield found, line
         except Incomplete as open_form:
             end = matches[open_form.at].start()

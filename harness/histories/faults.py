@@ -57,8 +57,11 @@ class Faults:
         rest = name[stop.end(1) :].strip("-")
         if rest:  # stop-partition ends start-partition and partition
             return [kind for kind in active if kind.endswith(rest)]
-        ends = [kind for kind in active if _ENDING_EVENT.get(kind.split("-")[0], "stop") == stop[1]]
-        return ends or (list(active) if stop[1] in ("stop", "heal", "recover") else [])
+        verb = stop[1]
+        ends = [kind for kind in active if _ENDING_EVENT.get(kind.split("-")[0], "stop") == verb]
+        if not ends and verb in ("stop", "heal", "recover"):
+            return list(active)
+        return ends
 
 
 def summarize(windows: list[tuple[int, int, str]], ops: list[Op]) -> dict[str, Any] | None:

@@ -122,8 +122,8 @@ class Fields(msgspec.Struct):
     def unknown(self, rows: Iterable[Mapping[str, Any]]) -> list[str]:
         """The non-empty fields without a role."""
         known = self.assigned()
-        filled = (name for row in rows for name in row if name not in known and row[name] not in (None, ""))
-        return list(dict.fromkeys(filled))
+        filled = dict.fromkeys(name for row in rows for name in row if row[name] not in (None, ""))
+        return [name for name in filled if name not in known]
 
     def assigned(self) -> set[str]:
         return set(self.names.values()).union(*self.more.values())
@@ -188,8 +188,10 @@ def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | N
         taken.add(column)
         if names.setdefault(role, column) != column:
             fields.more.setdefault(role, []).append(column)
-        elif role in TIMES and (unit := without_unit(column)[1]) is not None:
-            units[role] = unit
+        elif role in TIMES:
+            _, unit = without_unit(column)
+            if unit is not None:
+                units[role] = unit
     overdetermined = {"call", "ret", "duration"} <= names.keys()
     if overdetermined and "result" not in names and normalize_name(names["ret"]) in _AMBIGUOUS_TIME_NAMES:
         names["result"] = names.pop("ret")  # the end time follows from the start and the duration
@@ -205,7 +207,8 @@ def _explicit_fields(columns: list[str], given: Mapping[str, str]) -> Fields:
             raise ValueError(
                 f"--fields {role_name}={listed}: no such role; the roles are {', '.join([*ROLES, IGNORE])}"
             )
-        for column in [listed] if listed in columns else listed.split("+"):
+        wanted = [listed] if listed in columns else listed.split("+")
+        for column in wanted:
             matches = [name for name in columns if name == column or normalize_name(name) == normalize_name(column)][:1]
             if role == IGNORE:
                 matches += [name for name in columns if str(name).startswith(f"{column}.")]
@@ -243,7 +246,8 @@ _NATIVE_EXTRAS = frozenset({"node", "intended_ns"})
 
 def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callable[[str], None]) -> None:
     """Add a note that lists the non-empty fields that have no role and are therefore ignored."""
-    if unused := [str(name) for name in fields.unknown(rows) if name not in _NATIVE_EXTRAS]:
+    unused = [str(name) for name in fields.unknown(rows) if name not in _NATIVE_EXTRAS]
+    if unused:
         more = ", …" if len(unused) > 8 else ""
         note(f"not used: {', '.join(unused[:8])}{more} (use --fields to say what a field means)")
 
@@ -270,7 +274,7 @@ def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
     values = [row[column] for row in rows if row.get(column) not in (None, "")]
     if role == "type":
         words = {normalize_name(value) for value in values}
-        return bool(words) and words <= EVENT_TYPES.keys() and "invoke" in {EVENT_TYPES[name] for name in words}
+        return words <= EVENT_TYPES.keys() and any(EVENT_TYPES[word] == "invoke" for word in words)
     if role == "f":
         if normalize_name(column) == "call" and any(map(is_time, values[:100])):
             return False

@@ -45,34 +45,41 @@ def flatten_records(
     if all(map(_is_tagged_event, rows)):
         rows = [{"type": name, **inner} for row in rows for name, inner in row.items()]
     flat = _Flattener(rows, names, given).rows()
-    if any(name.startswith("value.") and leaf(name) in ("key", "k") for row in flat[:100] for name in map(str, row)):
+    if any(name.startswith("value.") and leaf(name) in ("key", "k") for name in map(str, _field_names(flat))):
         note("the field 'value' is read as a key and its value")
     for name in dict.fromkeys(name for row in flat[:100] for name in row if isinstance(row[name], list)):
         flat = _unpack_steps(flat, name)
     if any(_is_transfer(row) for row in flat):
         flat = [_combine_transfer(row) for row in flat]
-    for name in dict.fromkeys(name for row in flat[:100] for name in row if leaf(name) in _ARGUMENT_LISTS):
-        flat = _unpack_arguments(flat, name, names)
+    for name in _field_names(flat):
+        if leaf(name) in _ARGUMENT_LISTS:
+            flat = _unpack_arguments(flat, name, names)
     return flat
+
+
+def _field_names(rows: Sequence[Record]) -> list[str]:
+    """The fields of the first hundred records, in order of appearance."""
+    return list(dict.fromkeys(name for row in rows[:100] for name in row))
 
 
 def _is_tagged_event(row: Record) -> bool:
     """Whether it is ``{"Invoke": {…}}``, as Rust writes an event."""
-    return len(row) == 1 and all(
-        normalize_name(name) in EVENT_TYPES and isinstance(inner, Mapping) for name, inner in row.items()
-    )
+    if len(row) != 1:
+        return False
+    ((tag, content),) = row.items()
+    return normalize_name(tag) in EVENT_TYPES and isinstance(content, Mapping)
 
 
 def is_flat(rows: Iterable[Record]) -> bool:
-    return not any(
-        isinstance(value, Mapping)
-        or (
-            isinstance(value, list)
-            and (normalize_name(name) in _ARGUMENT_LISTS or (value and isinstance(value[0], Mapping)))
-        )
-        for row in rows
-        for name, value in row.items()
-    )
+    for row in rows:
+        for name, value in row.items():
+            if isinstance(value, Mapping):
+                return False
+            if isinstance(value, list):
+                holds_records = value and isinstance(value[0], Mapping)
+                if holds_records or normalize_name(name) in _ARGUMENT_LISTS:
+                    return False
+    return True
 
 
 class _Flattener:
@@ -82,7 +89,7 @@ class _Flattener:
         self.given = {name for listed in given for name in listed.split("+")}
         self.paths = {name[:at] for name in self.given for at, letter in enumerate(name) if letter == "."}
         values = [row["value"] for row in rows if row.get("value") is not None]
-        maps = [{normalize_name(part) for part in value} for value in values if isinstance(value, Mapping)]
+        maps = [set(map(normalize_name, value)) for value in values if isinstance(value, Mapping)]
         are_requests = len(maps) == len(values) and all(parts <= _REQUEST_PARTS for parts in maps)
         if are_requests and any(parts & {"key", "k"} for parts in maps):
             self.paths.add("value")
@@ -144,16 +151,16 @@ class _Flattener:
             return {path: inner or None}
         if not self.is_envelope(path, inner):
             return {path: inner}
-        if len(inner) == 1 and path not in self.paths and not any(f"{path}.{tag}" in self.given for tag in inner):
+        named_by_user = path in self.paths or any(f"{path}.{tag}" in self.given for tag in inner)
+        if len(inner) == 1 and not named_by_user:
             ((tag, content),) = inner.items()
             tag, word = str(tag), normalize_name(tag)
             if word in ("ok", "some") and (tag != "ok" or not is_flag(content)):
                 return self.flatten({path: content}, "", replies=True)
             if word in ("err", "error") and tag[0].isupper():
                 return {f"{path}.{tag}": content or tag}
-            variant = word not in _STATUS | _CONTENTS | _DATA | REPLIES and (
-                content is None or (tag[:1].isupper() and isinstance(content, Mapping))
-            )
+            looks_like_variant = content is None or (tag[:1].isupper() and isinstance(content, Mapping))
+            variant = looks_like_variant and word not in _STATUS | _CONTENTS | _DATA | REPLIES
             if variant or (word not in _STATUS | _CONTENTS and outcome_of(tag, self.names.own) not in (None, "ok")):
                 fields = content if isinstance(content, Mapping) else {}
                 return {f"{path}.type": tag} | self.flatten(fields, f"{path}.", replies=True)
@@ -224,7 +231,9 @@ def _unpack_arguments(rows: list[Record], name: str, names: FunctionNames) -> li
     if function is None or not all(isinstance(row.get(name), (list, type(None))) for row in rows):
         return rows
     calls = [(names[strip_invisible(row.get(function))], row[name]) for row in rows if row.get(name) is not None]
-    extra_counts = {len(given) - _ARGUMENT_COUNT[f] if f in _ARGUMENT_COUNT else None for f, given in calls}
+    if any(f not in _ARGUMENT_COUNT for f, _ in calls):
+        return rows
+    extra_counts = {len(given) - _ARGUMENT_COUNT[f] for f, given in calls}
     if extra_counts not in ({0}, {1}):
         return rows
     flat: list[Record] = []

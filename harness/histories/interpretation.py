@@ -45,6 +45,11 @@ def legal_interpretations(
         return []  # lists always start empty, so no other initial value can explain the history
     if init_given or not model.allows_unknown_init:
         return []
+    return _other_initial_values(history, part, model, result, steps)
+
+
+def _other_initial_values(history: History, part: History, model: Model, result: Result, steps: int) -> list[str]:
+    """A hint, if another initial value makes the illegal ``part`` of the history legal."""
     unknown = type(model)(UNKNOWN)
     if isinstance(model, MultiRegister) and isinstance(unknown, MultiRegister):
         unknown.level = model.level

@@ -89,12 +89,12 @@ def _key_field(task: ReadTask) -> str:
 
 def _has_custom_fields(form: dict[Any, Any]) -> bool:
     """Whether a successful completion has a field that Jepsen's checkers would ignore, but that may hold a result or status."""
-    return any(
-        name not in (*FIELDS, ":key")
-        and (value is Truth.FALSE or ":value" not in form or ROLE_BY_NAME.get(normalize_name(name)) in _REPLY_ROLES)
-        and not is_context(name)
-        for name, value in form.items()
-    )
+    for name, value in form.items():
+        if name in FIELDS or name == ":key" or is_context(name):
+            continue
+        if value is Truth.FALSE or ":value" not in form or ROLE_BY_NAME.get(normalize_name(name)) in _REPLY_ROLES:
+            return True
+    return False
 
 
 def _may_have_custom_fields(piece: bytes) -> bool:
@@ -184,9 +184,15 @@ def _operations(found: Iterator[tuple[dict[Any, Any], int]]) -> Iterator[tuple[d
             yield form, line
             continue
         operations = _nested_operations(form)
-        for operation in [form] if operations is None else operations:
-            named = ((str(name), value) for name, value in operation.items() if operation is form or type(name) is str)
-            yield {name if name[:1] == ":" else f":{name}": value for name, value in named}, line
+        if operations is None:
+            yield {_as_keyword(str(name)): value for name, value in form.items()}, line
+            continue
+        for operation in operations:
+            yield {_as_keyword(name): value for name, value in operation.items() if type(name) is str}, line
+
+
+def _as_keyword(name: str) -> str:
+    return name if name.startswith(":") else f":{name}"
 
 
 def _nested_operations(form: dict[Any, Any]) -> list[dict[Any, Any]] | None:

@@ -23,10 +23,14 @@ def values_have_keys(events: Sequence[Event]) -> bool:
     if without_argument:
         return all(value in _NO_VALUE for _, value in without_argument)
     cas_values = [event.value for event in invocations if event.f == "cas"]
-    return bool(cas_values) and all(
-        not isinstance(key, tuple) and (len(rest) == 2 or (isinstance(rest[0], tuple) and len(rest[0]) == 2))
-        for key, *rest in cas_values
-    )
+    return bool(cas_values) and all(map(_is_keyed_cas, cas_values))
+
+
+def _is_keyed_cas(value: tuple[object, ...]) -> bool:
+    key, *rest = value
+    if isinstance(key, tuple):
+        return False
+    return len(rest) == 2 or (isinstance(rest[0], tuple) and len(rest[0]) == 2)
 
 
 def _may_have_key(event: Event) -> bool:

@@ -181,13 +181,18 @@ class _Table:
         at = np.flatnonzero(paired.keys == key)
         rows = (column[at].tolist() for column in (paired.invoked, paired.ended, paired.outcome, paired.writes))
         for begin, end, outcome, writes in zip(*rows, strict=True):
-            result = UNKNOWN if outcome != _OK else None if writes else self.values[end]
+            result: object = UNKNOWN
+            if outcome == _OK:
+                result = None if writes else self.values[end]
             ret = PENDING if outcome == _INFO else int(paired.event_times[end])
             value = self.values[begin] if writes else None
             process = int(processes[begin])
             call = int(paired.event_times[begin])
             op = Op(begin, process, "write" if writes else "read", self.keys[begin], value, result, call, ret)
-            (history.failed if outcome == _FAIL else history.ops).append(op)
+            if outcome == _FAIL:
+                history.failed.append(op)
+            else:
+                history.ops.append(op)
         return history
 
 

@@ -83,11 +83,14 @@ def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: 
     if order == "auto":
         if not distinct:
             order = "time" if tally.has_times and not tally.times_ascend else "lines"
+        elif tally.has_times and (tally.times_ascend or tally.indices_ascend):
+            order = "lines"
         else:
-            order = "lines" if tally.has_times and (tally.times_ascend or tally.indices_ascend) else "index"
+            order = "index"
         agree = ""
         if distinct and tally.has_times and (order == "lines" or _times_are_sorted(by_index, reverse=False)):
-            agree = f", with which the {'indices' if order == 'lines' and not tally.times_ascend else 'times'} agree"
+            agreeing = "indices" if order == "lines" and not tally.times_ascend else "times"
+            agree = f", with which the {agreeing} agree"
         notes.append(f"{tally.first_inversion}; the order of the {order} was used{agree} (choose another with --order)")
     if order == "index":
         return "place", by_index

@@ -30,6 +30,8 @@ def _pattern(head: str) -> re.Pattern[str] | None:
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     text = file.read().decode(errors="replace")
     pattern = _pattern(text.lstrip()[: 1 << 16]) or _JSON
-    records = [found[1] if (found := pattern.match(line)) else "" for line in text.split("\n")]
+    matches = map(pattern.match, text.split("\n"))
+    records = [match[1] if match else "" for match in matches]  # empty lines keep the line numbers right
     task.note("records were extracted from log lines; other lines were skipped")
-    yield from (native if pattern is _JSON else jepsen_edn).blocks(io.BytesIO("\n".join(records).encode()), task)
+    read_blocks = native.blocks if pattern is _JSON else jepsen_edn.blocks
+    yield from read_blocks(io.BytesIO("\n".join(records).encode()), task)

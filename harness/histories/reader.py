@@ -132,7 +132,7 @@ class Stream:
         parts = (self.format.blocks(part.open(), task) for part in self.stored.parts)
         blocks: Iterator[Block] = itertools.chain.from_iterable(parts)
         if IGNORED in self.given.names.values():
-            blocks = (Block([event for event in block.numbered_events() if event.f != IGNORED]) for block in blocks)
+            blocks = map(_without_ignored, blocks)
         return drop_anonymous_events(with_invocations(blocks, task), task, strict=not self.format.jepsen)
 
     def history(self) -> History:
@@ -151,7 +151,8 @@ class Stream:
     def _history(self) -> History:
         first, blocks = peek(self.blocks())
         task, given = self.task, self.given
-        if not any(event.process != NEMESIS for event in first) and (task.notes or given.format == "jepsen-log"):
+        only_faults = all(event.process == NEMESIS for event in first)
+        if only_faults and (task.notes or given.format == "jepsen-log"):
             raise task.error(1, f"found no operation of a client (read as {given.format})")
         has_keys = given.key_field is None and values_have_keys(first)
         self.key_in_value = self.key_in_value or has_keys
@@ -202,7 +203,9 @@ class Stream:
         """Refuse a --key-field that no operation has: operations on many keys, checked as one key, are almost never legal."""
         field = self.given.key_field
         every = (*history.ops, *history.failed)
-        if field and field != "value" and every and all(op.key is None for op in every):
+        if not field or field == "value":
+            return
+        if every and all(op.key is None for op in every):
             what = f"no operation has a field {field!r} that could hold its key (read as {self.given.format})"
             raise self.task.error(1, what)
 
@@ -220,6 +223,10 @@ def peek(blocks: Iterator[Block]) -> tuple[list[Event], Iterator[Block]]:
     return first, itertools.chain(taken, blocks)
 
 
+def _without_ignored(block: Block) -> Block:
+    return Block([event for event in block.numbered_events() if event.f != IGNORED])
+
+
 def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bool = False) -> Iterator[Block]:
     """Drop events that name no process, unless no event names one. With ``strict``, raise FormatError unless they are info."""
     named = False
@@ -230,7 +237,8 @@ def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bo
             held += block.numbered_events()
         elif held or None in [event.process for event in block.events]:
             events, held = held + block.numbered_events(), []
-            if strict and (lone := next((one for one in events if one.process is None and one.type != "info"), None)):
+            lone = next((one for one in events if one.process is None and one.type != "info"), None)
+            if strict and lone:
                 what = f"the {lone.type} event of {lone.f} names no client, but other events do"
                 raise task.error(lone.line, f"{what}; name the client in every event")
             yield Block([event for event in events if event.process is not None])

@@ -85,8 +85,12 @@ def require_fields(rows: list[Mapping[str, Any]], task: ReadTask, line: int) -> 
     if "f" not in fields.names and not _has_transactions(rows, fields):
         missing = "function (read, write, …)"
     elif not fields.whole_operations and "type" not in fields.names:
-        other_end = "call" if "ret" in fields.names else "return" if "call" in fields.names else ""
-        missing = f"{other_end or 'type (invoke, ok, …), or call and return'} of an operation"
+        if "ret" in fields.names:
+            missing = "call of an operation"
+        elif "call" in fields.names:
+            missing = "return of an operation"
+        else:
+            missing = "type (invoke, ok, …), or call and return of an operation"
     if missing:
         raise task.error(line, f"no field holds the {missing}; the fields are {available}; specify it: {EXAMPLE}")
     note_unused(fields, rows, task.note)
@@ -98,13 +102,31 @@ def _expect_types(fields: Fields, rows: list[Mapping[str, Any]], task: ReadTask,
     if "type" in fields.names or fields.whole_operations:
         return
     for name in dict.fromkeys(name for row in rows for name in row):
-        types = [row.get(name) for row in rows] if normalize_name(name) in ("type", "event", "eventtype") else []
+        if normalize_name(name) not in ("type", "event", "eventtype"):
+            continue
+        types = [row.get(name) for row in rows]
         known = [value for value in types if normalize_name(value) in EVENT_TYPES]
-        if known and (unknown := next((value for value in types if value not in known), None)) is not None:
+        if not known:
+            continue
+        unknown = next((value for value in types if value not in known), None)
+        if unknown is not None:
             what = f"unknown type {unknown!r} in the field {name!r}; expected one of invoke, ok, fail, info"
             raise task.error(line + types.index(unknown), what)
-        if known:
-            raise task.error(line, f"the history has no invocations: the field {name!r} is never invoke, call or start")
+        raise task.error(line, f"the history has no invocations: the field {name!r} is never invoke, call or start")
+
+
+def _present(column: list[Any] | None) -> list[Any]:
+    return [value for value in column or () if value is not None]
+
+
+def _none_if_infinite(value: Any) -> Any:
+    is_infinite = isinstance(value, str) and value.strip().lower() in INFINITY_WORDS
+    return None if is_infinite else value
+
+
+def _means_no_return(ret: int, call: int, scale: int) -> bool:
+    """Tools write a huge time, -1 or 0 for an operation that never returned."""
+    return ret >= NEVER or ret in (-scale, -1) or (ret == 0 and call > 0)
 
 
 def _expect_start_or_end(fields: Fields, task: ReadTask, line: int) -> None:
@@ -212,13 +234,17 @@ class _Reader:
     def intervals(self, rows: list[Row]) -> Iterator[tuple[int, int | None]]:
         """Call and return of each operation, in one unit."""
         units = self.fields.units
-        calls, rets, durations = (self.column(rows, role) for role in ("call", "ret", "duration"))
-        timestamps = [time for times in (calls, rets) for time in times or () if time is not None]
+        calls = self.column(rows, "call")
+        rets = self.column(rows, "ret")
+        durations = self.column(rows, "duration")
+        timestamps = _present(calls) + _present(rets)
         unit = units.get("call") or units.get("ret")
         scale = ns_per_unit(timestamps, unit)
         if calls is None or rets is None:
-            scale, duration_scale = self.duration_units(timestamps, durations or [], unit, scale, rows[0][1])
-        self.task.in_ns = unit is not None or scale > 1 or not all(isinstance(time, int) for time in timestamps)
+            _, first_line = rows[0]
+            scale, duration_scale = self.duration_units(timestamps, durations or [], unit, scale, first_line)
+        are_integers = all(isinstance(time, int) for time in timestamps)
+        self.task.in_ns = unit is not None or scale > 1 or not are_integers
         time_ns = self.task.time_ns
         for at, (_, line) in enumerate(rows):
             call = None if calls is None or calls[at] is None else time_ns(calls[at], scale, line)
@@ -231,16 +257,14 @@ class _Reader:
                     call = ret - duration
             if call is None:
                 raise self.task.error(line, "the operation has no start time")
-            never = ret is None or ret >= NEVER or ret in (-scale, -1) or (ret == 0 and call > 0)
-            yield call, None if never else ret
+            if ret is not None and _means_no_return(ret, call, scale):
+                ret = None
+            yield call, ret
 
     def column(self, rows: list[Row], role: str) -> list[Any] | None:
         if role not in self.fields.names:
             return None
-        values = [none_if_blank(self.get(row, role)) for row, _ in rows]
-        values = [
-            None if isinstance(value, str) and value.strip().lower() in INFINITY_WORDS else value for value in values
-        ]
+        values = [_none_if_infinite(none_if_blank(self.get(row, role))) for row, _ in rows]
         doubtful = ambiguous_comma(values)
         if doubtful is not None:
             what = f"{doubtful!r} may be {doubtful.replace(',', '.')} or {doubtful.replace(',', '')}; write it without a comma"
@@ -253,7 +277,8 @@ class _Reader:
         """Return the nanoseconds per unit for timestamps and for durations, so that a duration can be added to a timestamp."""
         known = self.fields.units.get("duration")
         if known is None:
-            return scale, scale if scale > 1 else ns_per_unit([time for time in durations if time is not None])
+            duration_scale = scale if scale > 1 else ns_per_unit(_present(durations))
+            return scale, duration_scale
         if unit is None:
             unit = date_scale(times) or (scale if scale > 1 else None)
         if unit is None and all(isinstance(time, int) for time in times):
@@ -269,10 +294,11 @@ class _Reader:
 
     def events(self, rows: list[Row]) -> Iterator[Event]:
         times = self.column(rows, "time") or [None] * len(rows)
-        scale = ns_per_unit((time for time in times if time is not None), self.fields.units.get("time"))
+        scale = ns_per_unit(_present(times), self.fields.units.get("time"))
         if self.fields.names.get("time") == "time_ns":
             self.task.clock = "time"
-        self.task.in_ns = "time" in self.fields.units or scale > 1 or not all(isinstance(time, int) for time in times)
+        are_integers = all(isinstance(time, int) for time in times)
+        self.task.in_ns = "time" in self.fields.units or scale > 1 or not are_integers
         last: dict[Any, str] = {}
         invoked: dict[Any, tuple[Mapping[str, Any], Any]] = {}
         for (row, line), time in zip(rows, times, strict=True):

@@ -47,10 +47,11 @@ class ReplyParser:
         """
         name = name or next((name for name in self.fields.all("result") if row.get(name) is not None), "")
         result = frozen(row.get(name))
-        if isinstance(result, tuple) and len(result) == 2 and (tag := self.status_in(result[0], "read")):
-            # ["ok", 5], as Erlang and Go return it
-            stated = max(stated, tag, key=BY_SPECIFICITY.index)
-            result = result[1]
+        if isinstance(result, tuple) and len(result) == 2:  # perhaps ["ok", 5], as Erlang and Go return it
+            first, second = result
+            if tag := self.status_in(first, "read"):
+                stated = max(stated, tag, key=BY_SPECIFICITY.index)
+                result = second
         status = self.status_in(result, f)
         if is_flag(result) and f == "read" and result not in self.written and self.fields.get(row, "value") is not None:
             status = "ok" if result else "no"
@@ -111,18 +112,28 @@ class ReplyParser:
         elif result not in self.written and str(result) != str(argument) and not isinstance(argument, tuple):
             raise self._unknown_word(name, result, line)
 
+    def _outcome_of_error(self, error: Any) -> Outcome:
+        """An error leaves the outcome unknown, unless its word is unambiguous or the user has defined it."""
+        if not isinstance(error, str) or error.isdecimal():
+            return "info"
+        user_names = self.task.names.own
+        meaning = outcome_of(error, user_names)
+        if meaning and (meaning in ("ok", "missing", "differed") or error in user_names):
+            return meaning
+        return "info"
+
     def _outcomes(self, row: Record, f: str, line: int) -> Iterator[Outcome]:
         """Yield the outcome that each error or status field of the record indicates."""
         user_names, fields = self.task.names.own, self.fields
-        errors = [error for name in fields.all("error") if (error := none_if_blank(row.get(name)))]
-        for error in errors:
-            meaning = outcome_of(error, user_names) if isinstance(error, str) and not error.isdecimal() else None
-            yield meaning if meaning in ("ok", "missing", "differed") or (meaning and error in user_names) else "info"
+        error_cells = (none_if_blank(row.get(name)) for name in fields.all("error"))
+        errors = [error for error in error_cells if error]
+        yield from map(self._outcome_of_error, errors)
         for role in ("ok", "applied", "found"):
+            result_is_status = f in RETURN_STATUS and (role != "applied" or f == "cas")
             for name in fields.all(role):
                 word = none_if_blank(row.get(name))
                 shared = name in fields.all("result") or name in fields.all("value")
-                if word is None or (shared and (f not in RETURN_STATUS or (role == "applied" and f != "cas"))):
+                if word is None or (shared and not result_is_status):
                     continue
                 meaning = outcome_of(word, user_names) or ("ok" if self.task.names[str(word)] == f else None)
                 if meaning is None and not errors:

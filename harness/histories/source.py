@@ -297,11 +297,14 @@ _CLIENT = re.compile(r"(?:^|/)client-\d+/operations\.json$")
 def choose_files(names: list[str], path: Path, what: str) -> list[str]:
     """The history files of a folder or archive. Prefers Jepsen's file names, and among those the least nested."""
     names = [name for name in names if not _HIDDEN.search(str(PurePosixPath(name)))]
-    if clients := [name for name in names if _CLIENT.search(name)]:
+    clients = [name for name in names if _CLIENT.search(name)]
+    if clients:
         tests = {_CLIENT.split(name)[0] for name in clients}
-        return _expect_one(sorted(tests), path, what) and clients
+        _expect_one(sorted(tests), path, what)
+        return clients
     for wanted in HISTORY_FILE_NAMES:
-        if found := [name for name in names if _base_name(name) == wanted]:
+        found = [name for name in names if _base_name(name) == wanted]
+        if found:
             least = min(name.count("/") for name in found)
             return _expect_one([name for name in found if name.count("/") == least], path, what)
     texts = [name for name in names if PurePosixPath(_base_name(name)).suffix in _SUFFIXES]

@@ -98,7 +98,8 @@ def _rows(file: BinaryIO, task: ReadTask) -> Iterator[records.Row]:
         if all(cell.strip().lower() in NULL_WORDS for cell in cells) or all(map(_MARKDOWN_RULE.match, cells)):
             continue
         if line == at + 2 and _are_units(cells):
-            names = [f"{name}_{_unit(cell)}" if _unit(cell) else name for name, cell in zip(names, cells, strict=False)]
+            units = map(_unit, cells)
+            names = [f"{name}_{unit}" if unit else name for name, unit in zip(names, units, strict=False)]
             continue
         if len(cells) > len(names) and any(cell.strip() for cell in cells[len(names) :]):
             what = f"{len(cells)} cells in {len(names)} columns; a cell that contains {separator!r} must be quoted"
@@ -129,7 +130,8 @@ def cell_value(cell: str) -> Any:
         return int(text)
     number = _DECIMAL.match(text)
     if number is not None:
-        if number[3] and len(number[2] or "") >= 4 and int(number[3][1:]) > len(number[2]):
+        decimals, exponent = number.group(2, 3)
+        if decimals and exponent and 4 <= len(decimals) < int(exponent[1:]):
             raise ValueError(f"a spreadsheet has rounded {text}; save the column as whole numbers or text")
         return float(text)
     if text[0] in "[{(":

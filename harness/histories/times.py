@@ -31,7 +31,7 @@ def ns_per_unit(values: Iterable[Any], unit: int | None = None) -> int:
     """
     if unit is not None:
         return unit
-    amounts = [amount for value in values if (amount := value if type(value) is int else _amount(value)) is not None]
+    amounts = _amounts(values)
     if all(amount.denominator == 1 for amount in amounts):
         return 1
     largest = max(amounts)
@@ -45,25 +45,37 @@ _COMMA_AND_THREE_DIGITS = re.compile(r"[+-]?[1-9]\d{0,2},\d{3}$")
 
 def ambiguous_comma(values: Iterable[Any]) -> str | None:
     """The first ``1,234`` in a column that does not reveal whether its commas are decimal or thousands separators."""
-    texts = [text for value in values if isinstance(value, str) and "," in (text := _text(value))]
+    strings = (_text(value) for value in values if isinstance(value, str))
+    texts = [text for text in strings if "," in text]
     return texts[0] if texts and all(map(_COMMA_AND_THREE_DIGITS.match, texts)) else None
 
 
 def date_scale(values: Iterable[Any]) -> int | None:
     """The nanoseconds per unit that make all the values Unix times between 2010 and 2040; None if no unit does."""
-    amounts = [amount for value in values if (amount := _amount(value)) is not None]
+    amounts = _amounts(values)
     for scale in (1, 10**3, 10**6, 10**9):
         if amounts and min(amounts) * scale >= 126 * 10**16 and max(amounts) * scale <= 221 * 10**16:
             return scale
     return None
 
 
+def _amounts(values: Iterable[Any]) -> list[int | Fraction]:
+    """The values that are numbers without a unit. Integers stay as they are, because a Fraction is slow."""
+    parsed = (value if type(value) is int else _amount(value) for value in values)
+    return [amount for amount in parsed if amount is not None]
+
+
 def _amount(value: Any) -> Fraction | None:
     """The value as a number, if it has no unit."""
-    if type(value) is int or isinstance(value, (float, Fraction)):
-        return None if isinstance(value, float) and not math.isfinite(value) else Fraction(value)
+    if isinstance(value, float):
+        return Fraction(value) if math.isfinite(value) else None
+    if type(value) is int or isinstance(value, Fraction):
+        return Fraction(value)
     found = _NUMBER.match(_text(value))
-    return None if found is None or found[2] else Fraction(found[1].replace(",", "."))
+    if found is None:
+        return None
+    digits, unit = found.group(1, 2)
+    return None if unit else Fraction(digits.replace(",", "."))
 
 
 _GROUPED = re.compile(r"[+-]?[1-9]\d{0,2}([\s,.'])\d{3}(?:\1\d{3})*(?:([.,])\d+)?$")

@@ -47,7 +47,11 @@ class Success(NamedTuple):
 
     @property
     def lacks_value(self) -> bool:
-        return (self.result if self.f == "read" else self.argument[0] if self.f == "cas" else self.argument) is None
+        if self.f == "read":
+            return self.result is None
+        if self.f == "cas":
+            return self.argument[0] is None
+        return self.argument is None
 
     def get(self, name: str) -> Any:
         value = none_if_blank(self.completion.get(name))
@@ -58,7 +62,9 @@ def reject_ambiguous_fields(
     successes: Sequence[Success], unknown: Sequence[str], fields: Fields, task: ReadTask
 ) -> None:
     """Raise FormatError if an unknown field could change the verdict. The message suggests ``--fields`` options for it."""
-    written = {op.argument for op in successes if op.f in WRITES} - {None} if unknown else set()
+    written = set()
+    if unknown:
+        written = {op.argument for op in successes if op.f in WRITES} - {None}
     suspects = [(name, *suspect) for name in unknown for suspect in _could_be_value(name, successes, written)]
     suspects += [(name, *suspect) for name in unknown for suspect in _could_be_outcome(name, successes, fields)]
     if suspects:
@@ -84,8 +90,9 @@ def ask_for_role(name: str, example: Any, roles: Sequence[str], *, required: boo
 def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) -> Iterator[tuple[Success, list[str]]]:
     filled = [op for op in successes if op.get(name) is not None]
     only_reads = all(op.f == "read" for op in filled)
+    non_flags = [op for op in filled if not is_flag(op.get(name))]
     for role, functions in (("value", WRITES), ("expected", {"cas"}), ("result", {"read"})):
-        lacking = [op for op in filled if op.f in functions and op.lacks_value and not is_flag(op.get(name))]
+        lacking = [op for op in non_flags if op.f in functions and op.lacks_value]
         if is_context(name) and not (role == "result" and only_reads):
             continue
         if role == "result" and (is_context(name) or not only_reads):
@@ -128,7 +135,8 @@ def _likely_roles(name: str, groups: dict[Any, list[Success]], rarest: Any, *, s
         return ["applied", "error"] if flags else ["seen", "applied", "error"]
     if functions == {"read"} and sparse and not flags:
         return ["result", "error"]
-    negative = _FAILURE.search(name) or (rarest and ((sparse and len(groups) == 1) or 0 in groups))
+    otherwise_empty_or_zero = (sparse and len(groups) == 1) or 0 in groups
+    negative = _FAILURE.search(name) or (rarest and otherwise_empty_or_zero)
     roles = ["error", "ok"] if negative else ["ok", "error"]
     if keyed or flags or sparse:
         return roles

@@ -144,8 +144,10 @@ def _must_have_interpreter(name: str, first: bytes) -> None:
             f"--bin {name} has Windows line endings, so its interpreter is not found: sed -i 's/\\r$//' {name}"
         )
     words = first[2:].decode(errors="replace").split()
-    program = next((word for word in words[1:] if not word.startswith("-") and "=" not in word), "") if words else ""
-    if words and Path(words[0]).name != "env":
-        program = words[0]
+    if not words:
+        return
+    program, *arguments = words
+    if Path(program).name == "env":  # skip its options and variables
+        program = next((word for word in arguments if not word.startswith("-") and "=" not in word), "")
     if program and not shutil.which(program):
         raise ProgramError(f"--bin {name} needs {program}, which is not installed")

@@ -4,11 +4,15 @@ import json
 import random
 from typing import Any
 
-MISSING, PRECONDITION, UNSUPPORTED = 20, 22, 10
+MISSING = 20
+PRECONDITION = 22
+UNSUPPORTED = 10
+
 OLD_STATES = 32
 """The number of most recent states from which ``seq-kv`` may serve a read."""
 REPLICAS = 5
-ABSENT, UNCHANGED = object(), object()
+ABSENT = object()
+UNCHANGED = object()
 
 
 class Refusal(Exception):

@@ -22,4 +22,7 @@ def neighbours(topology: str, names: Sequence[str]) -> dict[str, list[str]]:
         links = {(one, one - width) for one in range(width, count)}
         links |= {(one, one - 1) for one in range(1, count) if one % width}
     both = links | {(other, one) for one, other in links}
-    return {name: [names[other] for other in range(count) if (one, other) in both] for one, name in enumerate(names)}
+    by_name: dict[str, list[str]] = {name: [] for name in names}
+    for one, other in sorted(both):
+        by_name[names[one]].append(names[other])
+    return by_name

@@ -37,5 +37,7 @@ def measure_simulated(plan: Plan) -> Measured:
         decisions=sum(chosen.time_ns <= run.healed_ns for chosen in simulation.observer.ledger.log.values()),
         wanted=figures.wanted + simulation.clients.shed,
     )
-    first = run.violations[0] if run.violations else None
-    return Measured(figures, first.rule if first else "", first.sentence if first else "")
+    if not run.violations:
+        return Measured(figures, "", "")
+    first = run.violations[0]
+    return Measured(figures, first.rule, first.sentence)

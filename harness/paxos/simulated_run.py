@@ -28,8 +28,10 @@ def write_lockstep_run(plan: Plan, directory: Path) -> Results:
 
 def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Results:
     assert run.recording is not None
-    first = run.violations[0] if run.violations else None
-    facts |= {"digest": run.digest, "rule": first.rule if first else "", "sentence": first.sentence if first else ""}
+    facts |= {"digest": run.digest, "rule": "", "sentence": ""}
+    if run.violations:
+        first = run.violations[0]
+        facts |= {"rule": first.rule, "sentence": first.sentence}
     write_plan(directory, plan)
     write_environment(directory, environment() | facts)
     clients = sorted(run.recording.clients.items())

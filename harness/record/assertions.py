@@ -59,7 +59,8 @@ def part(path: Path, number: int) -> Path:
 def move_aside(path: Path) -> None:
     """Keep the file, if there is one, under the next free name. Processes that have it open go on writing to it."""
     if path.exists():
-        path.rename(next(free for number in count(1) if not (free := part(path, number)).exists()))
+        candidates = (part(path, number) for number in count(1))
+        path.rename(next(candidate for candidate in candidates if not candidate.exists()))
 
 
 def truncated(directory: Path) -> list[str]:

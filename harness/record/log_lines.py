@@ -99,7 +99,8 @@ class Logs:
     def search(self, pattern: str | re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
         """The complete lines in which the pattern occurs, with the matches, merged by time."""
         compiled = re.compile(pattern)
-        return sorted((hit for file in self.files for hit in file.search(compiled)), key=lambda hit: hit[0].time_ns)
+        hits = [hit for file in self.files for hit in file.search(compiled)]
+        return sorted(hits, key=lambda hit: hit[0].time_ns)
 
 
 def last_lines(path: Path, count: int) -> list[str]:

@@ -223,18 +223,20 @@ def _ratio_of_plans(
 
 def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
     """Compare failure rates, because the ratio of two success rates near 1 hides even a large change."""
-    base_values, head_values = ([(one.wanted - one.succeeded, one.wanted) for one in side] for side in (base, head))
-    totals = [sum(wanted for _, wanted in side) for side in (base_values, head_values)]
-    if len(base_values) < PAIRS_AT_LEAST or not all(totals):
+    base_values = [(one.wanted - one.succeeded, one.wanted) for one in base]
+    head_values = [(one.wanted - one.succeeded, one.wanted) for one in head]
+    base_total = sum(one.wanted for one in base)
+    head_total = sum(one.wanted for one in head)
+    if len(base_values) < PAIRS_AT_LEAST or not base_total or not head_total:
         return _too_few(LOST, len(base_values), "plan")
     interval = pooled_ratio(base_values, head_values, floor=LOST_FLOOR, confidence=confidence, resamples=resamples)
-    shares = [sum(part for part, _ in side) / sum(whole for _, whole in side) for side in (base_values, head_values)]
-    pairs = tuple(
-        (after[0] + 0.5) / after[1] * before[1] / (before[0] + 0.5)
-        for before, after in zip(base_values, head_values, strict=True)
-        if before[1] and after[1]
-    )
-    return Finding(LOST, f"{shares[0]:.2%}", f"{shares[1]:.2%}", "same", "", interval, pairs=pairs)
+    base_share = sum(lost for lost, _ in base_values) / base_total
+    head_share = sum(lost for lost, _ in head_values) / head_total
+    pairs = []
+    for (base_lost, base_wanted), (head_lost, head_wanted) in zip(base_values, head_values, strict=True):
+        if base_wanted and head_wanted:
+            pairs.append((head_lost + 0.5) / head_wanted * base_wanted / (base_lost + 0.5))
+    return Finding(LOST, f"{base_share:.2%}", f"{head_share:.2%}", "same", "", interval, pairs=tuple(pairs))
 
 
 def _never_recovered(base: Sequence[Figures], head: Sequence[Figures]) -> Finding:
@@ -290,8 +292,13 @@ def _base_against_base(values: Sequence[float], floor: float, resamples: int) ->
     """Estimate the noise by comparing each run of base with the next, in alternating order."""
     if len(values) <= PAIRS_AT_LEAST:
         return None
-    ordered = [(one, other) if index % 2 else (other, one) for index, (one, other) in enumerate(pairwise(values))]
-    return paired_ratio([one for one, _ in ordered], [other for _, other in ordered], floor=floor, resamples=resamples)
+    as_base, as_head = [], []
+    for index, (one, other) in enumerate(pairwise(values)):
+        if index % 2 == 0:
+            one, other = other, one
+        as_base.append(one)
+        as_head.append(other)
+    return paired_ratio(as_base, as_head, floor=floor, resamples=resamples)
 
 
 # -- both -------------------------------------------------------------------------------------------------------------

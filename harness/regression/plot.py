@@ -94,9 +94,9 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
 
 def _axis_limits(rows: tuple[Finding, ...]) -> tuple[float, float]:
     """A range that contains every interval, and at least 0.8 to 1.35."""
-    ends = [end for row in rows for part in (row.interval, row.noise) if part for end in (part.low, part.high)]
-    low = min(ends, default=1.0) * 0.95
-    high = max(ends, default=1.0) * 1.05
+    intervals = [part for row in rows for part in (row.interval, row.noise) if part]
+    low = min((interval.low for interval in intervals), default=1.0) * 0.95
+    high = max((interval.high for interval in intervals), default=1.0) * 1.05
     return max(LOWEST, min(0.8, low)), min(HIGHEST, max(1.35, high))
 
 

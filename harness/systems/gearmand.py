@@ -9,7 +9,14 @@ from harness.systems.system import Cluster, Node, System
 from harness.systems.tcp_client import TcpClient
 
 PORT = 4730
-CAN_DO, GRAB_JOB, NO_JOB, JOB_ASSIGN, WORK_COMPLETE, SUBMIT_JOB_BG, JOB_CREATED = 1, 9, 10, 11, 13, 18, 8
+CAN_DO = 1
+GRAB_JOB = 9
+NO_JOB = 10
+JOB_ASSIGN = 11
+WORK_COMPLETE = 13
+SUBMIT_JOB_BG = 18
+JOB_CREATED = 8
+
 ECHO_REQ, ECHO_RES = 16, 17
 """The packet types of the Gearman protocol."""
 

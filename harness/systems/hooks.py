@@ -69,11 +69,13 @@ def images_of(system: System) -> dict[str, Image]:
     """Role -> image, for the roles that have one. The role of a system without ``roles`` is the empty string."""
     chosen: Any = system.image
     by_role = chosen if isinstance(chosen, Mapping) else dict.fromkeys(roles_of(system) or [""], chosen)
-    return {
-        role: one if isinstance(one, Image) else Image(os.fspath(one))
-        for role, one in by_role.items()
-        if one and isinstance(one, Image | str | os.PathLike)
-    }
+    images = {}
+    for role, image in by_role.items():
+        if isinstance(image, Image):
+            images[role] = image
+        elif image and isinstance(image, str | os.PathLike):
+            images[role] = Image(os.fspath(image))
+    return images
 
 
 def default_workload(system: System) -> str:
@@ -182,12 +184,12 @@ def _has_hook_signature(class_: type[System], name: str) -> bool:
 
 def undoing_actions(system: System) -> dict[str, str]:
     """Map each action to the action that it undoes: as declared, or guessed from names like ``add_x`` and ``remove_x``."""
-    guessed = {
-        undo: done
-        for undo in system.actions
-        for done in system.actions
-        if done.partition("_")[2] == undo.partition("_")[2]
-        and (undo.partition("_")[0], done.partition("_")[0]) in OPPOSITES
-    }
+    guessed = {}
+    for undo in system.actions:
+        undo_verb, _, undo_object = undo.partition("_")
+        for done in system.actions:
+            done_verb, _, done_object = done.partition("_")
+            if undo_object == done_object and (undo_verb, done_verb) in OPPOSITES:
+                guessed[undo] = done
     declared = {undo: done for undo, done in system.undoes.items() if {undo, done} <= set(system.actions)}
     return guessed | declared

@@ -19,7 +19,8 @@ import time
 from contextlib import suppress
 from typing import Any
 
-PORT, PEERS = 7000, 7001
+PORT = 7000
+PEERS = 7001
 PATIENCE_S = 3.0
 AGAIN_S = 0.4
 """An undecided proposal is repeated after this time."""

@@ -11,7 +11,8 @@ import socketserver
 import sys
 from typing import Any
 
-PORT, PEERS = 7000, 7001
+PORT = 7000
+PEERS = 7001
 PATIENCE_S = 5.0
 
 

@@ -10,7 +10,8 @@ from typing import Any, ClassVar
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.systems.tcp_client import TcpClient
 
-SERVER, PORT = Path(__file__).parents[1] / "examples" / "raft_kv.py", 7000
+SERVER = Path(__file__).parents[1] / "examples" / "raft_kv.py"
+PORT = 7000
 
 
 class RaftKv(System):

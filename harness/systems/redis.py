@@ -9,7 +9,8 @@ from typing import Any, ClassVar
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.systems.tcp_client import TcpClient
 
-PORT, SENTINEL = 6379, 26379
+PORT = 6379
+SENTINEL = 26379
 MASTER = "main"
 """The name under which the Sentinels know the master."""
 START = 'redis-sentinel "$1/sentinel.conf" & folder=$1; shift; exec redis-server "$folder/redis.conf" "$@"'
@@ -142,8 +143,12 @@ class Client:
         self._connection.ask("set", key, value)
 
     def cas(self, key: str, expected: str | None, new: str) -> tuple[bool, str | None]:
-        answer = self._connection.ask("eval", CAS, "1", key, expected or "", new, "1" if expected is None else "0")
-        return (True, None) if answer == 1 else (False, answer[0] if answer else None)
+        expects_missing = "1" if expected is None else "0"
+        answer = self._connection.ask("eval", CAS, "1", key, expected or "", new, expects_missing)
+        if answer == 1:
+            return True, None
+        seen = answer[0] if answer else None
+        return False, seen
 
     def add(self, key: str, value: str) -> None:
         self._connection.ask("sadd", f"set {key}", value)

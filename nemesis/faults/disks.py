@@ -42,7 +42,8 @@ class DiskCondition(DiskSteps):
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         evidence = nodes.backend.heal_disk(active.index, active.fault.kind, active.targets)
         counted = [name for name in active.names if name in evidence and name in active.evidence]
-        if affected := {name: evidence[name][self.counter] - active.evidence[name]["so_far"] for name in counted}:
+        affected = {name: evidence[name][self.counter] - active.evidence[name]["so_far"] for name in counted}
+        if affected:
             evidence[AFFECTED_CALLS] = affected
             if not any(affected.values()):
                 evidence["untouched"] = "the program made no call that it affects"

@@ -1,6 +1,7 @@
 """The fault ``partition``: the cluster is split into groups that cannot communicate."""
 
 from collections.abc import Mapping, Sequence
+from itertools import permutations, product
 
 from msgspec.structs import replace
 
@@ -83,7 +84,7 @@ KIND = Kind(
 def holes(agents: Sequence[AgentView], share: float, draw: Draw) -> list[Link]:
     """Choose each directed link with probability ``share``."""
     ids = sorted(view.id for view in agents)
-    return [(source, target) for source in ids for target in ids if draw() < share and source != target]
+    return [(source, target) for source, target in product(ids, ids) if draw() < share and source != target]
 
 
 def partition(
@@ -104,18 +105,7 @@ def partition(
     """
     ids = sorted(view.id for view in agents)
     if shape in ("isolate", "one_way"):
-        inside = sorted(set(targets))
-        alone = inside == ids
-        outside = ids if alone else [one for one in ids if one not in inside]
-        if clients:
-            outside = [*outside, CLIENTS]
-        pairs = [(far, near) for near in inside for far in outside if far != near]
-        if shape == "one_way" and direction == "deaf":
-            return pairs, [inside]
-        outward = [(near, far) for far, near in pairs]
-        if shape == "one_way":
-            return outward, [inside]
-        return list(dict.fromkeys(pairs + outward)), [[one] for one in ids] if alone else [inside]
+        return _cut_off(sorted(set(targets)), ids, shape, direction, clients)
     ring = sample(draw, sorted(view.id for view in voters(agents)), len(agents))
     if shape == "bridge" and ring[:1] == [leader]:
         ring.append(ring.pop(0))
@@ -125,15 +115,32 @@ def partition(
             sides = ring[1:] if one == leader and shape == "bridge" else ring
             side_of[choice(draw, sides or ring)].append(one)
     reaches, groups = _reachable(shape, ring, draw)
-    links = [
-        (source, target)
-        for near in ring
-        for far in ring
-        if far != near and far not in reaches[near]
-        for target in side_of[near]
-        for source in side_of[far]
-    ]
-    return links, [sorted(one for voter in group for one in side_of[voter]) for group in groups]
+    links: list[Link] = []
+    for near, far in permutations(ring, 2):
+        if far not in reaches[near]:
+            links += [(source, target) for target in side_of[near] for source in side_of[far]]
+
+    def with_non_voters(group: list[int]) -> list[int]:
+        return sorted(one for voter in group for one in side_of[voter])
+
+    return links, [with_non_voters(group) for group in groups]
+
+
+def _cut_off(
+    inside: list[int], ids: list[int], shape: str, direction: str, clients: bool
+) -> tuple[list[Link], list[list[int]]]:
+    """The links and groups of the shapes ``isolate`` and ``one_way``."""
+    each_alone = inside == ids
+    outside = [one for one in ids if each_alone or one not in inside]
+    if clients:
+        outside.append(CLIENTS)
+    outward = [(near, far) for near, far in product(inside, outside) if far != near]
+    inward = [(far, near) for near, far in outward]
+    if shape == "one_way":
+        links = inward if direction == "deaf" else outward
+        return links, [inside]
+    groups = [[one] for one in ids] if each_alone else [inside]
+    return list(dict.fromkeys(inward + outward)), groups
 
 
 def _reachable(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[int]], list[list[int]]]:
@@ -152,5 +159,7 @@ def _reachable(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[i
     else:
         size = len(rest) // 2 if draw() < 0.5 else (len(rest) + 1) // 2
     groups = [group for group in (rest[:size], rest[size:]) if group]
-    reaches = {one: set(ring) for one in bridge} | {one: {*group, *bridge} for group in groups for one in group}
+    reaches = {one: set(ring) for one in bridge}
+    for group in groups:
+        reaches |= {one: {*group, *bridge} for one in group}
     return reaches, [[*group, *bridge] for group in groups]

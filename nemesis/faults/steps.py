@@ -61,7 +61,8 @@ class Nodes:
         """Return the fault's targets that are up, and evidence that names the targets that are already down."""
         up = {view.id for view in self.backend.agents() if view.up}
         away = set(active.targets) - up
-        return [one for one in active.targets if one in up], {"already_down": self.names(away)} if away else {}
+        evidence = {"already_down": self.names(away)} if away else {}
+        return [one for one in active.targets if one in up], evidence
 
     def hold_down(self, active: Active) -> tuple[list[int], Evidence]:
         """Record that the fault keeps its targets down; the caller must kill them. Returns the same as ``running``."""

@@ -151,6 +151,19 @@ def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
         case "power":
             fates = {"lost": 3.0, "torn": 3.0, "garbled": 2.0, "scattered": 3.0, "kept": 1.0}
             return {"unsynced": weighted(draw, fates)}
+        case "slow_sync":
+            return {"delay_ns": spread(draw, timeout, 0.05, 1.0)}
+        case "clock_jump":
+            offset = stepped(int(timeout * 0.5 * 60 ** draw()))
+            return {"offset_ns": offset if draw() < 0.5 else -offset}
+        case "clock_drift":
+            return {"rate": round(choice(draw, (0.3, 0.7, 1.5, 3.0)) * (0.8 + 0.4 * draw()), 2)}
+        case _:
+            return _random_network_params(draw, kind, timeout)
+
+
+def _random_network_params(draw: Draw, kind: str, timeout: int) -> dict[str, Parameter]:
+    match kind:
         case "partition":
             shapes = {"isolate": 3.0, "one_way": 2.0, "halves": 1.5, "majority": 1.0, "ring": 1.0, "bridge": 1.0}
             shape = weighted(draw, shapes)
@@ -167,13 +180,6 @@ def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
         case "throttle":
             rate = max(1, between(draw, 2, 50) * SECOND // timeout)
             return {"per_second": rate, "queue_ns": spread(draw, timeout, 0.2, 2.0)}
-        case "slow_sync":
-            return {"delay_ns": spread(draw, timeout, 0.05, 1.0)}
-        case "clock_jump":
-            offset = stepped(int(timeout * 0.5 * 60 ** draw()))
-            return {"offset_ns": offset if draw() < 0.5 else -offset}
-        case "clock_drift":
-            return {"rate": round(choice(draw, (0.3, 0.7, 1.5, 3.0)) * (0.8 + 0.4 * draw()), 2)}
         case _:
             return {}
 

@@ -6,7 +6,7 @@ Burckhardt et al., ASPLOS 2010. Priorities are expressed as delays of links, bec
 execute.)
 """
 
-from itertools import pairwise
+from itertools import pairwise, permutations
 
 from msgspec.structs import replace
 
@@ -20,7 +20,7 @@ from nemesis.strategies.moves import random_length, timeout_ns
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "pct", frame)
     names = [name for name, _ in members(plan.cluster)]
-    links = [(source, target) for source in names for target in names if source != target and _is_used(source, target)]
+    links = [(source, target) for source, target in permutations(names, 2) if _is_used(source, target)]
     slow = sample(draw, links, min(len(links), between(draw, 2, 8)))
     changes = between(draw, 0, 3)
     faults: list[Fault] = []

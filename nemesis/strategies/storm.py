@@ -17,9 +17,10 @@ CLIENTS, FEW_CLIENTS = (4, 8, 8, 16), (2, 3, 4, 8)
 
 def varied_load(seed: int, virtual: bool, surges: bool = False) -> Workload:
     draw = stream(f"{seed}/storm/load")
-    light = virtual and surges
-    clients = choice(draw, FEW_CLIENTS if light else CLIENTS)
-    return Workload(clients=clients, rate=choice(draw, LIGHT_RATES if light else VIRTUAL_RATES if virtual else RATES))
+    if virtual and surges:
+        return Workload(clients=choice(draw, FEW_CLIENTS), rate=choice(draw, LIGHT_RATES))
+    rates = VIRTUAL_RATES if virtual else RATES
+    return Workload(clients=choice(draw, CLIENTS), rate=choice(draw, rates))
 
 
 def generate(seed: int, frame: Frame) -> Plan:

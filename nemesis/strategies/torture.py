@@ -25,7 +25,8 @@ TIMING = Timing(
 """A busy machine can delay a process by 10 ms or more. Timeouts of ten times that avoid spurious elections."""
 
 _EPISODE_NS = 4_500 * MILLISECOND
-_SHORTEST_NS, _LONGEST_NS = 300 * MILLISECOND, 3 * SECOND
+_SHORTEST_NS = 300 * MILLISECOND
+_LONGEST_NS = 3 * SECOND
 _SHORTEST_LINK_NS = 600 * MILLISECOND
 """The shortest link fault: two election timeouts, so that some message is sent during it even without a leader."""
 _SPACING_NS = 200 * MILLISECOND

@@ -122,7 +122,9 @@ class Snapshots(Component):
     # -- loading ------------------------------------------------------------------------------------------------------
 
     def note_installed(self, data: bytes, learned_before: int) -> None:
-        self.data, self.installed_slot, self.installed_over = data, self.slot, learned_before
+        self.data = data
+        self.installed_slot = self.slot
+        self.installed_over = learned_before
         self.logged_before = self.logged_bytes()
         self.trace("installed", None, self.applier.applied, None, self.digest_if_small())
         # If a damaged state was discarded, the checkpoint on disk may be newer than this snapshot.

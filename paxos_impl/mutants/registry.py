@@ -174,7 +174,8 @@ def place_of(class_: type) -> str:
 def _must_override(class_: type, place: str) -> None:
     """A class that overrides nothing is just the correct code, most likely because of a misspelt method."""
     base = getattr(CORRECT, place)
-    own = [name for one in class_.__mro__[: class_.__mro__.index(base)] for name in vars(one) if name[:2] != "__"]
+    own_classes = class_.__mro__[: class_.__mro__.index(base)]
+    own = [name for one in own_classes for name in vars(one) if not name.startswith("__")]
     known = dir(base)
     if "__init__" in vars(class_) or any(name in known for name in own):
         return

@@ -152,26 +152,14 @@ class Host:
         node = self.node
         mailbox = self.mailbox
         now_ns = self.panel.now_ns
-        receive = node.receive
         receive_all = mailbox.receive_all
         gate = node.gate
         now, deadline = now_ns(), node.deadline_ns()
         while True:
             frames = receive_all(FRAMES_AT_ONCE, self._timeout_ms(now, deadline))
             now = now_ns()
-            if len(frames) > 1:
-                frames.sort(key=is_from_client)
-            for frame in frames:
-                if is_control(frame):
-                    if decode_control(frame)[0] == "stop":
-                        return
-                    continue
-                try:
-                    source, incarnation, messages = decode_frame(frame)
-                except UNREADABLE:
-                    source, incarnation, messages = self._decode_damaged(frame)
-                for message in messages:
-                    receive(source, incarnation, message, now)
+            if not self._deliver(frames, now):
+                return
             if not frames or (deadline is not None and deadline <= now):
                 node.wake(now)
             node.flush()
@@ -192,6 +180,24 @@ class Host:
             node.settle()
             self._flush_record()
             deadline = node.deadline_ns()
+
+    def _deliver(self, frames: list[bytes], now: int) -> bool:
+        """Pass the frames' messages to the node, those of its peers first. Returns False if the host must stop."""
+        receive = self.node.receive
+        if len(frames) > 1:
+            frames.sort(key=is_from_client)
+        for frame in frames:
+            if is_control(frame):
+                if decode_control(frame)[0] == "stop":
+                    return False
+                continue
+            try:
+                source, incarnation, messages = decode_frame(frame)
+            except UNREADABLE:
+                source, incarnation, messages = self._decode_damaged(frame)
+            for message in messages:
+                receive(source, incarnation, message, now)
+        return True
 
     def _decode_damaged(self, frame: bytes) -> tuple[int, int, list[AnyMessage]]:
         """Decode a damaged frame: refuse undecodable requests, and drop other undecodable messages."""

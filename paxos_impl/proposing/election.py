@@ -148,7 +148,9 @@ class Election(Component):
 
     def win(self) -> None:
         leadership = self.leadership
-        leadership.state, leadership.leader, leadership.leader_ballot = LEADING, self.node, leadership.ballot
+        leadership.state = LEADING
+        leadership.leader = self.node
+        leadership.leader_ballot = leadership.ballot
         self.failures = 0
         self.clear_timer("election")
 

@@ -15,7 +15,11 @@ from paxos_impl.agent import Component, Context
 from paxos_impl.log import EMPTY_CHECKPOINT, AnyRecord, Checkpoint, RoundRecord
 from paxos_impl.messages import NO_BALLOT, Ballot
 
-FOLLOWING, POLLING, PREPARING, LEADING = "following", "polling", "preparing", "leading"
+FOLLOWING = "following"
+POLLING = "polling"
+PREPARING = "preparing"
+LEADING = "leading"
+
 ROUNDS_APART = 1000
 """A readmitted member starts this many rounds above the highest that it has seen."""
 

@@ -67,9 +67,9 @@ class Slots(Component):
 
     def is_pending(self, command: Command) -> bool:
         """Whether the command is in a slot that is inherited or in flight."""
-        return any(command in value for _, value in self.inherited) or any(
-            command in proposal.value for proposal in self.proposals.values()
-        )
+        if any(command in value for _, value in self.inherited):
+            return True
+        return any(command in proposal.value for proposal in self.proposals.values())
 
     def drop_proposals(self) -> None:
         self.proposals = {}

@@ -91,7 +91,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
         return UNSUPPORTED
 
     def _root_pid(self) -> int | None:
-        return None if (host := self._host) is None else host.pid
+        host = self._host
+        return None if host is None else host.pid
 
     # -- lifecycle ----------------------------------------------------------------------------------------------------
 
@@ -115,8 +116,9 @@ class MaelstromBackend(RealTimeBackend[Member]):
         setup = Setup(encode_plan(self.plan), str(self.directory), clients, self.cluster, self.started_ns)
         near.put(pickle.dumps(setup), timeout=ANSWER_S)
         evidence = self.restart([member.id for member in self._members])
-        if errors := [seen["error"] for seen in evidence.values() if "error" in seen]:
-            raise BackendError(errors[0])
+        for seen in evidence.values():
+            if "error" in seen:
+                raise BackendError(seen["error"])
         self._await_init()
 
     def _await_init(self) -> None:
@@ -258,10 +260,11 @@ class MaelstromBackend(RealTimeBackend[Member]):
         self._wait(lambda: not any(member.alive and member.victim is None for member in down), STARTED_S)
         evidence: Evidence = {}
         for member in down:
-            outcome = (
-                {"pid": member.victim.process.pid} if member.victim else {"error": self.clients.nodes[member.name]}
-            )
-            evidence[member.name] = {"incarnation": member.incarnation, **outcome}
+            evidence[member.name] = {"incarnation": member.incarnation}
+            if member.victim:
+                evidence[member.name]["pid"] = member.victim.process.pid
+            else:
+                evidence[member.name]["error"] = self.clients.nodes[member.name]
         return evidence
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:

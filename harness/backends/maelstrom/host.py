@@ -54,7 +54,8 @@ from nemesis.plan import decode_plan
 
 INIT_ID, TOPOLOGY_ID = 1, 2
 """The ``msg_id`` of the ``init`` and ``topology`` requests. They start at 1 because some libraries omit a zero field."""
-NO_SUCH_NODE, UNAVAILABLE = 1, 11
+NO_SUCH_NODE = 1
+UNAVAILABLE = 11
 EVENTS_AT_ONCE = 64
 BLOCKED_NS = 20_000
 """A poll that took longer than this has blocked, so its events just arrived. Otherwise they may date from the previous poll."""
@@ -114,9 +115,13 @@ class HostDelay:
     def quantiles(self) -> dict[str, float]:
         """Return the quantiles in milliseconds, rounded up to a tenth."""
         totals = list(accumulate(self._steps))
-        steps = {name: bisect_left(totals, share * totals[-1]) + 1 for name, share in (("p50", 0.5), ("p99", 0.99))}
-        quantiles = {name: step * DELAY_STEP_NS / 1e6 if totals[-1] else 0.0 for name, step in steps.items()}
-        return quantiles | {"max": round(self._longest_ns / 1e6, 1)}
+        samples = totals[-1]
+
+        def quantile_ms(share: float) -> float:
+            steps = bisect_left(totals, share * samples) + 1
+            return steps * DELAY_STEP_NS / 1e6 if samples else 0.0
+
+        return {"p50": quantile_ms(0.5), "p99": quantile_ms(0.99), "max": round(self._longest_ns / 1e6, 1)}
 
 
 class Latencies:

@@ -17,8 +17,13 @@ from nemesis.faults.messages import CLIENTS
 
 FILE = Path("trace", "calls.bin")
 ROW = struct.Struct("<qiiiq")
-DATA, SIGNAL, EXIT, SPIN = -1, -2, -3, -4
-"""Pseudo call numbers: a checksum of written bytes, a delivered signal, a process exit, a thread preempted in a busy loop."""
+
+# Pseudo call numbers: a checksum of written bytes, a delivered signal, a process exit, a thread preempted in a busy loop.
+DATA = -1
+SIGNAL = -2
+EXIT = -3
+SPIN = -4
+
 _NOT_CALLS = {
     DATA: "write or send of bytes with checksum",
     SIGNAL: "delivery of signal",
@@ -38,7 +43,8 @@ class Row(NamedTuple):
 
     def __str__(self) -> str:
         name = "the clients" if self.node < 0 else f"n{self.node + 1}"
-        result = "" if self.result == NO_RESULT else f" {self.result}" if self.call < 0 else f" = {self.result}"
+        separator = " " if self.call < 0 else " = "
+        result = "" if self.result == NO_RESULT else f"{separator}{self.result}"
         call = _NOT_CALLS.get(self.call) or NAMES.get(self.call, str(self.call))
         return f"{call}{result} in thread {self.thread} of {name}"
 

@@ -44,7 +44,10 @@ Result = Any
 UNLOGGED = object()
 """A handler result: let the kernel execute the call, without advancing virtual time or adding a row to the call log."""
 RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
-DONT_WAIT, WAIT_FOR_ALL, PEEK = int(socket.MSG_DONTWAIT), int(socket.MSG_WAITALL), int(socket.MSG_PEEK)
+DONT_WAIT = int(socket.MSG_DONTWAIT)
+WAIT_FOR_ALL = int(socket.MSG_WAITALL)
+PEEK = int(socket.MSG_PEEK)
+
 _NEVER_WAITS = int(socket.MSG_OOB | socket.MSG_ERRQUEUE)
 
 

@@ -77,11 +77,17 @@ def clock_drift(machine: Machine, params: Params, seed: int) -> Injection:
 
 def _recent_connection(machine: Machine, seed: int) -> TcpSocket | None:
     """Pick a recently used connection to another node, or to a client if there is none."""
-    found = [one for one in machine.network.sockets if isinstance(one, TcpSocket) and one.machine is machine]
-    found = [one for one in found if one.state == OPEN and one.target is not machine and one.peer is not None]
-    found = [one for one in found if one.target.number >= 0] or found
-    found.sort(key=lambda one: -max(one.last_sent_ns, one.peer.last_sent_ns if one.peer else 0))
-    return random.Random(seed).choice(found[:CANDIDATES]) if found else None
+    own = [one for one in machine.network.sockets if isinstance(one, TcpSocket) and one.machine is machine]
+    connected = [one for one in own if one.state == OPEN and one.peer is not None]
+    to_others = [one for one in connected if one.target is not machine]
+    to_nodes = [one for one in to_others if one.target.number >= 0]
+    newest_first = sorted(to_nodes or to_others, key=_last_used_ns, reverse=True)
+    return random.Random(seed).choice(newest_first[:CANDIDATES]) if newest_first else None
+
+
+def _last_used_ns(connection: TcpSocket) -> int:
+    peer_sent_ns = connection.peer.last_sent_ns if connection.peer else 0
+    return max(connection.last_sent_ns, peer_sent_ns)
 
 
 def _connection_evidence(connection: TcpSocket) -> Evidence:

@@ -61,9 +61,10 @@ def content(thread: Thread, path: bytes) -> bytes | None:
         return _COMPUTED[name](thread).encode()
     if match := _PROCESS_FILE.fullmatch(name):
         own = {"self": thread.process.pid, "thread-self": thread.tid}
-        pid = int(match[2] or own.get(match[1]) or match[1])
+        process_name, thread_id, file = match.group(1, 2, 3)
+        pid = int(thread_id or own.get(process_name) or process_name)
         stopped = any(process.stopped and process.pid == pid for process in thread.machine.processes)
-        text = _process_file(pid, match[3], "T" if stopped else "S", thread.machine.virtual.processors)
+        text = _process_file(pid, file, "T" if stopped else "S", thread.machine.virtual.processors)
     elif name in _CONSTANT or not name.startswith("/proc/"):
         text = _CONSTANT.get(name)
     else:

@@ -9,7 +9,8 @@ from harness.backends.virtual.seccomp import libc
 from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import INSTRUCTION, RAX, RCX, RDX
 
-_SET_TSC, _RAISE_SIGSEGV = 26, 2
+_SET_TSC = 26
+_RAISE_SIGSEGV = 2
 _ARCH_PRCTL = x86_64.NUMBERS["arch_prctl"]
 RDTSC_NS = 1_000
 

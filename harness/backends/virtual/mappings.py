@@ -32,12 +32,15 @@ class Region(NamedTuple):
 
 def shared_regions(thread: Thread, device: int, address: int = 0, length: int = END_OF_FILE) -> list[Region]:
     """The shared mappings of files on the device, within these addresses of the thread's process."""
-    regions, wanted = [], b" %02x:%02x " % (os.major(device), os.minor(device))
+    regions = []
+    wanted = b" %02x:%02x " % (os.major(device), os.minor(device))
     with open(f"/proc/{thread.tid}/maps", "rb") as maps:  # noqa: PTH123
         for line in (line for line in maps if wanted in line):
             span, mode, offset, _, number = line.split()[:5]
             first, end = (int(part, 16) for part in span.split(b"-"))
-            low, high, shift = max(first, address), min(end, address + length), int(offset, 16) - first
+            low = max(first, address)
+            high = min(end, address + length)
+            shift = int(offset, 16) - first
             if low < high and mode.endswith(b"s"):
                 regions.append(Region(int(number), low + shift, high + shift))
     return regions
@@ -45,7 +48,9 @@ def shared_regions(thread: Thread, device: int, address: int = 0, length: int = 
 
 class Mappings:
     def __init__(self, machine: Machine, volume: Volume, device: int) -> None:
-        self._machine, self._volume, self._device = machine, volume, device
+        self._machine = machine
+        self._volume = volume
+        self._device = device
         self.copies: dict[Inode, int] = {}
         """A descriptor of the copy of each file that may have a writable mapping."""
         self.may_become_writable = False
@@ -60,12 +65,14 @@ class Mappings:
 
     def collect(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> None:
         """Record the program's writes to these mapped pages in the disk model."""
-        if (copy := self.copies.get(inode)) is None:
+        copy = self.copies.get(inode)
+        if copy is None:
             return
         for at, now in self._chunks(inode, start, end):
             if now != (before := os.pread(copy, len(now), at)):
                 for page in range(0, len(now), PAGE):
-                    if (old := before[page : page + PAGE]) != (new := now[page : page + PAGE]):
+                    old = before[page : page + PAGE]
+                    if old != (new := now[page : page + PAGE]):
                         self._volume.note_write(inode, at + page, len(new), b"" if old == _ZEROS else old, inode.size)
                         os.pwrite(copy, new, at + page)
 
@@ -99,7 +106,8 @@ class Mappings:
 
     def _chunks(self, inode: Inode, start: int, end: int) -> Iterator[tuple[int, bytes]]:
         """The offsets and bytes of these pages, without large holes. Yields nothing for a file that is permanently deleted."""
-        start, end = start - start % PAGE, min(end + -end % PAGE, inode.size)
+        start = start - start % PAGE
+        end = min(end + -end % PAGE, inode.size)
         if inode.links or inode.undo_links:
             for low, high in [(start, end)] if end - start <= CHUNK else self._volume.written(inode, start, end):
                 for at in range(low, high, CHUNK):

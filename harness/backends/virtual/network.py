@@ -26,7 +26,8 @@ from nemesis.plan_data import Virtual
 Address = tuple[str, int]
 WILDCARDS = ("0.0.0.0", "::")
 MAPPED = "::ffff:"
-FIRST_PORT, PORTS = 32768, 28232
+FIRST_PORT = 32768
+PORTS = 28232
 MIN_LATENCY_NS = 100_000
 MEAN_JITTERS_NS = (100_000, 300_000, 300_000, 2_000_000)
 """Candidate values for the mean latency jitter. Each run picks one."""
@@ -34,8 +35,16 @@ SEGMENT_BYTES, LONG_SPLIT_SHARE = 1448, 0.4
 """The TCP segment size, and the probability that a longer message reaches the receiver in two pieces."""
 MIN_GAP_NS, MAX_GAP_NS = 50_000, 500_000
 """The range of the delay between the two pieces of a message."""
-ESTABLISHED, SYN_SENT, SYN_RECEIVED, FIN_WAIT_2, CLOSE, CLOSE_WAIT, LISTEN = 1, 2, 3, 5, 7, 8, 10
-"""Linux's numbers for the states of a socket."""
+
+# Linux's numbers for the states of a socket.
+ESTABLISHED = 1
+SYN_SENT = 2
+SYN_RECEIVED = 3
+FIN_WAIT_2 = 5
+CLOSE = 7
+CLOSE_WAIT = 8
+LISTEN = 10
+
 _FREE_BIND = 15
 WIRE = Path("trace", "wire.jsonl")
 PREVIEW_BYTES = 120

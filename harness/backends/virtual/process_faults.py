@@ -59,7 +59,8 @@ class ProcessFaults:
         """Wait for terminated processes to exit, and kill those that take too long."""
         exiting: dict[VirtualNode, list[ProgramState]] = {}
         for node in self._select(agents, process):
-            if parts := [part for part in node.selected(process) if part.expected_to_die]:
+            parts = [part for part in node.selected(process) if part.expected_to_die]
+            if parts:
                 exiting[node] = parts
 
         def still_running() -> list[VirtualNode]:

@@ -19,7 +19,8 @@ CALL_NS = 2_000
 """The virtual time that a system call takes. Computing takes none."""
 FOREVER_NS = 10**18
 """A deadline later than this is not worth a timer."""
-YIELD_NS, MAX_YIELD_NS = 2_000, 2_000_000
+YIELD_NS = 2_000
+MAX_YIELD_NS = 2_000_000
 MAX_STALE_TIMERS = 20_000
 _NANOSLEEP = NUMBERS["nanosleep"]
 _IDLE_CALLS = frozenset({NUMBERS["futex"], NUMBERS["epoll_pwait"], _NANOSLEEP})
@@ -70,15 +71,12 @@ class Scheduler:
         poll = self.ready.poll
         on_ready = self.on_ready
         pop = heapq.heappop
-        if len(timers) > self._sweep_at:
-            self._sweep()
-        if self.suspended is not None:
-            thread, self.suspended = self.suspended, None
-            if thread.alive and not thread.machine.park_if_held(thread, new_turn=False):
-                next(thread.coroutine, None)
+        self._sweep()
+        self._resume_suspended()
         quiet = False  # no descriptor can have become ready since the last poll
         while not events and self.now < until_ns:
-            if found := () if quiet else poll(0, 256):
+            found = () if quiet else poll(0, 256)
+            if found:
                 for fd, what in found:
                     if fd in on_ready:
                         on_ready[fd](what)
@@ -86,7 +84,8 @@ class Scheduler:
                     continue  # an action may have made another descriptor ready
             quiet = False
             if runnable and not (timers and timers[0][0] <= self.now):
-                thread = self.running = runnable.pop(int(draw() * len(runnable)) if len(runnable) > 1 else 0)
+                chosen = int(draw() * len(runnable)) if len(runnable) > 1 else 0
+                thread = self.running = runnable.pop(chosen)
                 if thread.alive and not (thread.machine.may_hold_threads and thread.machine.park_if_held(thread)):
                     next(thread.coroutine, None)
             elif timers and timers[0][0] < until_ns:
@@ -103,9 +102,25 @@ class Scheduler:
             else:
                 self.now = until_ns
 
+    def _resume_suspended(self) -> None:
+        """Let the thread that caused the last watched event finish its turn."""
+        thread, self.suspended = self.suspended, None
+        if thread is not None and thread.alive and not thread.machine.park_if_held(thread, new_turn=False):
+            next(thread.coroutine, None)
+
     def _sweep(self) -> None:
         """Drop the timers of waits that have already ended. With long timeouts, they would otherwise pile up."""
-        self._timers[:] = [one for one in self._timers if one[2] is not None or one[3][0].wait_count == one[3][1]]
+        if len(self._timers) <= self._sweep_at:
+            return
+        live = []
+        for timer in self._timers:
+            _, _, action, arguments = timer
+            if action is None:
+                thread, wait_count = arguments
+                if thread.wait_count != wait_count:
+                    continue
+            live.append(timer)
+        self._timers[:] = live
         heapq.heapify(self._timers)
         self._sweep_at = 2 * len(self._timers) + MAX_STALE_TIMERS
 

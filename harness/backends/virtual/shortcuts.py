@@ -40,7 +40,8 @@ from harness.backends.virtual.x86_64 import NUMBERS, PAGE
 _TABLE_FLAGS = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | FIXED_ADDRESS
 MAP_TABLE = (SHORTCUTS, PAGE, mmap.PROT_READ | mmap.PROT_WRITE, _TABLE_FLAGS, -1, 0)
 """The arguments of the mmap call that gives a process its table of shortcuts."""
-_FUTEX, _WRITE = NUMBERS["futex"], NUMBERS["write"]
+_FUTEX = NUMBERS["futex"]
+_WRITE = NUMBERS["write"]
 
 
 def _offering_shortcuts(handler: Handler) -> Handler:
@@ -103,13 +104,18 @@ def socket_module_patches() -> list[tuple[int, bytes]]:
     """
     module = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe"))
     patches = []
-    regions = (line.split(maxsplit=5) for line in Path("/proc/self/maps").read_text().splitlines())
-    spans = [region[0].split("-") for region in regions if region[-1] == module and region[1] in ("r--p", "rw-p")]
-    data = {int(start, 16): ctypes.string_at(int(start, 16), int(end, 16) - int(start, 16)) for start, end in spans}
+    data = {}
+    for line in Path("/proc/self/maps").read_text().splitlines():
+        span, permissions, *_, file = line.split(maxsplit=5)
+        if file == module and permissions in ("r--p", "rw-p"):
+            start, end = (int(address, 16) for address in span.split("-"))
+            data[start] = ctypes.string_at(start, end - start)
     for name in LIBC_FUNCTIONS:
         original = struct.pack("Q", ctypes.cast(getattr(libc, name), ctypes.c_void_p).value)
         places = [start + content.index(original) for start, content in data.items() if original in content]
-        patches += [(ADDRESSES[f"libc_{name}"], original), *((at, struct.pack("Q", ADDRESSES[name])) for at in places)]
+        patches.append((ADDRESSES[f"libc_{name}"], original))
+        shortcut = struct.pack("Q", ADDRESSES[name])
+        patches += [(place, shortcut) for place in places]
     return patches
 
 

@@ -12,7 +12,8 @@ from functools import lru_cache
 from socket import IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET
 
 Key = tuple[int, int]
-SEND_BUFFER, RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_SNDBUF), (SOL_SOCKET, socket.SO_RCVBUF)
+SEND_BUFFER = (SOL_SOCKET, socket.SO_SNDBUF)
+RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_RCVBUF)
 MIN_BUFFERS = {SEND_BUFFER: 4608, RECEIVE_BUFFER: 2304}
 MAX_BUFFER = 4 << 20
 """net.core.rmem_max and wmem_max. They are fixed, so that the host's settings cannot affect a run."""

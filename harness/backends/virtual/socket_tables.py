@@ -28,11 +28,15 @@ def table(family: int, kind: int, thread: Thread) -> str:
     machine = thread.machine
     lines = [_HEADING.format("rem" if family == socket.AF_INET else "remote")]
     sockets = [one for one in machine.network.sockets if one.machine is machine]
-    for one in (one for one in sockets if (one.family, one.kind) == (family, kind)):
+    for one in sockets:
+        if (one.family, one.kind) != (family, kind):
+            continue
         one.notice_close()
         state = one.linux_state()
         unsent, unread = one.queued()
-        if one in machine.network.sockets and one.local[1] and (state != CLOSE or kind == socket.SOCK_DGRAM):
+        _, port = one.local
+        in_use = state != CLOSE or kind == socket.SOCK_DGRAM
+        if one in machine.network.sockets and port and in_use:
             inode = 0 if one.identity is None else machine.stable_number(*one.identity)
             lines.append(
                 f"{len(lines) - 1:4}: {_hexadecimal(one, one.local)} {_hexadecimal(one, one.remote)} {state:02X} "

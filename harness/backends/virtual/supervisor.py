@@ -44,10 +44,15 @@ SLICE_NS = 100_000
 """A thread that only reads the clock for this long is made to yield."""
 LONG_SPIN, SLICE_LENGTHS = 16, 61
 """After ``LONG_SPIN`` yields in a row, a thread's slices cycle through ``SLICE_LENGTHS`` different lengths."""
-CALLS_BEFORE_YIELD, UNLOGGED_BEFORE_YIELD = 500, 50_000
+CALLS_BEFORE_YIELD = 500
+UNLOGGED_BEFORE_YIELD = 50_000
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
-SPIN_NS, MAX_SPIN_NS, MAX_SPINS = 10_000, 10**10, 25
-"""A spinning thread is delayed by ``SPIN_NS`` per instruction of its loop. The delay doubles with each consecutive spin."""
+
+# A spinning thread is delayed by ``SPIN_NS`` per instruction of its loop. The delay doubles with each consecutive spin.
+SPIN_NS = 10_000
+MAX_SPIN_NS = 10**10
+MAX_SPINS = 25
+
 FIRST_EXAMINED_S = 0.5
 """A thread is examined for a spin only after computing this long. A loop that counts in memory looks like a spin but ends by
 itself, and stopping it would make the run depend on real time."""
@@ -60,7 +65,8 @@ _OUTSIDE_SCHEDULE = {_MPROTECT: HANDLERS[_MPROTECT], **user_calls.HANDLERS}
 CANNOT_RUN = 127
 OPEN_FILES, MAX_OPEN_FILES = 16_384, 65_536
 """The soft and the hard limit. Some programs call close for every possible descriptor."""
-_NO_ADDRESS_RANDOMIZATION, _PIDFD_THREAD = 0x40000, os.O_EXCL
+_NO_ADDRESS_RANDOMIZATION = 0x40000
+_PIDFD_THREAD = os.O_EXCL
 
 
 def processor_s(who: int) -> float:
@@ -259,7 +265,7 @@ class Supervisor:
         die in any order, so epoll could otherwise report the closed files either before or after the exit."""
         if len(process.threads) > 1:
             fds = sorted(map(int, os.listdir(f"/proc/{process.threads[0].tid}/fd")))  # noqa: PTH208
-            process.last_files = [own_fd for fd in fds if (own_fd := process.borrow(fd)) >= 0]
+            process.last_files = [own_fd for own_fd in map(process.borrow, fds) if own_fd >= 0]
         if not process.machine.image and (process.machine.number >= 0 or process.parent is not None):
             for line in Path(f"/proc/{process.threads[0].tid}/maps").read_bytes().splitlines():
                 if b" r-xp " in line and b"/" in line:

@@ -48,14 +48,24 @@ Segment = bytes | int
 
 WINDOW_BYTES = 1 << 20
 """The most bytes in flight: sent by the program, but not yet in the peer's receive buffer."""
-RECEIVE_BUFFER_BYTES, PLUG_BYTES = 100_000, 4096
-FIRST_RETRY_NS, FIRST_SYN_RETRY_NS, MAX_RETRY_NS = 200_000_000, 10**9, 120 * 10**9
-GIVE_UP_NS, GIVE_UP_CONNECTING_NS = 925 * 10**9, 127 * 10**9
-KEEPALIVE_IDLE_S, KEEPALIVE_INTERVAL_S, KEEPALIVE_PROBES = 7200, 75, 9
+RECEIVE_BUFFER_BYTES = 100_000
+PLUG_BYTES = 4096
+FIRST_RETRY_NS = 200_000_000
+FIRST_SYN_RETRY_NS = 10**9
+MAX_RETRY_NS = 120 * 10**9
+
+GIVE_UP_NS = 925 * 10**9
+GIVE_UP_CONNECTING_NS = 127 * 10**9
+KEEPALIVE_IDLE_S = 7200
+KEEPALIVE_INTERVAL_S = 75
+KEEPALIVE_PROBES = 9
+
 MAX_BACKLOG = 4096
-_INLINE, _LOW_WATER = (socket.SOL_SOCKET, socket.SO_OOBINLINE), (socket.SOL_SOCKET, socket.SO_RCVLOWAT)
+_INLINE = (socket.SOL_SOCKET, socket.SO_OOBINLINE)
+_LOW_WATER = (socket.SOL_SOCKET, socket.SO_RCVLOWAT)
 _STARTS_KEEPALIVE = (None, (socket.SOL_SOCKET, socket.SO_KEEPALIVE), (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE))
-_QUIETLY, _URGENT = DONT_WAIT | int(socket.MSG_NOSIGNAL), int(socket.MSG_OOB)
+_QUIETLY = DONT_WAIT | int(socket.MSG_NOSIGNAL)
+_URGENT = int(socket.MSG_OOB)
 
 
 class Urgent(bytes):
@@ -79,7 +89,9 @@ class TcpSocket(InetSocket):
         self._unread: deque[Segment] = deque()
         """Segments that have arrived, and wait for room in the receive buffer or for accept."""
         self._in_flight_bytes = self._delivered_bytes = self._doublings = self._backlog = 0
-        self._window_bytes, self._capacity_bytes, self._low_water_bytes = WINDOW_BYTES, RECEIVE_BUFFER_BYTES, 0
+        self._window_bytes = WINDOW_BYTES
+        self._capacity_bytes = RECEIVE_BUFFER_BYTES
+        self._low_water_bytes = 0
         self._last_arrival_ns = 0
         """When the last segment that this socket has sent reaches the other machine."""
         self._stalled = self._plugged = self._congested = self._defers_writes = False
@@ -102,7 +114,8 @@ class TcpSocket(InetSocket):
             planned = min(self.network.buffer_bytes << self._doublings, WINDOW_BYTES) if self.machine.number >= 0 else 0
             self._window_bytes = self.options.buffer_bytes(SEND_BUFFER, planned or WINDOW_BYTES)
             capacity = self.options.buffer_bytes(RECEIVE_BUFFER, planned or WINDOW_BYTES) // 2
-            before, self._capacity_bytes = self._capacity_bytes, min(capacity, RECEIVE_BUFFER_BYTES)
+            before = self._capacity_bytes
+            self._capacity_bytes = min(capacity, RECEIVE_BUFFER_BYTES)
             if self.end is not None and self._capacity_bytes != before:
                 self.end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._capacity_bytes)
         if _LOW_WATER in self.options.values:
@@ -120,7 +133,9 @@ class TcpSocket(InetSocket):
         if self.state == CLOSED:  # also after the program has shut down both directions
             return FIN_WAIT_2 if self._sent_fin and not (self._received_fin or self._lost) else CLOSE
         if self.state == OPEN:
-            return FIN_WAIT_2 if self._sent_fin else CLOSE_WAIT if self._received_fin else ESTABLISHED
+            if self._sent_fin:
+                return FIN_WAIT_2
+            return CLOSE_WAIT if self._received_fin else ESTABLISHED
         return {NEW: CLOSE, LISTENING: LISTEN, CONNECTING: SYN_SENT, ACCEPTING: SYN_RECEIVED}[self.state]
 
     def queued(self) -> tuple[int, int]:
@@ -143,12 +158,14 @@ class TcpSocket(InetSocket):
     def accept(self, thread: Thread, fd: int, name: int, size_at: int, flags: int) -> Waiting:
         if self.state != LISTENING:
             return -errno.EINVAL
-        if (error := (yield from self.until_item(thread, fd, 0))) is not None:
+        error = yield from self.until_item(thread, fd, 0)
+        if error is not None:
             return error
         accepted: TcpSocket = self.items[0]
         assert accepted.remote is not None
         accepted.write_address(thread, name, size_at, accepted.remote)
-        if (new := accepted.install(thread, flags)) < 0:
+        new = accepted.install(thread, flags)
+        if new < 0:
             return new
         self.items.popleft()
         self.update_readiness(thread, fd)
@@ -252,12 +269,13 @@ class TcpSocket(InetSocket):
         done = self._send_what_fits(thread, fd, data, 0, flags)
         if done == len(data):
             return done
-        return (
-            self._send_rest(thread, fd, data, done, flags) if self.blocks(thread, fd, flags) else done or -errno.EAGAIN
-        )
+        if self.blocks(thread, fd, flags):
+            return self._send_rest(thread, fd, data, done, flags)
+        return done or -errno.EAGAIN
 
     def _send_error(self, thread: Thread, fd: int, flags: int) -> int:
-        if (error := self.take_error(thread, fd) or errno.EPIPE) == errno.EPIPE:
+        error = self.take_error(thread, fd) or errno.EPIPE
+        if error == errno.EPIPE:
             raise_sigpipe(thread, flags)
         return -error
 
@@ -302,7 +320,8 @@ class TcpSocket(InetSocket):
 
     def _send_rest(self, thread: Thread, fd: int, data: bytes, done: int, flags: int) -> Waiting:
         while done < len(data):
-            if (error := (yield from self.wait(thread, fd, select.POLLOUT))) is not None:
+            error = yield from self.wait(thread, fd, select.POLLOUT)
+            if error is not None:
                 return done or error
             if self.state != OPEN or self._sent_fin or thread.process.files.get(signed(fd)) is not self:
                 return done or self._send_error(thread, fd, flags)
@@ -372,7 +391,9 @@ class TcpSocket(InetSocket):
         if self.state == ACCEPTING and self._unsent and self.peer is not None:  # the SYN-ACK will never be sent now
             self.peer._retransmit_syn_later()
         for one in (self, *self.items):
-            one._powered_off, one._lost, one.state = True, True, CLOSED
+            one._powered_off = True
+            one._lost = True
+            one.state = CLOSED
             one._unsent.clear()
             one.unbind()
 
@@ -411,7 +432,8 @@ class TcpSocket(InetSocket):
             return
         if now_ns >= self._idle_until_ns() and not (self._unsent or self.held):
             unanswered += 1
-            if (arrives := self.network.delays(self.machine, self.target)) and self.peer._lost:
+            arrives = self.network.delays(self.machine, self.target)
+            if arrives and self.peer._lost:
                 self._answer_with_reset()
             elif arrives and self.network.delays(self.target, self.machine):
                 self._probe_answered_ns, unanswered = now_ns, 0
@@ -435,7 +457,9 @@ class TcpSocket(InetSocket):
                 self._transmit()
 
     def _transmit(self) -> None:
-        scheduler, network, unsent = self.machine.scheduler, self.network, self._unsent
+        scheduler = self.machine.scheduler
+        network = self.network
+        unsent = self._unsent
         self._stalled = False
         while unsent and not self.held:
             sent_ns, segment = unsent[0]
@@ -445,12 +469,14 @@ class TcpSocket(InetSocket):
                 return
             unsent.popleft()
             self._retry_ns = FIRST_RETRY_NS
-            arrives_ns, rest = max(self._last_arrival_ns, scheduler.now + min(delays)), segment
+            arrives_ns = max(self._last_arrival_ns, scheduler.now + min(delays))
+            rest = segment
             if type(segment) is bytes:
                 # Split only messages to nodes: a client that mishandles short reads would cause a false violation.
                 if network.split_share and self.target.number != CLIENTS and (split := network.split(len(segment))):
                     scheduler.at(arrives_ns, self._arrive, segment[: split[0]])
-                    arrives_ns, rest = arrives_ns + split[1], segment[split[0] :]
+                    arrives_ns = arrives_ns + split[1]
+                    rest = segment[split[0] :]
                 network.record_message(sent_ns, arrives_ns, self.machine, self.target, segment)
             self._last_arrival_ns = arrives_ns
             scheduler.at(arrives_ns, self._arrive, rest)
@@ -543,7 +569,9 @@ class TcpSocket(InetSocket):
                 self.abort()
 
     def _fill_buffer(self) -> None:
-        end, unread, congested = self.end, self._unread, False
+        end = self.end
+        unread = self._unread
+        congested = False
         if end is None or (self._low_water_bytes > 1 and self._below_low_water(end)):
             return
         while unread:
@@ -579,7 +607,8 @@ class TcpSocket(InetSocket):
             self._unread[0] = segment[count:]
         else:
             self._unread.popleft()
-        if (peer := self.peer) is not None:
+        peer = self.peer
+        if peer is not None:
             peer._in_flight_bytes -= count
             peer._delivered_bytes += count
             if peer._plugged and peer.state == OPEN and peer._in_flight_bytes < peer._window_bytes * 2 // 3:

@@ -35,17 +35,38 @@ Spans = list[tuple[int, int]]
 
 ptrace = libc.ptrace
 ptrace.argtypes = (ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p)
-CONT, SINGLESTEP, GETREGS, SETREGS, DETACH, SYSCALL = 7, 9, 12, 13, 17, 24
-GETEVENTMSG, SEIZE, INTERRUPT = 0x4201, 0x4206, 0x4207
+CONT = 7
+SINGLESTEP = 9
+GETREGS = 12
+SETREGS = 13
+DETACH = 17
+SYSCALL = 24
+
+GETEVENTMSG = 0x4201
+SEIZE = 0x4206
+INTERRUPT = 0x4207
+
 OPTIONS = 0x1F | 0x100000  # mark system call stops; follow fork, vfork, clone and exec; die with the tracer
-FORKED, VFORKED, CLONED, EXECUTED, INTERRUPTED = 1, 2, 3, 4, 128
-"""Ptrace events, as in ``status >> 16``."""
+
+# Ptrace events, as in ``status >> 16``.
+FORKED = 1
+VFORKED = 2
+CLONED = 3
+EXECUTED = 4
+INTERRUPTED = 128
+
 ALL_CHILDREN = 0x40000000
 
-RESTART, RESTART_ALWAYS, RESTART_UNLESS_HANDLED, RESTART_BLOCK = -512, -513, -514, -516
-"""Results by which the kernel marks an interrupted call. Signal delivery restarts the call or turns them into EINTR."""
+
+# Results by which the kernel marks an interrupted call. Signal delivery restarts the call or turns them into EINTR.
+RESTART = -512
+RESTART_ALWAYS = -513
+RESTART_UNLESS_HANDLED = -514
+RESTART_BLOCK = -516
+
 WOULD_BLOCK = (RESTART, RESTART_ALWAYS, RESTART_UNLESS_HANDLED, RESTART_BLOCK, -errno.EINTR)
-PATH_MAX, IOV_MAX = 4096, 1024
+PATH_MAX = 4096
+IOV_MAX = 1024
 DROPS_EARLY_ANSWERS = [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] < [6, 17]
 _PIDFD_GETFD = x86_64.NUMBERS["pidfd_getfd"]
 

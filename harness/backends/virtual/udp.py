@@ -21,7 +21,11 @@ from harness.backends.virtual.tracee import Spans, Thread, Waiting
 MAX_DATAGRAM_BYTES = 65507
 BUFFER_BYTES, OVERHEAD_BYTES = 212_992, 832
 """Linux's default receive buffer, and the overhead that each datagram adds to its payload there."""
-_PACKET_INFO, _RECEIVE_TTL, _TIMESTAMP, _TIMESTAMP_NS, _HOPS = 8, 12, 29, 35, 64
+_PACKET_INFO = 8
+_RECEIVE_TTL = 12
+_TIMESTAMP = 29
+_TIMESTAMP_NS = 35
+_HOPS = 64
 
 
 class Datagram(NamedTuple):
@@ -80,12 +84,15 @@ class UdpSocket(InetSocket):
             return -errno.EMSGSIZE
         if error := self.take_error(thread, fd) or (0 if self._writes else errno.EPIPE):
             return -error
-        machine, network, scheduler = self.machine, self.network, self.machine.scheduler
+        machine = self.machine
+        network = self.network
+        scheduler = self.machine.scheduler
         target = self.route(address[0])
         if not self.local[1]:
             self.bind(self.local)
         machine.log_data(thread, data)
-        delays, source = network.delays(machine, target), (self.source_for(address[0]), self.local[1])
+        delays = network.delays(machine, target)
+        source = (self.source_for(address[0]), self.local[1])
         for delay_ns in delays:
             self._after(delay_ns, self._arrive, source, target, address, data)
         network.record_message(scheduler.now, scheduler.now + min(delays) if delays else None, machine, target, data)
@@ -125,7 +132,8 @@ class UdpSocket(InetSocket):
         """``name``, ``size_at``: where the sender's address and its size go. ``header``: the struct msghdr. Each may be 0."""
         if flags & socket.MSG_ERRQUEUE:
             return -errno.EAGAIN
-        if (error := (yield from self.until_item(thread, fd, flags))) is not None:
+        error = yield from self.until_item(thread, fd, flags)
+        if error is not None:
             return 0 if error == -errno.EINVAL else error  # after a shutdown
         if error := self.take_error(thread, fd):
             return -error
@@ -136,7 +144,8 @@ class UdpSocket(InetSocket):
         size = thread.scatter(spans, datagram.data)
         self.write_address(thread, name, size_at, datagram.source)
         if header:
-            (address, room), control = struct.unpack("qq", thread.read(header + 32, 16)), b""
+            address, room = struct.unpack("qq", thread.read(header + 32, 16))
+            control = b""
             cut = socket.MSG_TRUNC if size < len(datagram.data) else 0
             for level, kind, data in self._control_messages(datagram):
                 length = min(16 + len(data), room - len(control))
@@ -148,7 +157,9 @@ class UdpSocket(InetSocket):
 
     def _control_messages(self, datagram: Datagram) -> list[tuple[int, int, bytes]]:
         """The level, type and data of the control messages that the program has asked for."""
-        ip, sent_with, integer = datagram.destination_ip, datagram.sender.option, struct.Struct("i").pack
+        ip = datagram.destination_ip
+        sent_with = datagram.sender.option
+        integer = struct.Struct("i").pack
         interface = integer(2 if ip == self.machine.address else 1)
         seconds, nanoseconds = divmod(datagram.arrived_ns, 10**9)
         offers = [  # level, the option that asks for it, type, data
@@ -161,7 +172,8 @@ class UdpSocket(InetSocket):
             offers.append((IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT, socket.IPV6_HOPLIMIT, integer(_HOPS)))
             offers.append((IPPROTO_IPV6, socket.IPV6_RECVTCLASS, socket.IPV6_TCLASS, traffic_class))
         else:
-            ttl, tos = sent_with(IPPROTO_IP, socket.IP_TTL, _HOPS), sent_with(IPPROTO_IP, socket.IP_TOS)
+            ttl = sent_with(IPPROTO_IP, socket.IP_TTL, _HOPS)
+            tos = sent_with(IPPROTO_IP, socket.IP_TOS)
             offers.append((IPPROTO_IP, _PACKET_INFO, _PACKET_INFO, interface + 2 * socket.inet_aton(ip)))
             offers.append((IPPROTO_IP, _RECEIVE_TTL, socket.IP_TTL, integer(ttl)))
             offers.append((IPPROTO_IP, socket.IP_RECVTOS, socket.IP_TOS, integer(tos)[:1]))

@@ -102,7 +102,10 @@ def until_events(
         poll.register(own_fd, events)
     deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
     try:
-        while not (found := poll.poll(0)) or not (hang_ups or any(_selects(borrowed[fd], what) for fd, what in found)):
+        while True:
+            found = poll.poll(0)
+            if found and (hang_ups or any(_selects(borrowed[fd], what) for fd, what in found)):
+                return READY
             if thread.signalled and takes_signal(thread, mask):
                 return SIGNALLED
             if deadline is not None and machine.monotonic() >= deadline:
@@ -114,7 +117,6 @@ def until_events(
                         scheduler.watch_descriptor(own_fd, events | select.EPOLLET, lambda _: scheduler.wake(thread))
             scheduler.block(thread, deadline)
             yield
-        return READY
     finally:
         for own_fd in borrowed:
             scheduler.unwatch_descriptor(own_fd)

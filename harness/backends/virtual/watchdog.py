@@ -65,25 +65,30 @@ class Watchdog:
         self._checked_at = self._ticks
         check_limits(thread.machine)
         fields = thread.proc_file("stat").rpartition(b")")[2].split()
+        state = fields[0]
+        resident_pages = int(fields[21])
         used_s = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
         if self._suspect != (thread, thread.calls):
             self._suspect = (thread, thread.calls)
             self._asleep_ticks = 0
             self._used_before_s = used_s
-            self._examine_at_s, self._resident_pages, self._grew_at_s = TICK_S / 2, int(fields[21]), used_s
-        self._asleep_ticks = self._asleep_ticks + 1 if fields[0] == b"S" else 0
-        if int(fields[21]) > self._resident_pages + GROWTH_PAGES:  # it is filling memory, which has its own limit
-            self._resident_pages = int(fields[21])
+            self._examine_at_s = TICK_S / 2
+            self._resident_pages = resident_pages
+            self._grew_at_s = used_s
+        self._asleep_ticks = self._asleep_ticks + 1 if state == b"S" else 0
+        if resident_pages > self._resident_pages + GROWTH_PAGES:  # it is filling memory, which has its own limit
+            self._resident_pages = resident_pages
             self._grew_at_s = used_s
         if used_s - self._grew_at_s > SPIN_S:
             what = f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time"
-            hint = ". If it busy-waits for another thread, try processors = (1,) in your system"
-            self.abort_run(thread, what + (hint if thread.machine.virtual.processors > 1 else ""))
+            if thread.machine.virtual.processors > 1:
+                what += ". If it busy-waits for another thread, try processors = (1,) in your system"
+            self.abort_run(thread, what)
         if self._asleep_ticks * TICK_S > STUCK_S:
             number = thread.proc_file("syscall").split()[0]
             name = NAMES.get(int(number), number.decode()) if number.isdigit() else "a page fault"
             self.abort_run(thread, f"waits in {name} for something that is not simulated")
-        if fields[0] != b"R" or used_s - self._used_before_s < self._examine_at_s:
+        if state != b"R" or used_s - self._used_before_s < self._examine_at_s:
             return 0
         self._examine_at_s *= 2
         return used_s - self._used_before_s

@@ -50,17 +50,35 @@ NAMES = dict(enumerate(_FROM_0.split())) | dict(enumerate(_FROM_424.split(), 424
 NUMBERS = {name: number for number, name in NAMES.items()}
 
 # Indexes into user_regs_struct.
-REGISTER_COUNT, FLOATING_POINT_BYTES = 27, 512
-RBX, R10, R9, R8, RAX, RCX, RDX, RSI, RDI, ORIG_RAX, RIP, RSP = 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 19
+REGISTER_COUNT = 27
+FLOATING_POINT_BYTES = 512
+RBX = 5
+R10 = 7
+R9 = 8
+R8 = 9
+RAX = 10
+RCX = 11
+RDX = 12
+RSI = 13
+RDI = 14
+ORIG_RAX = 15
+RIP = 16
+RSP = 19
+
 ARGUMENTS = (RDI, RSI, RDX, R10, R8, R9)
-RESULT, CALL_NUMBER, INSTRUCTION, STACK = RAX, ORIG_RAX, RIP, RSP
+RESULT = RAX
+CALL_NUMBER = ORIG_RAX
+INSTRUCTION = RIP
+STACK = RSP
+
 
 SYSCALL = b"\x0f\x05"
 BREAKPOINT = 0xCC  # int3
 BREAKPOINT_FUNCTION = b"\xcc\xc3"  # int3; ret
 ARCH_SET_CPUID = 0x1012
 
-STAT_SIZE, STAT_TIMES = 144, 72
+STAT_SIZE = 144
+STAT_TIMES = 72
 STAT_HEAD = struct.Struct("QQQI")
 """The first fields of struct stat: device, inode, links and mode."""
 
@@ -97,7 +115,10 @@ def branch_stub(place: int, above: int, otherwise: int) -> bytes:
 
 # -- instructions that would leak the state of the host ---------------------------------------------------------------------
 
-RDTSC, RDTSCP, CPUID = b"\x0f\x31", b"\x0f\x01\xf9", b"\x0f\xa2"
+RDTSC = b"\x0f\x31"
+RDTSCP = b"\x0f\x01\xf9"
+CPUID = b"\x0f\xa2"
+
 CPUID_FUNCTION = (  # void cpuid(int leaf, int subleaf, uint32_t result[4])
     b"\x53\x49\x89\xd0\x89\xf8\x89\xf1"
     + CPUID

@@ -111,7 +111,8 @@ class Counter(Model):
                 decided = False
                 continue
             decided = decided and len(amounts - {0}) <= 1
-            if found := check_counter(changes, [op for op in ops if op.f == "read"], self.init):
+            reads = [op for op in ops if op.f == "read"]
+            if found := check_counter(changes, reads, self.init):
                 involved = (found.read,) if found.other is None else (found.read, found.other)
                 return Result.violation("counting", "wrong-count", key, found.why, involved)
         return Result.linearizable(history, "counting") if decided else None
@@ -186,7 +187,8 @@ class FifoQueue(_Queue):
         dequeue_of = {op.result: op for op in dequeues if enqueued[op.result] == 1}
         if len(dequeue_of) < len({id(op) for op in dequeues if op.result is not None}):
             return None  # duplicate values
-        call_if_never_dequeued = NEVER if not any(op.f == "dequeue" and op.pending for op in ops) else -NEVER
+        has_pending_dequeue = any(op.f == "dequeue" and op.pending for op in ops)
+        call_if_never_dequeued = -NEVER if has_pending_dequeue else NEVER
 
         def dead(state: Any) -> bool:
             latest = -NEVER
@@ -205,7 +207,8 @@ def _check_queues(
 ) -> Result:
     """Check queues whose values are each enqueued once."""
     for key, ops in groups.items():
-        if found := check(ops, [op for op in history.failed if op.key == key]):
+        failed = [op for op in history.failed if op.key == key]
+        if found := check(ops, failed):
             return Result.violation("values", found.rule, key, found.why, found.ops)
     return Result.linearizable(history, "values")
 

@@ -142,10 +142,10 @@ class _Encoder(msgspec.Struct):
 
     def guess_initial(self, ops: list[Op], known: dict[Any, int]) -> None:
         """An unknown initial value is the one value that was seen but never written."""
-        produced = {tombstone(op.value) if op.f == "delete" else op.value for op in ops if op.f in ("write", "delete")}
-        produced |= {op.value[1] for op in ops if op.f == "cas" and (op.result is UNKNOWN or op.result[0])}
-        for op in sorted((op for op in ops if op.f in ("read", "cas") and not op.pending), key=lambda op: op.ret):
-            value = op.result if op.f == "read" else op.value[0] if op.result[0] else op.result[1]
+        produced = _produced_values(ops)
+        observers = [op for op in ops if op.f in ("read", "cas") and not op.pending]
+        for op in sorted(observers, key=lambda op: op.ret):
+            value = _observed_value(op)
             if value is not UNKNOWN and value not in produced:
                 self.initial[known[value]] = True
                 self.settled.add(self.keys[-1])
@@ -207,18 +207,7 @@ class _Encoder(msgspec.Struct):
     def list_positions(self, reads: list[tuple[Op, tuple[Any, ...]]], appends: dict[Any, Op]) -> dict[Any, int]:
         """Value -> its position in the list, from 1."""
         longest_read, longest = max(reads, key=lambda read: len(read[1]), default=(None, ()))
-        for op, content in reads:
-            if content != longest[: len(content)]:
-                assert longest_read is not None
-                raise _Violation("forked-lists", "neither list is a prefix of the other", op, longest_read)
-        positions: dict[Any, int] = {}
-        for at, value in enumerate(longest, 1):
-            assert longest_read is not None
-            if value not in appends:
-                raise _Violation("phantom-read", f"nobody appended {value!r}", longest_read)
-            if value in positions:
-                raise _Violation("appended-twice", f"{value!r} appears twice in the list", appends[value], longest_read)
-            positions[value] = at
+        positions = {} if longest_read is None else _read_positions(reads, longest_read, longest, appends)
         taken = {at: value for value, at in positions.items()}
         unplaced: list[Op] = []
         for value, op in appends.items():
@@ -235,12 +224,54 @@ class _Encoder(msgspec.Struct):
                 raise _Violation("append-place", "another value is at that position", op, appends[taken[op.result]])
             positions[value] = op.result
         unplaced.sort(key=lambda op: op.call, reverse=True)
-        for at in (at for at in range(1, max(taken, default=0)) if at not in taken):
+        gaps = (at for at in range(1, max(taken, default=0)) if at not in taken)
+        for at in gaps:
             if not unplaced:
                 last = appends[taken[max(taken)]]
                 raise _Violation("missing-append", f"no append can account for position {at}", last)
             positions[unplaced.pop().value] = at
         return positions
+
+
+def _produced_values(ops: list[Op]) -> set[Any]:
+    """The values that the operations may have left in a register."""
+    produced = set()
+    for op in ops:
+        if op.f == "write":
+            produced.add(op.value)
+        elif op.f == "delete":
+            produced.add(tombstone(op.value))
+        elif op.f == "cas":
+            may_have_applied = op.result is UNKNOWN or op.result[0]
+            if may_have_applied:
+                produced.add(op.value[1])
+    return produced
+
+
+def _observed_value(op: Op) -> Any:
+    """The value that a completed read or compare-and-set found."""
+    if op.f == "read":
+        return op.result
+    applied, seen = op.result
+    expected = op.value[0]
+    return expected if applied else seen
+
+
+def _read_positions(
+    reads: list[tuple[Op, tuple[Any, ...]]], longest_read: Op, longest: tuple[Any, ...], appends: dict[Any, Op]
+) -> dict[Any, int]:
+    """Value -> its position in the longest list that was read, of which every other one must be a prefix."""
+    for op, content in reads:
+        if content != longest[: len(content)]:
+            raise _Violation("forked-lists", "neither list is a prefix of the other", op, longest_read)
+    positions: dict[Any, int] = {}
+    for at, value in enumerate(longest, 1):
+        if value not in appends:
+            raise _Violation("phantom-read", f"nobody appended {value!r}", longest_read)
+        if value in positions:
+            raise _Violation("appended-twice", f"{value!r} appears twice in the list", appends[value], longest_read)
+        positions[value] = at
+    return positions
 
 
 def split_text(read: Op, text: str, pieces: dict[str, Op], lengths: list[int], before: dict[str, str]) -> str:

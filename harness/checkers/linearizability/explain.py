@@ -103,7 +103,11 @@ def zones_violation(
 
 def _two_values(finding: Finding, encoded: Encoded, in_ns: bool) -> list[str]:
     """Explain two groups of operations that each precede the other. A group is a value with its appends or compare-and-sets."""
-    ends = [[encoded.ops[at] if at >= 0 else None for at in (a, b)] for a, b, _ in finding.edges]
+
+    def op_at(index: int) -> Op | None:
+        return encoded.ops[index] if index >= 0 else None
+
+    ends = [(op_at(source), op_at(target)) for source, target, _ in finding.edges]
     first_a, first_b = ends[0]
     last_b, last_a = ends[-1]
     names, because = [], []
@@ -145,7 +149,8 @@ def add_witnesses(
     """Return ``ops`` and reasons. If ``ops`` alone are legal, add operations whose results prove that they took effect."""
     if illegal(ops):
         return ops, ()
-    values = [value for op in ops if op.f != "read" and (value := written_value(op)) is not None]
+    written = (written_value(op) for op in ops if op.f != "read")
+    values = [value for value in written if value is not None]
     reasons: list[str] = []
     for value in values:  # grows by the values of pending compare-and-sets that must have happened
         op = _witness(value, every)
@@ -162,10 +167,11 @@ def add_witnesses(
 
 def _witness(value: Any, ops: Sequence[Op]) -> Op | None:
     """The operation with the smallest result that contains the value, or else a pending compare-and-set that expects it."""
-    shown = [(size, at) for at, op in enumerate(ops) if not op.pending and (size := _size_of_result_with(op, value))]
-    if shown:
-        return ops[min(shown)[1]]
-    return next((op for op in ops if op.f == "cas" and op.pending and op.value[0] == value), None)
+    showing = [op for op in ops if not op.pending and _size_of_result_with(op, value)]
+    if showing:
+        return min(showing, key=lambda op: _size_of_result_with(op, value))
+    pending_swaps = (op for op in ops if op.f == "cas" and op.pending)
+    return next((op for op in pending_swaps if op.value[0] == value), None)
 
 
 def _size_of_result_with(op: Op, value: Any) -> int:

@@ -58,6 +58,18 @@ class _Enabled(msgspec.Struct):
     pending_can_change: bool
 
 
+class _Candidates(msgspec.Struct):
+    """What all paths share while they are extended for one return."""
+
+    target: InFlight
+    hiding: int
+    """The bits of the overwrites in flight. The next overwrite hides them all."""
+    overwrites: list[tuple[InFlight, int]]
+    """Each with the state that it leaves."""
+    pending: list[tuple[int, list[int], bool]]
+    """Each kind of pending operation, with its bits and whether it is an overwrite."""
+
+
 class Frontier:
     def __init__(self, ops: Sequence[Op], model: Model, steps: int) -> None:
         self.ops = ops
@@ -108,9 +120,12 @@ class Frontier:
 
     def restore(self, then: Snapshot) -> None:
         """Restore the operations that were in flight and pending at the snapshot."""
-        self.queries, self.overwrites, self.changes = list(then.queries), list(then.overwrites), list(then.changes)
+        self.queries = list(then.queries)
+        self.overwrites = list(then.overwrites)
+        self.changes = list(then.changes)
         self.pending = {kind: list(bits) for kind, bits in then.pending}
-        self.free_bits, self.next_bit = list(then.free_bits), then.next_bit
+        self.free_bits = list(then.free_bits)
+        self.next_bit = then.next_bit
         self._enabled.clear()
 
     def take(self, chosen: list[Path]) -> None:
@@ -145,7 +160,12 @@ class Frontier:
             return
         called = InFlight(position, kind, bit)
         overwrite = not query and op.f in self.model.overwrites
-        group = self.queries if query else self.overwrites if overwrite else self.changes
+        if query:
+            group = self.queries
+        elif overwrite:
+            group = self.overwrites
+        else:
+            group = self.changes
         bisect.insort(group, called, key=lambda one: self.ops[one.position].ret)
         if query or overwrite:
             after = self.transitions.after
@@ -167,10 +187,12 @@ class Frontier:
         group, target = self._find(position)
         kept: Configs = {}
         todo = paths(self.configs) if resumed else []
-        for path in [] if resumed else paths(self.configs):
+        unseen = [] if resumed else paths(self.configs)
+        for path in unseen:
             if self._took_effect(path, target, group):
                 self._keep(path, target, group, kept)
-                if group is not self.overwrites or path[2] & 2 * target.bit:
+                _, _, debts = path
+                if group is not self.overwrites or debts & 2 * target.bit:
                     continue  # otherwise it is a hidden overwrite: also try to make it take effect visibly
             if add(seen, *path):
                 todo.append(path)
@@ -193,7 +215,8 @@ class Frontier:
         raise AssertionError("an operation returned that was not in flight")
 
     def _took_effect(self, path: Path, target: InFlight, group: list[InFlight]) -> bool:
-        return bool(path[1] & target.bit) if group is self.changes else not path[2] & target.bit
+        _, done, debts = path
+        return bool(done & target.bit) if group is self.changes else not debts & target.bit
 
     def _keep(self, path: Path, target: InFlight, group: list[InFlight], kept: Configs) -> None:
         state, done, debts = path
@@ -206,13 +229,14 @@ class Frontier:
         self, fresh: list[Path], target: InFlight, group: list[InFlight], kept: Configs, seen: Configs, width: int
     ) -> list[Path]:
         """Apply other operations until the target has taken effect. Returns the paths postponed because enough succeeded."""
-        after = self.transitions.after
-        hiding = sum(overwrite.bit for overwrite in self.overwrites)  # the next overwrite hides all those in flight
-        overwrites = [(overwrite, after(overwrite.kind, fresh[0][0])) for overwrite in self.overwrites]
-        pending = [
-            (kind, bits, self.transitions.kinds[kind].f in self.model.overwrites) for kind, bits in self.pending.items()
-        ]
-        revealing = self.queries if self.init_unknown else []
+        any_state, _, _ = fresh[0]
+        kinds = self.transitions.kinds
+        candidates = _Candidates(
+            target,
+            hiding=sum(overwrite.bit for overwrite in self.overwrites),
+            overwrites=[(one, self.transitions.after(one.kind, any_state)) for one in self.overwrites],
+            pending=[(kind, bits, kinds[kind].f in self.model.overwrites) for kind, bits in self.pending.items()],
+        )
         seen_bit = 2 * target.bit if group is self.overwrites else 0
         while fresh:
             if len(kept) >= width:
@@ -221,47 +245,65 @@ class Frontier:
                 raise Exhausted
             following: list[Path] = []
             for state, done, debts in fresh:
-                moves: list[Path] = []
-                tried: set[int] = set()
-                for one, new_state in overwrites:
-                    if debts & 2 * one.bit or one.kind in tried:
-                        continue
-                    tried.add(one.kind)
-                    new_debts = debts & ~hiding | 2 * one.bit
-                    if one.kind == target.kind or self._is_useful(new_state, done, debts):
-                        moves.append((new_state, done, new_debts))
-                for change in self.changes:
-                    if done & change.bit or change.kind in tried:
-                        continue
-                    tried.add(change.kind)
-                    new_state = after(change.kind, state)
-                    if new_state != ILLEGAL:
-                        moves.append((new_state, done | change.bit, debts))
-                for query in revealing:
-                    new_state = after(query.kind, state)
-                    if debts & query.bit and new_state not in (ILLEGAL, state):
-                        moves.append((new_state, done, debts & ~query.bit))
-                for kind, bits, overwrites_all in pending:
-                    new_state = after(kind, state)
-                    hides = overwrites_all and debts & hiding
-                    has_effect = new_state != ILLEGAL and (new_state != state or hides)
-                    if not has_effect or not self._is_useful(new_state, done, debts):
-                        continue
-                    if bit := next((bit for bit in bits if not debts & bit), 0):
-                        moves.append((new_state, done, (debts & ~hiding if overwrites_all else debts) | bit))
+                moves = self._in_flight_moves(state, done, debts, candidates)
+                if candidates.pending:
+                    moves += self._pending_moves(state, done, debts, candidates)
                 self.spend(len(moves) + 1)
                 for new_state, new_done, new_debts in moves:
                     enabled = self._enabled_in(new_state)
-                    path = new_state, new_done, new_debts & ~(enabled.fitting_queries | enabled.hides)
+                    debts_left = new_debts & ~(enabled.fitting_queries | enabled.hides)
+                    path = new_state, new_done, debts_left
                     if self.transitions.prunes_hopeless and self._is_dead_end(*path):
                         continue
                     # A returning overwrite must take effect visibly here: being hidden by another one does not end the path.
-                    if path[2] & seen_bit if seen_bit else self._took_effect(path, target, group):
+                    is_complete = debts_left & seen_bit if seen_bit else self._took_effect(path, target, group)
+                    if is_complete:
                         self._keep(path, target, group, kept)
                     elif add(seen, *path):
                         following.append(path)
             fresh = following
         return []
+
+    def _in_flight_moves(self, state: int, done: int, debts: int, candidates: _Candidates) -> list[Path]:
+        """The paths that result if one more operation in flight takes effect."""
+        after = self.transitions.after
+        moves: list[Path] = []
+        tried: set[int] = set()
+        for overwrite, new_state in candidates.overwrites:
+            visible_bit = 2 * overwrite.bit
+            if debts & visible_bit or overwrite.kind in tried:
+                continue
+            tried.add(overwrite.kind)
+            if overwrite.kind == candidates.target.kind or self._is_useful(new_state, done, debts):
+                moves.append((new_state, done, debts & ~candidates.hiding | visible_bit))
+        for change in self.changes:
+            if done & change.bit or change.kind in tried:
+                continue
+            tried.add(change.kind)
+            new_state = after(change.kind, state)
+            if new_state != ILLEGAL:
+                moves.append((new_state, done | change.bit, debts))
+        if self.init_unknown:
+            for query in self.queries:
+                new_state = after(query.kind, state)
+                if debts & query.bit and new_state not in (ILLEGAL, state):
+                    moves.append((new_state, done, debts & ~query.bit))
+        return moves
+
+    def _pending_moves(self, state: int, done: int, debts: int, candidates: _Candidates) -> list[Path]:
+        """The paths that result if one more pending operation takes effect."""
+        after = self.transitions.after
+        moves: list[Path] = []
+        for kind, bits, is_overwrite in candidates.pending:
+            new_state = after(kind, state)
+            hidden = debts & candidates.hiding if is_overwrite else 0
+            has_effect = new_state != ILLEGAL and (new_state != state or hidden)
+            if not has_effect or not self._is_useful(new_state, done, debts):
+                continue
+            unused_bit = next((bit for bit in bits if not debts & bit), 0)
+            if unused_bit:
+                moves.append((new_state, done, debts & ~hidden | unused_bit))
+        return moves
 
     def _is_useful(self, state: int, done: int, debts: int) -> bool:
         """Whether any operation in flight or pending could be linearized next in this state."""
@@ -292,6 +334,6 @@ class Frontier:
     def _is_dead_end(self, state: int, done: int, debts: int) -> bool:
         """Whether some operation in flight has not taken effect yet, and can no longer do so from this state."""
         is_hopeless = self.transitions.is_hopeless
-        return any(not done & change.bit and is_hopeless(change.kind, state) for change in self.changes) or any(
-            debts & query.bit and is_hopeless(query.kind, state) for query in self.queries
-        )
+        if any(not done & change.bit and is_hopeless(change.kind, state) for change in self.changes):
+            return True
+        return any(debts & query.bit and is_hopeless(query.kind, state) for query in self.queries)

@@ -30,12 +30,15 @@ def plain_columns(ops: Sequence[Op], init: Any) -> PlainColumns | None:
     checked = [op for op in ops if op.result is not UNKNOWN or op.f == "write"]  # a pending read proves nothing
     keys = list(dict.fromkeys([op.key for op in ops]))
     clusters: dict[tuple[Any, Any], int] = {(key, init): number for number, key in enumerate(keys)}
-    number = clusters.setdefault
-    cluster = [
-        # An empty list was read where nothing was appended.
-        number((op.key, op.value if op.f == "write" else None if op.result == () else op.result), len(clusters))
-        for op in checked
-    ]
+    cluster = []
+    for op in checked:
+        if op.f == "write":
+            value = op.value
+        elif op.result == ():  # an empty list was read where nothing was appended
+            value = None
+        else:
+            value = op.result
+        cluster.append(clusters.setdefault((op.key, value), len(clusters)))
     count = len(checked)
     key_number = {key: at for at, key in enumerate(keys)}
     initial = np.zeros(len(clusters), np.bool_)
@@ -44,8 +47,9 @@ def plain_columns(ops: Sequence[Op], init: Any) -> PlainColumns | None:
     ret = np.fromiter([op.ret for op in checked], np.int64, count)
     base = int(call.min()) if count else 0
     ret[ret < NEVER] -= base
+    is_read = np.fromiter([op.f == "read" for op in checked], np.bool_, count)
     columns = Columns(
-        kind=np.where(np.fromiter([op.f == "read" for op in checked], np.bool_, count), READ, WRITE).astype(np.int8),
+        kind=np.where(is_read, READ, WRITE).astype(np.int8),
         cluster=np.array(cluster, dtype=np.int64),
         source=np.full(count, -1, np.int64),
         call=call - base,

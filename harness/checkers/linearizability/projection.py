@@ -17,12 +17,13 @@ def projections(history: History, model: MultiRegister) -> tuple[History, Histor
     written = {op.key for op in ops if op.f == "write"}
     appended = {op.key for op in ops if op.f == "append"}
     initialized = {key for key, _ in model.init}
-    not_lists = {op.key for op in ops if op.f == "read" and op.result is not None and not isinstance(op.result, tuple)}
+    not_lists = {op.key for op in ops if op.f == "read" and not isinstance(op.result, tuple | None)}
     lists = appended - written - initialized - not_lists
     registers = written - appended - initialized
 
     def only(keys: set[object]) -> History:
-        kept, aborted = ([op for op in some if op.key in keys] for some in (ops, failed))
+        kept = [op for op in ops if op.key in keys]
+        aborted = [op for op in failed if op.key in keys]
         return History(kept, aborted, history.times_are_ns)
 
     return only(lists), only(registers)
@@ -30,7 +31,8 @@ def projections(history: History, model: MultiRegister) -> tuple[History, Histor
 
 def _unread(history: History) -> set[int]:
     """The ids of the appends that no read shows. They can go after all reads, and so be omitted."""
-    shown = {(op.key, value) for op in history.ops if op.f == "read" for value in op.result or ()}
+    reads = (op for op in history.ops if op.f == "read" and op.result)
+    shown = {(read.key, value) for read in reads for value in read.result}
     return {id(op) for op in history.ops if op.f == "append" and (op.key, op.value) not in shown}
 
 

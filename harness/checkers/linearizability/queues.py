@@ -68,10 +68,11 @@ def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
     If ``check_fifo`` accepts the result, the original is legal. If not, another guess might still be.
     """
     enqueued = {op.value: op for op in ops if op.f == "enqueue"}
-    dequeued = {op.result: op for op in ops if op.f == "dequeue" and not op.pending}
+    completed = [op for op in ops if op.f == "dequeue" and not op.pending]
+    dequeued = {op.result: op for op in completed}
     lost = [op for value, op in enqueued.items() if value not in dequeued and not op.pending]
     demands = [(enqueued[value].call, op.ret) for value, op in dequeued.items() if value in enqueued]
-    demands += [(op.call, op.ret) for op in ops if op.f == "dequeue" and op.result is None and not op.pending]
+    demands += [(op.call, op.ret) for op in completed if op.result is None]
     demands.sort()  # (t1, t2): whatever was enqueued before t1 must be gone at t2
     soonest = list(itertools.accumulate((end for _, end in reversed(demands)), min))[::-1]
     urgent: list[tuple[int, Any]] = []
@@ -80,9 +81,11 @@ def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
         if at < len(demands):
             urgent.append((soonest[at], op.value))
     urgent.sort(key=lambda one: one[0])
-    dequeues = sorted((op for op in ops if op.f == "dequeue" and op.pending), key=lambda op: op.call)
-    end = max((instant for op in ops for instant in (op.call, op.ret) if instant < NEVER), default=0) + 1
-    taken = [replace(op, result=value, ret=end) for op, (_, value) in zip(dequeues, urgent, strict=False)]
+    pending = [op for op in ops if op.f == "dequeue" and op.pending]
+    pending.sort(key=lambda op: op.call)
+    instants = [op.call for op in ops] + [op.ret for op in ops]
+    end = max((instant for instant in instants if instant < NEVER), default=0) + 1
+    taken = [replace(op, result=value, ret=end) for op, (_, value) in zip(pending, urgent, strict=False)]
     return [*(op for op in ops if op.f != "dequeue" or not op.pending), *taken]
 
 
@@ -100,7 +103,8 @@ def check_unordered(ops: list[Op], failed: Iterable[Op], first: frozenset[Any]) 
                 return None  # it may have taken everything
             pending_calls.append(op.call)
             continue
-        for value in (op.result or ()) if op.f == "drain" else (op.result,):
+        removed = op.result if op.f == "drain" else (op.result,)
+        for value in removed or ():
             if value is None:
                 continue
             if value in dequeued:

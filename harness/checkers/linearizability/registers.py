@@ -238,7 +238,8 @@ class MultiRegister(Model):
         before = dict(state)
         registers = before.copy()
         changed: set[Any] = set()
-        for f, key, *values in op.result if answered else op.value:
+        steps = op.result if answered else op.value
+        for f, key, *values in steps:
             value = values[0] if values else UNKNOWN
             if f in READS:
                 if not answered or value is UNKNOWN:
@@ -280,18 +281,22 @@ STEPS = READS | WRITES | APPENDS
 
 def is_transaction(value: Any) -> bool:
     """Whether this is ``[[f key value], …]``; a read may leave its value out."""
-    return isinstance(value, tuple) and all(
-        isinstance(step, tuple)
-        and (len(step) == 3 or (len(step) == 2 and step[0] in READS))
-        and isinstance(step[0], str)
-        and step[0] in STEPS
-        for step in value
-    )
+    return isinstance(value, tuple) and all(map(_is_step, value))
+
+
+def _is_step(step: Any) -> bool:
+    if not isinstance(step, tuple) or len(step) not in (2, 3):
+        return False
+    f = step[0]
+    allowed = STEPS if len(step) == 3 else READS
+    return isinstance(f, str) and f in allowed
 
 
 def steps_of(op: Op) -> Iterable[tuple[Any, ...]]:
     """The completed steps of a transaction, or the requested ones if it is pending."""
-    return (op.value if op.result is None or op.result is UNKNOWN else op.result) or ()
+    if op.result is None or op.result is UNKNOWN:
+        return op.value or ()
+    return op.result or ()
 
 
 def has_append(op: Op) -> bool:

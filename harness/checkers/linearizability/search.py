@@ -78,67 +78,120 @@ def search(
     windows: bool = True,
 ) -> SearchResult:
     """Search for an order of one object's operations that both the model and real time allow."""
-    events = [(op.call, 0, position) for position, op in enumerate(ops)]
-    events += [(op.ret, 1, position) for position, op in enumerate(ops) if not op.pending]
-    events.sort()
-    frontier = Frontier(ops, model, steps)
-    postponed = Alternatives(configurations, WIDTH)
-    farthest = -1
-    dead_end: tuple[Snapshot, Configs] | None = None
-    at = 0
-    resumed: Configs | None = None
-    last = len(events) - 1
-    tried_at = -1
-    try_from = 0
-    window_steps = WINDOW_STEPS
-    try:
-        while at <= last:
-            _, is_return, position = events[at]
-            if not is_return:
-                if frontier.is_idle and not postponed and at < last and events[at + 1][2] == position:
-                    farthest, dead_end = -1, None
-                    if len(frontier.transitions.states) > MAX_CACHED_STATES:
-                        frontier.forget_states()
-                    if frontier.apply_isolated(position):
-                        at += 2
-                        continue
-                frontier.call(position)
-                at += 1
-                continue
-            before, snapshot = frontier.configs, frontier.snapshot()
-            seen = {} if resumed is None else resumed
-            frontier.max_configurations = configurations - postponed.stored
-            later = frontier.ret(position, seen, WIDTH, resumed=resumed is not None)
-            resumed = None
-            if later:
-                postponed.postpone(at, snapshot, later, seen)
-            if later is not None and postponed:
-                frontier.configs = postponed.only_new(at, frontier.configs)
-            if later is not None and frontier.configs:
-                at += 1
-                postponed.keep_best(frontier, at)
-                continue
-            if later is None and at > farthest:
-                farthest, dead_end = at, (snapshot, before)
-                try_from = frontier.steps + window_steps
-            if not postponed:
-                assert dead_end is not None
-                frontier.restore(dead_end[0])
-                return _illegal(frontier, events[farthest][2], dead_end[1])
-            if windows and frontier.steps > try_from and farthest > tried_at:
-                tried_at = farthest
-                allowed = min(window_steps, steps - frontier.steps)
-                found, spent = _by_window(ops, model, events[farthest][0], allowed, configurations)
-                frontier.spend(spent)
-                if found is not None:
-                    found.steps = frontier.steps
-                    found.most_configurations = max(found.most_configurations, frontier.peak)
-                    return found
-                window_steps *= 2
-            at, resumed = postponed.backtrack(frontier)
-    except Exhausted:
-        return SearchResult(None, steps, frontier.peak, ops[events[min(at, last)][2]])
-    return SearchResult(True, frontier.steps, frontier.peak)
+    return _Search(ops, model, steps, configurations, windows).run()
+
+
+class _DeadEnd(msgspec.Struct):
+    """A return that no configuration survived, and the frontier just before it."""
+
+    event: int
+    snapshot: Snapshot
+    configs: Configs
+
+
+class _Search:
+    def __init__(self, ops: list[Op], model: Model, steps: int, configurations: int, windows: bool) -> None:
+        calls = [(op.call, False, position) for position, op in enumerate(ops)]
+        returns = [(op.ret, True, position) for position, op in enumerate(ops) if not op.pending]
+        self.events = sorted(calls + returns)
+        """(time, whether it is a return, the operation's position in ``ops``)."""
+        self.at = 0
+        """The index of the next event."""
+        self.frontier = Frontier(ops, model, steps)
+        self.max_configurations = configurations
+        self.postponed = Alternatives(configurations, WIDTH)
+        self.resumed: Configs | None = None
+        """After backtracking to a return: the paths that were already seen there."""
+        self.farthest: _DeadEnd | None = None
+        self.uses_windows = windows
+        self.window_steps = WINDOW_STEPS
+        self.windows_due_at_step = 0
+        self.windows_tried_at_event = -1
+
+    def run(self) -> SearchResult:
+        frontier = self.frontier
+        try:
+            while self.at < len(self.events):
+                _, is_return, position = self.events[self.at]
+                if not is_return:
+                    self._pass_call(position)
+                elif not self._pass_return(position):
+                    if violation := self._violation():
+                        return violation
+                    self.at, self.resumed = self.postponed.backtrack(frontier)
+        except Exhausted:
+            _, _, position = self.events[min(self.at, len(self.events) - 1)]
+            return SearchResult(None, frontier.steps_total, frontier.peak, frontier.ops[position])
+        return SearchResult(True, frontier.steps, frontier.peak)
+
+    def _pass_call(self, position: int) -> None:
+        """Advance past a call, and also past its return if nothing is concurrent with it."""
+        frontier = self.frontier
+        if frontier.is_idle and not self.postponed and self._returns_next(position):
+            self.farthest = None
+            if len(frontier.transitions.states) > MAX_CACHED_STATES:
+                frontier.forget_states()
+            if frontier.apply_isolated(position):
+                self.at += 2
+                return
+        frontier.call(position)
+        self.at += 1
+
+    def _returns_next(self, position: int) -> bool:
+        if self.at + 1 == len(self.events):
+            return False
+        _, _, following = self.events[self.at + 1]
+        return following == position
+
+    def _pass_return(self, position: int) -> bool:
+        """Advance past a return. Returns False if no new configuration survives it."""
+        frontier, postponed = self.frontier, self.postponed
+        before = frontier.configs
+        snapshot = frontier.snapshot()
+        seen = {} if self.resumed is None else self.resumed
+        frontier.max_configurations = self.max_configurations - postponed.stored
+        later = frontier.ret(position, seen, WIDTH, resumed=self.resumed is not None)
+        self.resumed = None
+        if later is None:
+            if self.farthest is None or self.at > self.farthest.event:
+                self.farthest = _DeadEnd(self.at, snapshot, before)
+                self.windows_due_at_step = frontier.steps + self.window_steps
+            return False
+        if later:
+            postponed.postpone(self.at, snapshot, later, seen)
+        if postponed:
+            frontier.configs = postponed.only_new(self.at, frontier.configs)
+        if not frontier.configs:
+            return False
+        self.at += 1
+        postponed.keep_best(frontier, self.at)
+        return True
+
+    def _violation(self) -> SearchResult | None:
+        """The result if no alternative is left or a window is illegal. None means that the search must backtrack."""
+        farthest = self.farthest
+        if not self.postponed:
+            assert farthest is not None
+            self.frontier.restore(farthest.snapshot)
+            _, _, position = self.events[farthest.event]
+            return _illegal(self.frontier, position, farthest.configs)
+        windows_are_due = self.uses_windows and self.frontier.steps > self.windows_due_at_step
+        if windows_are_due and farthest is not None and farthest.event > self.windows_tried_at_event:
+            return self._try_windows(farthest.event)
+        return None
+
+    def _try_windows(self, event: int) -> SearchResult | None:
+        frontier = self.frontier
+        self.windows_tried_at_event = event
+        time, _, _ = self.events[event]
+        allowed = min(self.window_steps, frontier.steps_total - frontier.steps)
+        found, spent = _by_window(list(frontier.ops), frontier.model, time, allowed, self.max_configurations)
+        frontier.spend(spent)
+        self.window_steps *= 2
+        if found is not None:
+            found.steps = frontier.steps
+            found.most_configurations = max(found.most_configurations, frontier.peak)
+        return found
 
 
 def _illegal(frontier: Frontier, position: int, before: Configs) -> SearchResult:

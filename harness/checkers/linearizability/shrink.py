@@ -60,7 +60,7 @@ def _drop_operations(
         checks_left -= 1
         return checks_left >= 0 and check(History(ops), model, steps=steps).legal is False
 
-    ops = [op for op in history.ops if op.key == result.key] if model.keyed else list(history.ops)
+    ops = [op for op in history.ops if not model.keyed or op.key == result.key]
     shorter = _cut(ops, result)
     after, starting_write = _drop_prefix(shorter, model, still_illegal)
     if starting_write is not None:
@@ -103,7 +103,10 @@ def shrink_result(history: History, model: Model, result: Result) -> Result:
         return result
     # Show the recorded results even where the violation does not need them, except for operations that overlap the starting
     # write: their results may come from a state that was dropped.
-    small = [op if starting_write is not None and op.call <= starting_write.ret else originals[op.index] for op in ops]
+    small = []
+    for op in ops:
+        overlaps_start = starting_write is not None and op.call <= starting_write.ret
+        small.append(op if overlaps_start else originals[op.index])
     # The zones would report phantom values where their writers were dropped.
     engine: Engine = "auto" if starting_write is None else "search"
     again = check(History(small, [], history.times_are_ns), model, engine=engine)
@@ -119,12 +122,14 @@ def shrink_result(history: History, model: Model, result: Result) -> Result:
 def _cut(ops: list[Op], result: Result) -> list[Op]:
     """Drop everything called after the violation."""
     last = max((op.ret for op in result.ops if not op.pending), default=NEVER)
-    return [as_pending(op) if op.ret > last else op for op in ops if op.call <= last]
+    called = (op for op in ops if op.call <= last)
+    return [as_pending(op) if op.ret > last else op for op in called]
 
 
 def _drop_prefix(ops: list[Op], model: Model, still_illegal: IsIllegal) -> tuple[list[Op], Op | None]:
     """Drop everything before the latest suitable write, found in a few checks. Also returns that write."""
-    writes = [op for op in sorted(ops, key=lambda op: op.call) if op.f in model.overwrites and not op.pending]
+    writes = [op for op in ops if op.f in model.overwrites and not op.pending]
+    writes.sort(key=lambda op: op.call)
 
     found = -1
     too_late = len(writes)
@@ -135,21 +140,29 @@ def _drop_prefix(ops: list[Op], model: Model, still_illegal: IsIllegal) -> tuple
             found = position
         else:
             too_late, stride = position, stride * 2
-    return (ops, None) if found < 0 else (from_write(writes[found], ops, model), writes[found])
+    if found < 0:
+        return ops, None
+    return from_write(writes[found], ops, model), writes[found]
 
 
 def _queries(ops: list[Op], model: Model) -> set[int]:
     """Indexes of the operations that change nothing."""
-    swaps = [op for op in ops if op.f == "cas"] if isinstance(model, CasRegister) else []
-    return {op.index for op in ops if model.is_query(op)} | {op.index for op in swaps if op.value[0] == op.value[1]}
+    queries = {op.index for op in ops if model.is_query(op)}
+    if isinstance(model, CasRegister):
+        swaps = (op for op in ops if op.f == "cas")
+        queries |= {op.index for op in swaps if op.value[0] == op.value[1]}
+    return queries
 
 
 def _never_applied(ops: list[Op], model: Model) -> set[int]:
     """Indexes of the pending compare-and-sets that expect a value which was never there."""
-    if not isinstance(model, CasRegister) or model.init is UNKNOWN or {op.f for op in ops} - {"read", "write", "cas"}:
+    if not isinstance(model, CasRegister) or model.init is UNKNOWN:
+        return set()
+    if any(op.f not in ("read", "write", "cas") for op in ops):
         return set()
     swaps = [op for op in ops if op.f == "cas"]
-    possible = _reachable({model.init, *(op.value for op in ops if op.f == "write")}, [op.value for op in swaps])
+    written = {op.value for op in ops if op.f == "write"}
+    possible = _reachable({model.init, *written}, [op.value for op in swaps])
     return {op.index for op in swaps if op.pending and op.value[0] not in possible}
 
 

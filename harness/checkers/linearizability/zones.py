@@ -23,7 +23,10 @@ from numpy.typing import NDArray
 Ints = NDArray[np.int64]
 Flags = NDArray[np.bool_]
 Edges = tuple[tuple[int, int, str], ...]
-READ, WRITE, CAS = 0, 1, 2
+READ = 0
+WRITE = 1
+CAS = 2
+
 NEVER = 1 << 62
 LINKS_PER_RULER = 64
 

@@ -92,9 +92,9 @@ def _is_transaction(op: Op) -> bool:
     steps = op.value if op.result is None or op.result is UNKNOWN else op.result
     if steps is None:
         return op.pending
-    return isinstance(steps, tuple) and all(
-        isinstance(step, tuple) and len(step) > 1 and step[0] in KINDS for step in steps
-    )
+    if not isinstance(steps, tuple):
+        return False
+    return all(isinstance(step, tuple) and len(step) > 1 and step[0] in KINDS for step in steps)
 
 
 def _violation(levels: LevelResults, history: History, stats: dict[str, Any]) -> Result:

@@ -163,4 +163,6 @@ def _trace_back(graph: Graph, parent: dict[int, tuple[int, int]], node: int, las
     path.reverse()
     first = path.index(min(path))  # begin with the transaction that was called first
     path = path[first:] + path[:first]
-    return Cycle([node for node, _ in path if node < graph.transactions], [kind for _, kind in path if kind != ON])
+    transactions = [node for node, _ in path if node < graph.transactions]
+    kinds = [kind for _, kind in path if kind != ON]
+    return Cycle(transactions, kinds)

@@ -93,7 +93,8 @@ class _Builder:
         if not pending:
             return
         for _, version in (*key.reads, *key.shown):
-            for value in (version or ()) if key.is_list else (version,):
+            values = version if key.is_list else (version,)
+            for value in values or ():
                 if value in pending:
                     self.happened.add(key.writer[value])
 
@@ -103,21 +104,32 @@ class _Builder:
     def _check_values(self, key: Key) -> None:
         """Find reads of values that are aborted, intermediate or never written. This works for ambiguous keys too."""
         if key.is_list:
-            known = {*key.writer, *(key.first if isinstance(key.first, tuple) else ())}
-            reads = [read for read in (*key.reads, *key.shown) if read[1] is not None and read[1] != key.first]
-            for reader, version in reads:
-                if not isinstance(version, tuple):
-                    self._add_anomaly("phantom", key, f"it read {show_value(version)} from the list {key.name}", reader)
-                    continue
-                distinct = set(version)
-                for value in sorted(distinct - known, key=repr):
-                    self._unwritten(key, value, reader)
-                if len(distinct) < len(version) and not key.ambiguous:
-                    twice = next(value for value, count in Counter(version).items() if count > 1)
-                    because = f"{show_value(twice)} appears twice in a read of {key.name}"
-                    self._add_anomaly("duplicate-elements", key, because, reader, key.writer.get(twice, reader))
-            key.reads = [read for read in key.reads if read[1] is None or isinstance(read[1], tuple)]
-            return
+            self._check_list_values(key)
+        else:
+            self._check_register_values(key)
+
+    def _check_list_values(self, key: Key) -> None:
+        known = set(key.writer)
+        if isinstance(key.first, tuple):
+            known.update(key.first)
+        for reader, version in (*key.reads, *key.shown):
+            if version is None or version == key.first:
+                continue
+            if not isinstance(version, tuple):
+                self._add_anomaly("phantom", key, f"it read {show_value(version)} from the list {key.name}", reader)
+                continue
+            distinct = set(version)
+            for value in sorted(distinct - known, key=repr):
+                self._unwritten(key, value, reader)
+            if len(distinct) < len(version) and not key.ambiguous:
+                twice = next(value for value, count in Counter(version).items() if count > 1)
+                because = f"{show_value(twice)} appears twice in a read of {key.name}"
+                self._add_anomaly("duplicate-elements", key, because, reader, key.writer.get(twice, reader))
+        key.reads = [
+            (reader, version) for reader, version in key.reads if version is None or isinstance(version, tuple)
+        ]
+
+    def _check_register_values(self, key: Key) -> None:
         finals = set(key.final.values())
         for reader, version in key.reads:
             if version == key.first or version in finals or (version is None and key.first == ()):
@@ -148,22 +160,35 @@ class _Builder:
             return
         if len(set(longest)) < len(longest):
             return  # already reported
-        writers = [-1 if at < len(first) else key.writer.get(value, -1) for at, value in enumerate(longest)]
+        writers = [-1] * len(first) + [key.writer.get(value, -1) for value in longest[len(first) :]]
         for reader, shown in key.shown:
             if shown != longest[: len(shown)]:
                 self._forked(key, shown, longest, reader, longest_reader)
+        self._add_append_edges(key, longest, longest_reader, writers)
+        last_readers = self._add_list_read_edges(key, longest, longest_reader, writers)
+        self._add_unread_append_edges(key, longest, writers, last_readers)
+        self._lost_updates(key)
+
+    def _add_append_edges(self, key: Key, longest: tuple[Any, ...], longest_reader: int, writers: list[int]) -> None:
+        """Order the appends as the longest read shows them. ``writers`` has each element's transaction, or -1."""
         in_longest = set(longest)
-        edge = self.graph.edge
-        for at in range(len(first), len(longest)):
+        for at in range(len(key.first or ()), len(longest)):
             value = longest[at]
             after = writers[at]
             before = writers[at - 1] if at else -1
-            if before != after and before >= 0 <= after:
-                edge(before, WW, after)
+            if before != after and before >= 0 and after >= 0:
+                self.graph.edge(before, WW, after)
             missing = value in key.earlier and key.earlier[value] not in in_longest
             if missing or (before == after >= 0 and key.earlier.get(value) != longest[at - 1]):
                 why = f"{show_value(value)} does not follow the element that was appended to {key.name} just before it"
                 self._add_anomaly("own-order", key, why, after, longest_reader)
+
+    def _add_list_read_edges(
+        self, key: Key, longest: tuple[Any, ...], longest_reader: int, writers: list[int]
+    ) -> list[int]:
+        """Put each reader between the last append that it saw and the next. Returns those that saw the whole list."""
+        first = key.first or ()
+        edge = self.graph.edge
         last_readers: list[int] = []
         for reader, seen in key.reads:
             version: tuple[Any, ...] = seen or ()
@@ -185,6 +210,13 @@ class _Builder:
                 last_readers.append(reader)
             elif writers[length] >= 0 and writers[length] != reader:
                 edge(reader, RW, writers[length])
+        return last_readers
+
+    def _add_unread_append_edges(
+        self, key: Key, longest: tuple[Any, ...], writers: list[int], last_readers: list[int]
+    ) -> None:
+        """Appends that no read shows come after everything else, in an unknown order."""
+        in_longest = set(longest)
         unread = (number for value, number in key.writer.items() if value not in in_longest and number in self.happened)
         free = list(dict.fromkeys(unread))
         if free:
@@ -194,7 +226,6 @@ class _Builder:
             self.graph.all_to_all([reader for reader in last_readers if reader in key.final][:1], NEXT, free)
             if len(free) > 1:
                 self.found.free.append(free)
-        self._lost_updates(key)
 
     def _forked(self, key: Key, version: Any, longest: Any, *readers: int) -> None:
         why = f"neither {show_value(version)} nor {show_value(longest)} of {key.name} is a prefix of the other"

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from itertools import pairwise
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.explain import format_time
 from harness.checkers.linearizability.history import Op, show_value
@@ -113,23 +113,42 @@ def _reasons_on_key(key: Key, a: _Transaction, kind: int, b: _Transaction) -> It
     elif kind == WW and both_write and not key.is_list:
         yield f"{b.name} had read {show_value(key.final[a.number])}, which {a.name} wrote, from {name} and replaced it"
     elif kind == WW and both_write:
-        longest = max((version or () for _, version in (*key.reads, *key.shown)), key=len, default=())
-        for one, two in pairwise(longest):
-            if key.writer.get(one) == a.number and key.writer.get(two) == b.number:
-                yield f"{b.name} appended {show_value(two)} to {name} directly after {show_value(one)}"
-        if longest and key.writer.get(longest[-1]) == a.number and (value := key.final[b.number]) not in longest:
-            yield f"{b.name} appended {show_value(value)} to {name}, after {show_value(longest[-1])} of {a.name}"
+        yield from _append_order_reasons(key, a, b)
     elif kind == WR:
-        for version in (version for reader, version in key.reads if reader == b.number):
+        for version in _versions_read(key, b):
             value = version[-1] if key.is_list and version else version
             if value not in (None, ()) and key.writer.get(value) == a.number:
                 yield f"{b.name} read {show_value(value)} from {name}, which {a.name} wrote"
     elif kind == RW and b.number in key.final:
-        appended = [value for value, writer in key.writer.items() if writer == b.number]
-        for version in (version for reader, version in key.reads if reader == a.number):
-            written, seen = (appended, version or ()) if key.is_list else ([key.final[b.number]], [version])
-            for value in (value for value in written if value not in seen):
+        for version in _versions_read(key, a):
+            for value in _missed_values(key, version, b):
                 yield f"{a.name} read {show_value(version)} from {name}, without {show_value(value)} of {b.name}"
+
+
+def _append_order_reasons(key: Key, a: _Transaction, b: _Transaction) -> Iterator[str]:
+    name = show_value(key.name)
+    longest = max((version or () for _, version in (*key.reads, *key.shown)), key=len, default=())
+    for one, two in pairwise(longest):
+        if key.writer.get(one) == a.number and key.writer.get(two) == b.number:
+            yield f"{b.name} appended {show_value(two)} to {name} directly after {show_value(one)}"
+    value = key.final[b.number]
+    if longest and key.writer.get(longest[-1]) == a.number and value not in longest:
+        yield f"{b.name} appended {show_value(value)} to {name}, after {show_value(longest[-1])} of {a.name}"
+
+
+def _versions_read(key: Key, transaction: _Transaction) -> list[Any]:
+    return [version for reader, version in key.reads if reader == transaction.number]
+
+
+def _missed_values(key: Key, version: Any, transaction: _Transaction) -> list[Any]:
+    """What the transaction wrote to the key that this version lacks."""
+    if key.is_list:
+        written = [value for value, writer in key.writer.items() if writer == transaction.number]
+        seen = version or ()
+    else:
+        written = [key.final[transaction.number]]
+        seen = (version,)
+    return [value for value in written if value not in seen]
 
 
 def sentence(judgement: LevelResults, level: Level) -> str:

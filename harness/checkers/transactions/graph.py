@@ -46,18 +46,19 @@ class Graph:
                 for target in targets:
                     if source != target:
                         self.edge(source, kind, target)
-            return
-        index_of = {target: at for at, target in enumerate(targets)}
-        both = [source for source in sources if source in index_of]
-        if not both:
+        elif set(targets).isdisjoint(sources):
             joint = self.joint()
             for source in sources:
                 self.edge(source, kind, joint)
             for target in targets:
                 self.edge(joint, ON, target)
-            return
-        # One chain of joints leads to all targets before an index, and another to all after it, so a source can skip
-        # itself.
+        else:
+            self._all_to_all_others(sources, kind, targets)
+
+    def _all_to_all_others(self, sources: Sequence[int], kind: int, targets: Sequence[int]) -> None:
+        """One chain of joints leads to all targets before an index, and another to all after it, so that a source which
+        is also a target can skip itself."""
+        index_of = {target: at for at, target in enumerate(targets)}
         up_to = [self.joint() for _ in targets]
         from_on = [self.joint() for _ in targets]
         for at, target in enumerate(targets):

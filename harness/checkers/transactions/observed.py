@@ -74,8 +74,10 @@ def observe(ops: Sequence[Op], failed: Sequence[Op], first: dict[Any, Any]) -> O
             kind = KINDS[step[0]]
             if kind != READ:
                 _write(number, key, view, step[2], kind == APPEND)
-            elif answered and len(step) > 2 and step[2] is not UNKNOWN and (why := _read(number, key, view, step[2])):
-                internal.append(Anomaly("internal", (number,), name, why))
+            elif answered and len(step) > 2 and step[2] is not UNKNOWN:
+                why = _read(number, key, view, step[2])
+                if why:
+                    internal.append(Anomaly("internal", (number,), name, why))
     return Observed(list(ops), keys, _aborted(failed, keys), internal)
 
 
@@ -160,6 +162,9 @@ def _aborted(failed: Iterable[Op], keys: dict[Any, Key]) -> dict[tuple[Any, Any]
     found: dict[tuple[Any, Any], Op] = {}
     for op in failed:
         for step in op.value or ():
-            if KINDS.get(step[0], READ) != READ and step[1] in keys and step[2] not in keys[step[1]].writer:
-                found[step[1], step[2]] = op
+            if KINDS.get(step[0], READ) == READ or step[1] not in keys:
+                continue
+            name, value = step[1:3]
+            if value not in keys[name].writer:
+                found[name, value] = op
     return found

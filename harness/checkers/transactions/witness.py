@@ -80,7 +80,9 @@ class _Search:
             if name in found.unsuitable:
                 continue
             self.writers[name] = [number for number in key.final if number in happened]
-            for reader, version in () if key.is_list else key.reads:
+            if key.is_list:
+                continue
+            for reader, version in key.reads:
                 self.readers.setdefault((name, key.writer.get(version, -1)), []).append(reader)
 
     def _known_edges(self, found: Dependencies, kinds: int) -> list[list[int]]:
@@ -92,7 +94,9 @@ class _Search:
             for edge in edges:
                 kind, target = edge & KIND_MASK, edge >> KIND_BITS
                 if kinds >> kind & 1:
-                    out[node + start if kind == RW else node].append(target if kind in (RW, ON) else target + start)
+                    from_node = node + start if kind == RW else node
+                    to_node = target if kind in (RW, ON) else target + start
+                    out[from_node].append(to_node)
         return out
 
     def _by_time(self) -> list[int]:

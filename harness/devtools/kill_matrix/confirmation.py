@@ -175,20 +175,24 @@ def table(confirmations: Sequence[Confirmation]) -> str:
     """The totals and one row per bug, in Markdown."""
     in_lockstep = sum(one.lockstep for one in confirmations) / max(1, len(confirmations))
     in_real_time = "none was tried in real time"
-    if tried := [one for one in confirmations if one.free_tries]:
+    tried = [one for one in confirmations if one.free_tries]
+    if tried:
         share = sum(bool(one.free_rule) for one in tried) / len(tried)
         tries = max(one.free_tries for one in tried)
         in_real_time = (
             f"of the {len(tried)} that were also tried in real time, {share:.0%} failed there too, within {tries} tries"
         )
     columns = ("id", "rule", "faults: generated", "shrunk", "lockstep", "real time: tries", "real time: rule")
+    rows = map(_cells, sorted(confirmations, key=lambda one: one.mutant))
     return (
-        f"{in_lockstep:.0%} of {len(confirmations)} shrunk plans give the same violation and digest in lockstep, at the first "
-        f"try; {in_real_time}.\n\n{markdown_table(columns, map(_cells, sorted(confirmations, key=lambda one: one.mutant)))}"
+        f"{in_lockstep:.0%} of {len(confirmations)} shrunk plans give the same violation and digest in lockstep, "
+        f"at the first try; {in_real_time}.\n\n{markdown_table(columns, rows)}"
     )
 
 
 def _cells(one: Confirmation) -> tuple[object, ...]:
-    result = one.free_rule or one.not_free or ("not seen" if one.free_tries else "not tried")
+    result = one.free_rule or one.not_free
+    if not result:
+        result = "not seen" if one.free_tries else "not tried"
     same_digest = "yes" if one.lockstep else "no"
     return one.mutant, one.rule, one.faults_before, one.faults, same_digest, one.free_tries or "-", result

@@ -15,7 +15,10 @@ from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import Mutant, MutantError, find
 from reports import page
 
-ALWAYS, SOMETIMES, NEVER, NOT_YET = "always", "sometimes", "never", "not yet"
+ALWAYS = "always"
+SOMETIMES = "sometimes"
+NEVER = "never"
+NOT_YET = "not yet"
 
 
 @dataclass(frozen=True)
@@ -113,13 +116,22 @@ def _find(ids: str) -> list[Mutant]:
 def _bug_row(row: MatrixRow) -> BugRow:
     known = _find(row.mutant)
     one = known[0] if len(known) == 1 else None
+    if "+" in row.mutant:
+        family = "pair"
+    elif one is None or ":" in row.mutant:
+        family = "own"
+    else:
+        family = one.family
+    about_pair = next((pair.why for pair in PAIRS if pair.ids == row.mutant), "")
     copied = ("trials", "killed", "schedules_median", "schedules_p95", "events_median", "events_p95", "rules")
     return BugRow(
         id=bare(row.mutant),
-        about=one.about if one else next((pair.why for pair in PAIRS if pair.ids == row.mutant), ""),
-        family="pair" if "+" in row.mutant else "own" if one is None or ":" in row.mutant else one.family,
+        about=one.about if one else about_pair,
+        family=family,
         survived=sentence(row.calls),
-        **{name: getattr(row, name) for name in (*copied, "seen_by_clients", "unfinished")},
+        seen_by_clients=row.seen_by_clients,
+        unfinished=row.unfinished,
+        **{name: getattr(row, name) for name in copied},
     )
 
 
@@ -143,12 +155,15 @@ def kill_matrix_html(matrix: KillMatrix) -> str:
     found = Counter(row.found for row in matrix.bugs)
     families = Counter(row.family for row in matrix.bugs)
     always_found = Counter(row.family for row in matrix.bugs if row.found == ALWAYS)
-    checks = Counter(check for row in matrix.bugs for check in sorted({rule.split("/")[0] for rule in row.rules}))
+    checks: Counter[str] = Counter()
+    for row in matrix.bugs:
+        checks.update(sorted({rule.split("/")[0] for rule in row.rules}))
+    states = [ALWAYS, SOMETIMES, NEVER]
+    if found[NOT_YET]:
+        states.append(NOT_YET)
     context = {
         "matrix": matrix,
-        "found": [
-            (state, found[state]) for state in (ALWAYS, SOMETIMES, NEVER, NOT_YET) if state != NOT_YET or found[state]
-        ],
+        "found": [(state, found[state]) for state in states],
         "families": [(name, families[name], always_found[name]) for name in sorted(families)],
         "first": checks.most_common(),
     }

@@ -81,7 +81,8 @@ def measure(
             with Pool[Row](partial(local_executor, jobs, worker_bytes=None)) as pool:
                 for calls in (work.trials(trials), work.shrinks()):
                     in_process = ((row, partial(function, argument)) for row, function, argument in calls)
-                    for row, result in pool.run(calls, jobs) if jobs > 1 else in_process:
+                    finished = pool.run(calls, jobs) if jobs > 1 else in_process
+                    for row, result in finished:
                         try:
                             work.save(row, result())
                         except OutOfTime:
@@ -120,7 +121,8 @@ class _Measurement:
     def trials(self, wanted: int) -> Iterator[Call]:
         """Up to ``wanted`` trials of each row. After each round come the shrinks of the rows found so far."""
         done = {row.id: [trial.seed for trial in self.state.trials[row.id]] for row in self.rows}
-        unused = {id_: [seed for seed in range(1, wanted + 1) if seed not in seeds] for id_, seeds in done.items()}
+        all_seeds = set(range(1, wanted + 1))
+        unused = {id_: sorted(all_seeds.difference(seeds)) for id_, seeds in done.items()}
         for number in range(wanted):
             for row in self.rows:
                 if len(done[row.id]) <= number:

@@ -52,7 +52,8 @@ SECTIONS = (
 def document(rows: Sequence[Row], state: State) -> str:
     blocks = [INTRODUCTION]
     for title, kinds, about in SECTIONS:
-        if listed := [row for row in rows if row.kind in kinds]:
+        listed = [row for row in rows if row.kind in kinds]
+        if listed:
             table = markdown_table(
                 ("row", "system", "symptom", "settings", "processor time", "found in trials"),
                 (_bug_cells(row, state) for row in listed),
@@ -106,16 +107,21 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
         settings = f"defaults, then {options}"
     if finds:
         time = f"{median(trial.cpu_s or 0 for trial in finds):.0f} s"
-    elif trials:
-        time = "unconfirmed" if row.why_not else f"not found in {sum(trial.cpu_s or 0 for trial in trials):.0f} s"
-    else:
+    elif not trials:
         time = NOT_MEASURED
+    elif row.why_not:
+        time = "unconfirmed"
+    else:
+        time = f"not found in {sum(trial.cpu_s or 0 for trial in trials):.0f} s"
+    if trials and not row.search_s:
+        time += " (real-time runs)"
+    link = f"[{row.id}](#{row.id})"
     return (
-        f"[{row.id}](#{row.id}){' (new)' * (row.kind == 'new')}",
+        f"{link} (new)" if row.kind == "new" else link,
         _system(row, state),
         row.seen,
         settings,
-        time + " (real-time runs)" * bool(trials and not row.search_s),
+        time,
         f"{len(finds)} of {len(trials)}" if trials else "",
     )
 
@@ -124,7 +130,8 @@ def _control_cells(row: Row, state: State) -> tuple[object, ...]:
     trials = [trial for trial in state.trials[row.id] if trial.verdict in ("PASS", "FAIL")]
     runs = sum(trial.runs for trial in trials)
     minutes = round(sum(trial.load_s for trial in trials) / 60)
-    figures = (runs, minutes, sum(trial.verdict == "FAIL" for trial in trials)) if trials else (NOT_MEASURED, "", "")
+    alarms = sum(trial.verdict == "FAIL" for trial in trials)
+    figures = (runs, minutes, alarms) if trials else (NOT_MEASURED, "", "")
     return f"[{row.id}](#{row.id})", _system(row, state), row.promised, *figures
 
 

@@ -75,11 +75,10 @@ class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     def options(self) -> list[str]:
         """What the row changes from the defaults of the bundled system. Planting a bug is not a change."""
         numbers = {"nodes": self.nodes, "clients": self.clients, "rate": self.rate}
-        return [
-            *([] if self.kind == "planted" else self.system.split(maxsplit=1)[1:]),
-            *(f"{name}={value}" for name, value in self.settings.items()),
-            *(f"--{name} {value:g}" for name, value in numbers.items() if value is not None),
-        ]
+        options = [] if self.kind == "planted" else self.system.split(maxsplit=1)[1:]
+        options += [f"{name}={value}" for name, value in self.settings.items()]
+        options += [f"--{name} {value:g}" for name, value in numbers.items() if value is not None]
+        return options
 
     @property
     def system_name(self) -> str:

@@ -89,6 +89,8 @@ def _needs(mutant: Mutant) -> Iterator[list[str]]:
                 yield [strategy for strategy, modules in MODULES.items() if module in modules]
     if mutant.family in FAMILIES:
         yield [FAMILIES[mutant.family]]
-    functions = [unwrap(one) for _, class_ in mutant.classes for one in vars(class_).values() if isfunction(one)]
-    names = {name for function in functions for name in function.__code__.co_names}
+    names: set[str] = set()
+    for _, class_ in mutant.classes:
+        for function in filter(isfunction, vars(class_).values()):
+            names.update(unwrap(function).__code__.co_names)
     yield [strategy for strategy, used in IDENTIFIERS.items() if names.intersection(used)]

@@ -56,15 +56,19 @@ def tasks_for(
     """List all trials, with every bug's first trial before any second one. If ``ids`` is None, all bugs are included."""
     known = all_mutants()
     names = list(ids) if ids is not None else [*known, *(pair.ids for pair in PAIRS)]
-    counts = {name: bases or (PORTFOLIO_TRIALS if name == "portfolio" else OTHER_TRIALS) for name in strategies}
+    counts = {name: PORTFOLIO_TRIALS if name == "portfolio" else OTHER_TRIALS for name in strategies}
+    if bases:
+        counts = dict.fromkeys(strategies, bases)
     tasks = []
     for base in range(max(counts.values(), default=0)):
         for strategy in strategies:
             for name in names:
-                harmless = is_equivalent(find(name))
-                if base < (min(counts[strategy], 2) if harmless else counts[strategy]):
-                    most = min(equivalent_budget, budget) if harmless else budget
-                    tasks.append(Task(name, strategy, base, most))
+                if base >= counts[strategy]:
+                    continue
+                if not is_equivalent(find(name)):
+                    tasks.append(Task(name, strategy, base, budget))
+                elif base < 2:
+                    tasks.append(Task(name, strategy, base, min(equivalent_budget, budget)))
     return tasks
 
 

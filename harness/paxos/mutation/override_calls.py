@@ -102,8 +102,11 @@ def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
 def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
     """The correct methods to compare with. Empty if more than one class is planted, because the bugs could interact."""
     classes = [each for one in mutants for each in one.classes]
-    found = [pure_rule(class_, getattr(CORRECT, place)) for place, class_ in classes] if len(classes) == 1 else []
-    return dict(one for one in found if one is not None)
+    if len(classes) != 1:
+        return {}
+    place, class_ = classes[0]
+    rule = pure_rule(class_, getattr(CORRECT, place))
+    return dict([rule]) if rule else {}
 
 
 def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
@@ -115,14 +118,16 @@ def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
             above = class_.__mro__[: class_.__mro__.index(base)]
             for owner in [each for each in above if each.__module__ == class_.__module__]:
                 found |= {(owner, name): value for name, value in vars(owner).items() if hasattr(base, name)}
-    kept = {key: value for key, value in found.items() if _can_count(value)}
-    plain = {key: value for key, value in kept.items() if key[1][:2] != "__"}
-    kept = plain or {key: value for key, value in kept.items() if key[1] == "__init__"}
+    countable = [(owner, name) for (owner, name), value in found.items() if _can_count(value)]
+    kept = [(owner, name) for owner, name in countable if not name.startswith("__")]
+    if not kept:
+        kept = [(owner, name) for owner, name in countable if name == "__init__"]
     times = Counter(name for _, name in kept)
-    return {
-        name if times[name] == 1 else f"{class_.__name__}.{name}": (class_, name, value)
-        for (class_, name), value in kept.items()
-    }
+    methods = {}
+    for owner, name in kept:
+        label = name if times[name] == 1 else f"{owner.__name__}.{name}"
+        methods[label] = (owner, name, found[owner, name])
+    return methods
 
 
 def _can_count(found: Any) -> bool:

@@ -18,7 +18,7 @@ Sending before a sync is not checked here, only the loss that may follow from it
 """
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
@@ -53,17 +53,17 @@ class AcceptorMemory(BaseOracle):
             self.promises[agent] = ballot
         if extra is None:
             return
-        last, votes, *since = extra
-        if since:
-            self._check_unchanged_since(agent, time_ns, ballot, slot, (since[0][0], since[0][1]))
+        promise = ToldPromise(*extra)
+        if promise.since is not None:
+            self._check_unchanged_since(agent, time_ns, ballot, slot, tuple(promise.since))
         promised, first, sent = self.pages.get(agent, (NO_BALLOT, END, {}))
         if promised != ballot:
             first, sent = END, {}
         first = min(first, slot)
         self.pages[agent] = (ballot, first, sent)
-        page = {at: None if chosen else (voted[0], voted[1]) for at, voted, chosen in votes}
+        page = {at: None if chosen else tuple(voted) for at, voted, chosen in promise.votes}
         sent.update(page)
-        if last:
+        if promise.is_last_page:
             self._check_complete(agent, time_ns, ballot, range(slot, END), page)
             self._check_complete(agent, time_ns, ballot, range(first, slot), sent)
         elif page:
@@ -130,11 +130,15 @@ class AcceptorMemory(BaseOracle):
             what = f"restarts with a promise of {show(ballot)}, but had sent a promise of {show(sent)}"
             self.sink.blame("promise/forgotten", agent, what, time_ns, ballot=sent, recovered=ballot)
         floor = self.floor.get(agent, 0)
-        votes = {voted: [at for at in slots if at > floor] for voted, slots in self.votes.get(agent, {}).items()}
+        votes = {}
+        for voted, slots in self.votes.get(agent, {}).items():
+            votes[voted] = [at for at in slots if at > floor]
         self.votes[agent] = votes
         self.last_vote.pop(agent, None)
         recovered = self.latest.get(agent, {})
-        forgotten = [(at, voted) for voted in votes for at in votes[voted] if recovered.get(at, NO_BALLOT) < voted]
+        forgotten = []
+        for voted, slots in votes.items():
+            forgotten += [(at, voted) for at in slots if recovered.get(at, NO_BALLOT) < voted]
         if forgotten:
             first = min(forgotten)[0]
             voted = max(voted for at, voted in forgotten if at == first)
@@ -157,3 +161,13 @@ class AcceptorMemory(BaseOracle):
         if isinstance(extra, dict) and (commit := int(extra.get("commit", sent))) < sent:
             what = f"restarts from a snapshot of slot {commit}, but had reported that one of slot {sent} is durable"
             self.sink.blame("snapshot/forgotten", agent, what, time_ns, sent)
+
+
+class ToldPromise(NamedTuple):
+    """The ``extra`` of a ``told_promise`` event. Its ballots are lists if the event was read from a file."""
+
+    is_last_page: bool
+    votes: list[tuple[int, Any, bool]]
+    """(slot, ballot, whether the value is known to be chosen)."""
+    since: Any = None
+    """Set if the acceptor claims that its votes have not changed since it promised this ballot."""

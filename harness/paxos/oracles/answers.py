@@ -71,7 +71,10 @@ class Answers(BaseOracle):
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         seen = self._requests_of(agent, inc)
-        seen.first_new, seen.inherited, seen.slot_of, seen.latest = slot, set(), {}, {}
+        seen.first_new = slot
+        seen.inherited = set()
+        seen.slot_of = {}
+        seen.latest = {}
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         seen = self._requests_of(agent, inc)

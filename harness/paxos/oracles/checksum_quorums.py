@@ -56,7 +56,9 @@ class Comparisons(BaseOracle):
         """For each membership that a learner at ``slot`` may be using: whether the bitmask ``agents`` is a majority of it."""
         oldest = self.electorate.at(slot + self.electorate.window)
         colocated = oldest.bits & self.learners.bits
-        terms = [one for one in self.electorate.terms if one.first >= oldest.first] if colocated else [self.learners]
+        terms = [self.learners]
+        if colocated:
+            terms = [term for term in self.electorate.terms if term.first >= oldest.first]
         return [(agents & term.bits).bit_count() >= term.quorum for term in terms]
 
     def on_memory_lost(

@@ -102,12 +102,15 @@ class Decisions(BaseOracle):
         else:
             if slot in self.unchecked:
                 self.durable.learned(agent, time_ns, ballot, slot, value)
-            if known[0] is not value and known[0] != value:
+            known_value, _, _ = known
+            if known_value is not value and known_value != value:
                 self.votes.learned(agent, time_ns, ballot, slot, value)
                 self._report_conflict("decision/two-values", "learns", agent, inc, time_ns, slot, value)
         progress = self.progress_of.get(agent) or self.progress(agent)
         if progress.chosen_incarnation != inc:
-            progress.chosen_incarnation, progress.chosen, progress.covered = inc, set(), 0
+            progress.chosen_incarnation = inc
+            progress.chosen = set()
+            progress.covered = 0
         held = progress.chosen
         if slot <= progress.covered or slot in held:
             what = f"learns {brief(value)} in slot {slot} again without a restart: it had lost the chosen value"

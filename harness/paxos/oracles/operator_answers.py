@@ -53,7 +53,8 @@ class OperatorAnswers(BaseOracle):
         add, remove, since = self.requests[extra]
         later = [one for one in self.electorate.terms if since < one.first <= self.open_slot]
         terms = [self.electorate.at(since), *later]
-        wanted = [term for term in terms if (add < 0 or add in term.agents) and remove not in term.agents]
+        with_added = [term for term in terms if add < 0 or add in term.agents]
+        wanted = [term for term in with_added if remove not in term.agents]
         if not wanted:
             name, members = self.sink.name, terms[-1].agents
             claim = f"{name(remove)} is not a member" if remove in members else f"{name(add)} is a member"

@@ -6,6 +6,7 @@ in lockstep, so runs on real processes cannot report some of the points.
 
 from typing import Any
 
+from harness.paxos.oracles.acceptor_memory import ToldPromise
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.durable_votes import DurableVotes
 from harness.paxos.oracles.oracle import NO_BALLOT, handlers_of
@@ -100,15 +101,18 @@ class Situations:
     ) -> None:
         promised, reported = self._reported
         if ballot > promised:
-            self._reported = (ballot, reported) = (ballot, {})
-        elif ballot < promised:
+            reported = {}
+            self._reported = (ballot, reported)
+        if ballot < promised or not extra:
             return
-        for at, (round_, node), chosen in extra[1] if extra else ():
+        for at, (round_, node), chosen in ToldPromise(*extra).votes:
             voted = (round_, node)
             # A repeated Prepare is also answered with votes of its own ballot.
             if not chosen and voted < ballot and reported.setdefault(at, voted) != voted:
                 self.reached.add("two ballots told")
-                one, other = map(self.votes.slots.get(at, {}).get, (reported[at], voted))
+                tallies = self.votes.slots.get(at, {})
+                one = tallies.get(reported[at])
+                other = tallies.get(voted)
                 if one and other and one.value != other.value:
                     self.reached.add("two values told")
 
@@ -139,7 +143,8 @@ class Situations:
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.reached.add("snapshot installed")
         progress = self._decisions.progress_of.get(agent)
-        if progress and any(at <= slot and not progress.has(at) for at in self.votes.latest.get(agent, ())):
+        voted_slots = self.votes.latest.get(agent, ())
+        if progress and any(at <= slot and not progress.has(at) for at in voted_slots):
             self.reached.add("installed over a vote")
 
     def on_heard_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:

@@ -241,18 +241,23 @@ class Votes(BaseOracle):
                 continue
             below = [b for b, tally in tallies.items() if b < ballot and tally.held & bit]
             top = max(below, default=NO_BALLOT)
-            (highest if was_counted else others).append((top, tallies[top].value if below else None))
+            top_value = tallies[top].value if below else None
+            if was_counted:
+                highest.append((top, top_value))
+            else:
+                others.append((top, top_value))
         if len(highest) < members.quorum:
             return  # promise/no-quorum reports that
         highest.sort(key=lambda vote: vote[0])
         weakest = members.quorum - 1 if counted is None else len(highest) - 1
-        least = highest[weakest][0]
+        least, least_value = highest[weakest]
         if least == NO_BALLOT:
             return
-        if any(top >= least and (voted is value or voted == value) for top, voted in (*highest, *others)):
+        allowed_values = [voted for top, voted in (*highest, *others) if top >= least]
+        if value in allowed_values:
             return
         what = (
             f"proposes {brief(value)} in slot {slot} at {show(ballot)}; every quorum that promised it holds a vote of "
-            f"{show(least)} or higher for another value ({brief(highest[weakest][1])})"
+            f"{show(least)} or higher for another value ({brief(least_value)})"
         )
-        self.sink.blame("vote/unsafe-value", agent, what, time_ns, slot, (value, highest[weakest][1]), ballot=ballot)
+        self.sink.blame("vote/unsafe-value", agent, what, time_ns, slot, (value, least_value), ballot=ballot)

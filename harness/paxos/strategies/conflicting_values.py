@@ -41,14 +41,16 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
     first, second, other = (sample(draw, proposers, 3) * 3)[:3]
     third = choice(draw, (first, second, other))
     slot = between(draw, 1, choice(draw, (2, 6)))
-    first_accept, second_accept = (f"agent {name} sent_accept slot {slot}" for name in (first, second))
+    first_accept = f"agent {first} sent_accept slot {slot}"
+    second_accept = f"agent {second} sent_accept slot {slot}"
     without_second = [name for name in voters if name != second]
     reached_first = _reached(draw, first, without_second, between(draw, 1, len(voters) // 2))
     reached_second = _reached(draw, second, [name for name in voters if name not in reached_first], 1)
     gone = [first, *(name for name in reached_first if name != first)]
     quorum = bare_quorum(plan, draw, second, gone)
     election_ns = hops(plan, draw, 2.0, 4.0)
-    sees_a_gap = [name for name in quorum if name != second][:1] if draw() < _OVER_A_GAP else []
+    followers = [name for name in quorum if name != second]
+    sees_a_gap = followers[:1] if draw() < _OVER_A_GAP else []
     faults = [
         campaign_first(plan, first),
         *_reach_only(plan, draw, first, reached_first, first_accept, sees_a_gap),

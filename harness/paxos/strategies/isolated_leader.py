@@ -66,7 +66,9 @@ def _isolate_leader(plan: Plan, draw: Draw, at_ns: int, away_ns: int, deaf: bool
         yield inject("drop", "leader", at_ns, hops(plan, draw, 2.0, 12.0), probability=probability, way="out")
         at_ns = before_end(plan, at_ns + hops(plan, draw, 1.0, 8.0))
     shape = choice(draw, ("isolate", "one_way", "one_way") if deaf else ("isolate", "isolate", "one_way"))
-    direction: Params = {"direction": "deaf" if deaf else "mute"} if shape == "one_way" else {}
+    direction: Params = {}
+    if shape == "one_way":
+        direction["direction"] = "deaf" if deaf else "mute"
     yield inject("partition", "leader", at_ns, away_ns, shape=shape, **direction)
 
 

@@ -21,13 +21,20 @@ from harness.backends.virtual.injected_code import CODE
 from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.waiting import takes_signal
 
-READ, WRITE, SYNC, SYNC_DATA, READ_VECTOR, WRITE_VECTOR = 0, 1, 2, 3, 7, 8
+READ = 0
+WRITE = 1
+SYNC = 2
+SYNC_DATA = 3
+READ_VECTOR = 7
+WRITE_VECTOR = 8
+
 MAX_REQUESTS = 65_536
 """The value of /proc/sys/fs/aio-max-nr."""
 TRANSFER_NS = 200_000
 """The longest time that a direct read or write takes."""
 _NOTIFY_EVENTFD = 1
-_REQUEST, _EVENT = struct.Struct("Q4xIH2xiqqq8xIi"), struct.Struct("QQq8x")
+_REQUEST = struct.Struct("Q4xIH2xiqqq8xIi")
+_EVENT = struct.Struct("QQq8x")
 
 Steps = Generator[int, None, int]
 """A request in progress. It yields each delay in nanoseconds, and returns the request's result."""

@@ -104,7 +104,10 @@ def _write(thread: Thread, fd: int, offset_at: int, data: bytes) -> Waiting:
         thread.machine.log_data(thread, data)
         target.take(data)
         done = len(data)
-    done = (yield from done) if isinstance(done, GeneratorType) else -errno.EBADF if done is None else done
+    if isinstance(done, GeneratorType):
+        done = yield from done
+    elif done is None:
+        done = -errno.EBADF
     if offset is not None and done > 0:
         thread.write(offset_at, struct.pack("q", offset + done))
     return done

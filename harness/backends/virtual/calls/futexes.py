@@ -15,11 +15,28 @@ from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.tracee import RESTART, RESTART_ALWAYS, Thread, Waiting, signed
 from harness.backends.virtual.waiting import takes_signal
 
-WAIT, WAKE, REQUEUE, CMP_REQUEUE, WAKE_OP, LOCK_PI, UNLOCK_PI, TRYLOCK_PI = 0, 1, 3, 4, 5, 6, 7, 8
-WAIT_BITSET, WAKE_BITSET, LOCK_PI2 = 9, 10, 13
-PRIVATE, REALTIME = 128, 256
-ALL, ANY_BIT = 2**31, 0xFFFFFFFF
-HAS_WAITERS, OWNER_DIED, OWNER = 0x80000000, 0x40000000, 0x3FFFFFFF
+WAIT = 0
+WAKE = 1
+REQUEUE = 3
+CMP_REQUEUE = 4
+WAKE_OP = 5
+LOCK_PI = 6
+UNLOCK_PI = 7
+TRYLOCK_PI = 8
+
+WAIT_BITSET = 9
+WAKE_BITSET = 10
+LOCK_PI2 = 13
+
+PRIVATE = 128
+REALTIME = 256
+COMMAND_MASK = 127
+ALL = 2**31
+ANY_BIT = 0xFFFFFFFF
+HAS_WAITERS = 0x80000000
+OWNER_DIED = 0x40000000
+OWNER = 0x3FFFFFFF
+
 _CHANGES: list[Callable[[int, int], int]] = [
     lambda old, value: value,
     operator.add,
@@ -31,44 +48,66 @@ _CHANGES: list[Callable[[int, int], int]] = [
 
 @handles("futex")
 def futex(thread: Thread, address: int, operation: int, value: int, timeout: int, second: int, third: int) -> Result:
-    kind, private = operation & 127, operation & PRIVATE
+    """The meaning of the last three arguments depends on the operation; see futex(2)."""
+    kind = operation & COMMAND_MASK
+    private = operation & PRIVATE
     if kind == WAKE:
         return wake_waiters(thread, address, private, signed(value))
     if kind in (WAIT, WAIT_BITSET):
-        if thread.read_int(address) != signed(value):
-            return -errno.EAGAIN
-        if kind or value & ANY_BIT:  # skip Go's idle threads, which use a plain WAIT on the value 0
-            thread.machine.scheduler.wake_monitor(thread.process)
-        deadline = thread.read_ns(timeout) + (0 if kind else thread.machine.monotonic()) if timeout else None
-        return _wait(thread, address, private, deadline, bool(kind and operation & REALTIME))
+        return _wait_if_unchanged(thread, address, operation, value, timeout)
     if kind == WAKE_BITSET:
-        return wake_waiters(thread, address, private, signed(value) if third & ANY_BIT == ANY_BIT else ALL)
+        count = signed(value) if third & ANY_BIT == ANY_BIT else ALL
+        return wake_waiters(thread, address, private, count)
     if kind in (REQUEUE, CMP_REQUEUE):
         if kind == CMP_REQUEUE and thread.read_int(address) != signed(third):
             return -errno.EAGAIN
-        if not private:
-            return wake_waiters(thread, address, private, signed(value) + signed(timeout))
-        woken = wake_waiters(thread, address, private, signed(value)) if signed(value) else 0
-        moved = thread.process.futexes.get(address, [])[: signed(timeout)]
-        for one in moved:
-            _dequeue(one)
-            _enqueue(one, thread.process.futexes, second)
-        return woken + len(moved)
+        return _requeue(thread, address, second, private, to_wake=signed(value), to_move=signed(timeout))
     if kind == WAKE_OP:
-        operand = ((third >> 12 & 0xFFF) ^ 0x800) - 0x800
-        operand = 1 << (operand & 31) if third >> 28 & 8 else operand
-        thread.write_int(second, _CHANGES[min(4, third >> 28 & 7)](thread.read_int(second), operand))
+        _change_word(thread, second, encoded=third)
         return wake_waiters(thread, address, private, signed(value)) + wake_waiters(thread, second, private, ALL)
-    if kind in (LOCK_PI, LOCK_PI2, TRYLOCK_PI):
-        deadline = 0 if kind == TRYLOCK_PI else thread.read_ns(timeout) if timeout else None
-        return _lock(thread, address, private, deadline, bool(kind == LOCK_PI or operation & REALTIME))
+    if kind == TRYLOCK_PI:
+        return _lock(thread, address, private, deadline=0, wall=False)
+    if kind in (LOCK_PI, LOCK_PI2):
+        deadline = thread.read_ns(timeout) if timeout else None
+        return _lock(thread, address, private, deadline, wall=bool(kind == LOCK_PI or operation & REALTIME))
     if kind == UNLOCK_PI:
-        if thread.read_int(address) & OWNER != thread.tid:
-            return -errno.EPERM
-        thread.write_int(address, 0)
-        wake_waiters(thread, address, private, ALL)
-        return 0
+        return _unlock(thread, address, private)
     return refuse(thread, detail=f"operation {kind}")
+
+
+def _wait_if_unchanged(thread: Thread, address: int, operation: int, value: int, timeout: int) -> Result:
+    if thread.read_int(address) != signed(value):
+        return -errno.EAGAIN
+    is_plain = operation & COMMAND_MASK == WAIT
+    if not is_plain or value & ANY_BIT:  # skip Go's idle threads, which use a plain WAIT on the value 0
+        thread.machine.scheduler.wake_monitor(thread.process)
+    deadline = None
+    if timeout:
+        deadline = thread.read_ns(timeout)
+        if is_plain:  # only its timeout is relative
+            deadline += thread.machine.monotonic()
+    wall = not is_plain and bool(operation & REALTIME)
+    return _wait(thread, address, operation & PRIVATE, deadline, wall)
+
+
+def _requeue(thread: Thread, address: int, new_address: int, private: int, to_wake: int, to_move: int) -> int:
+    if not private:
+        return wake_waiters(thread, address, private, to_wake + to_move)
+    woken = wake_waiters(thread, address, private, to_wake) if to_wake else 0
+    moved = thread.process.futexes.get(address, [])[:to_move]
+    for waiter in moved:
+        _dequeue(waiter)
+        _enqueue(waiter, thread.process.futexes, new_address)
+    return woken + len(moved)
+
+
+def _change_word(thread: Thread, address: int, encoded: int) -> None:
+    """Apply the arithmetic of FUTEX_WAKE_OP."""
+    operand = ((encoded >> 12 & 0xFFF) ^ 0x800) - 0x800  # twelve bits with a sign
+    if encoded >> 28 & 8:  # FUTEX_OP_ARG_SHIFT
+        operand = 1 << (operand & 31)
+    change = _CHANGES[min(4, encoded >> 28 & 7)]
+    thread.write_int(address, change(thread.read_int(address), operand))
 
 
 def wake_waiters(thread: Thread, address: int, private: int, max_count: int) -> int:
@@ -124,8 +163,8 @@ def _wait(thread: Thread, address: int, private: int, deadline: int | None, wall
 
 def _lock(thread: Thread, address: int, private: int, deadline: int | None, wall: bool) -> Waiting:
     """Take a priority-inheritance lock. All threads have the same priority, so it acts as a plain lock."""
-    while owner := (word := thread.read_int(address)) & OWNER:
-        if owner == thread.tid:
+    while (word := thread.read_int(address)) & OWNER:
+        if word & OWNER == thread.tid:
             return -errno.EDEADLK
         if deadline == 0:
             return -errno.EAGAIN
@@ -133,4 +172,12 @@ def _lock(thread: Thread, address: int, private: int, deadline: int | None, wall
         if result := (yield from _wait(thread, address, private, deadline, wall)):
             return result if result == -errno.ETIMEDOUT else RESTART_ALWAYS
     thread.write_int(address, thread.tid | (word & OWNER_DIED))
+    return 0
+
+
+def _unlock(thread: Thread, address: int, private: int) -> int:
+    if thread.read_int(address) & OWNER != thread.tid:
+        return -errno.EPERM
+    thread.write_int(address, 0)
+    wake_waiters(thread, address, private, ALL)
     return 0

@@ -17,7 +17,8 @@ from harness.backends.virtual.udp import UdpSocket
 from harness.backends.virtual.waiting import retry_in_kernel
 from harness.backends.virtual.x86_64 import NUMBERS
 
-_LIST_INTERFACES, _INTERFACE_BYTES = 0x8912, 40
+_LIST_INTERFACES = 0x8912
+_INTERFACE_BYTES = 40
 _INTERFACE_QUERIES = (0x8910, 0x8913, 0x8915, 0x8917, 0x8919, 0x891B, 0x8921, 0x8927, 0x8933)
 _UNSENT_QUERIES = (termios.TIOCOUTQ, 0x894B)
 _CLOSE_ON_EXEC_ONLY = 4

@@ -13,7 +13,9 @@ from harness.backends.virtual.waiting import BAD_DESCRIPTOR, TIMED_OUT, until_re
 from harness.backends.virtual.x86_64 import NUMBERS
 
 _POLL_FD = struct.Struct("iHH")
-_EPOLL_WAIT, _POLL, _SELECT = NUMBERS["epoll_wait"], NUMBERS["poll"], NUMBERS["select"]
+_EPOLL_WAIT = NUMBERS["epoll_wait"]
+_POLL = NUMBERS["poll"]
+_SELECT = NUMBERS["select"]
 
 
 def read_mask(thread: Thread, address: int) -> int | None:
@@ -67,7 +69,10 @@ def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *
 
 def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
     """Whether the first descriptor is a writable TCP socket. This is a fast path for clients that poll before each send."""
-    found = thread.process.files.get(asked[0][0]) if asked and asked[0][1] & select.POLLOUT else None
+    if not asked:
+        return False
+    fd, events = asked[0][:2]
+    found = thread.process.files.get(fd) if events & select.POLLOUT else None
     return isinstance(found, TcpSocket) and found.state == OPEN and found.room_bytes() > 0
 
 

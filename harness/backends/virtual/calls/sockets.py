@@ -29,9 +29,16 @@ from harness.backends.virtual.x86_64 import NUMBERS
 
 _HEADER = struct.Struct("qi4xqqqqi4x")
 """struct msghdr: name, its size, vector, its length, control, its size, flags."""
-_NAME_SIZE_AT, _CONTROL_SIZE_AT, _MANY_BYTES = 8, 40, 64
+_NAME_SIZE_AT = 8
+_CONTROL_SIZE_AT = 40
+_MANY_BYTES = 64
+
 _MULTICAST = {(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP), (socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP)}
-_FAST_OPEN, _WAIT_FOR_ONE, _SOCK_DIAG, _PATH_MTU = 0x20000000, 0x10000, 4, (socket.IPPROTO_IP, 14)
+_FAST_OPEN = 0x20000000
+_WAIT_FOR_ONE = 0x10000
+_SOCK_DIAG = 4
+_PATH_MTU = (socket.IPPROTO_IP, 14)
+
 _Simulated = TcpSocket | UdpSocket
 
 
@@ -172,8 +179,13 @@ def _simulated_option(thread: Thread, fd: int, found: TcpSocket | UdpSocket, key
     if key == (socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
         return found.linux_state() == LISTEN
     if key in (SEND_BUFFER, RECEIVE_BUFFER):
-        default = 131_072 if key == RECEIVE_BUFFER else 87_040 if found.remote else 16_384
-        return found.options.buffer_bytes(key, default if isinstance(found, TcpSocket) else BUFFER_BYTES)
+        if not isinstance(found, TcpSocket):
+            default = BUFFER_BYTES
+        elif key == RECEIVE_BUFFER:
+            default = 131_072
+        else:
+            default = 87_040 if found.remote else 16_384
+        return found.options.buffer_bytes(key, default)
     connected = {(socket.IPPROTO_TCP, socket.TCP_MAXSEG): SEGMENT_BYTES, _PATH_MTU: 1500}
     return connected.get(key) if found.remote else None
 

@@ -3,6 +3,7 @@
 import errno
 import signal
 import struct
+import time
 from collections.abc import Callable
 from functools import partial
 
@@ -20,8 +21,10 @@ SLACK_NS, MAX_SLACK_NS = 50_000, 10_000_000
 """Extra time added to each sleep: Linux's timer slack, growing to the maximum for a thread that polls with short sleeps."""
 SHORT_SLEEP_NS = 1_000_000
 MIN_INTERVAL_NS = 50_000
-ABSOLUTE, _CANCEL_ON_SET = 1, 2
-_NOTIFY_NONE, _NOTIFY_THREAD = 1, 4
+ABSOLUTE = 1
+_CANCEL_ON_SET = 2
+_NOTIFY_NONE = 1
+_NOTIFY_THREAD = 4
 
 
 def processor_ns(machine: Machine) -> int:
@@ -175,11 +178,13 @@ def _interval_timer(thread: Thread, which: int) -> Timer:
     process, which = thread.process, signed(which)
     if not 0 <= which <= 2:
         raise OSError(errno.EINVAL, "no such timer")
-    if -1 - which not in process.timers:
-        process.timers[-1 - which] = Timer(
-            thread.machine, 2 if which else 1, lambda _: send_signal(process, signal.SIGALRM), lambda: process.threads
+    timer_id = -1 - which  # negative, to differ from the ids of timer_create(2)
+    if timer_id not in process.timers:
+        clock = time.CLOCK_MONOTONIC if which == signal.ITIMER_REAL else time.CLOCK_PROCESS_CPUTIME_ID
+        process.timers[timer_id] = Timer(
+            thread.machine, clock, lambda _: send_signal(process, signal.SIGALRM), lambda: process.threads
         )
-    timer: Timer = process.timers[-1 - which]
+    timer: Timer = process.timers[timer_id]
     return timer
 
 

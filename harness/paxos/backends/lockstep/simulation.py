@@ -100,7 +100,8 @@ class LockstepDisk(SimulatedDisk):
 
     def compare(self) -> None:
         """Raises HarnessFault if model and files differ: then lockstep would prove nothing."""
-        real = {path.name: path.read_bytes() for path in self.directory.iterdir()} if self.directory.exists() else {}
+        paths = self.directory.iterdir() if self.directory.exists() else ()
+        real = {path.name: path.read_bytes() for path in paths}
         model = {name: bytes(file.data) for name, file in self.files.items()}
         if real != model:
             names = sorted(name for name in {*real, *model} if real.get(name) != model.get(name))

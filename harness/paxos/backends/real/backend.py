@@ -196,7 +196,9 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         member = self._members[notice.address]
         if notice.incarnation != member.incarnation:
             return
-        member.alive, member.ready, member.victim, member.exit_code = False, False, None, notice.code
+        member.alive = member.ready = False
+        member.victim = None
+        member.exit_code = notice.code
         if notice.code == EXIT_RECORD:
             path = log_path(self.plan, self.directory, member.id, member.incarnation)
             raise BackendError(f"{member.name} {_how_it_ended(notice.code, path)}")

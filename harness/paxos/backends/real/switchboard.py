@@ -117,7 +117,8 @@ class Switchboard:
             for _ in range(frames):
                 frame = receive()
                 source, _, _, count, first = unpack(frame)
-                for target in (first,) if count == 1 else targets_of(frame):
+                targets = (first,) if count == 1 else targets_of(frame)
+                for target in targets:
                     if by_link and not self._passes(source, target, frame):
                         continue
                     receiver = endpoints.get(target)

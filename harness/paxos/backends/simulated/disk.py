@@ -254,8 +254,14 @@ def _scatter(file: _File, draw: Callable[[], float]) -> int:
     cut_lost = draw() < 0.5
     share = draw()
     start, size = file.durable, len(file.data)
-    disk = bytearray(file.data[:start] if file.cut is None else file.cut if cut_lost else file.cut[: file.cut_at])
-    ends = [*range(start - start % SECTOR_BYTES + SECTOR_BYTES, size, SECTOR_BYTES)] if by_sectors else file.writes
+    if file.cut is None:
+        disk = bytearray(file.data[:start])
+    elif cut_lost:
+        disk = bytearray(file.cut)
+    else:
+        disk = bytearray(file.cut[: file.cut_at])
+    first_sector_end = start - start % SECTOR_BYTES + SECTOR_BYTES
+    ends = range(first_sector_end, size, SECTOR_BYTES) if by_sectors else file.writes
     kept = 0
     for end in sorted({end for end in (*ends, size) if start < end <= size}):
         written = bytes(file.data[start:end])
@@ -265,7 +271,8 @@ def _scatter(file: _File, draw: Callable[[], float]) -> int:
                 written += bytes(max(0, min(rest, len(disk) - end)))
             disk.extend(bytes(max(0, start - len(disk))))
             disk[start : start + len(written)] = written
-        kept += end - start if disk[start:end] == file.data[start:end] else 0
+        if disk[start:end] == file.data[start:end]:
+            kept += end - start
         start = end
     file.data[:] = disk
     return kept

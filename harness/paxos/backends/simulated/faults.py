@@ -61,7 +61,8 @@ class SimulatedNemesis:
         row = FaultEvent(self.loop.now_ns, edge, fault, kind, targets, evidence)
         self.faults.append(row)
         if edge == "begin":
-            self.leader_at[fault] = "" if (leader := self.leader()) is None else self.processes[leader].name
+            leader = self.leader()
+            self.leader_at[fault] = "" if leader is None else self.processes[leader].name
         self.observer.block.append(("fault", edge, fault, kind, targets))
         if self.observer.recording is not None:
             self.observer.recording.faults.append(row)

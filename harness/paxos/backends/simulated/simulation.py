@@ -164,7 +164,8 @@ class Simulation:
         while self.loop.now_ns < bound_ns:
             self.loop.run_until(min(self.loop.now_ns + timeout_ns, bound_ns))
             reached = set(self._applied().values())
-            converged = all(process.up for process in self.processes) and len(reached) == 1 and min(reached) >= furthest
+            all_up = all(process.up for process in self.processes)
+            converged = all_up and len(reached) == 1 and min(reached) >= furthest
             if converged and previous == reached:
                 return
             previous = reached if converged else set()

@@ -48,7 +48,8 @@ class SizedNetwork(SimulatedNetwork):
         size = self._size
         processor = self._processors.get(source)
         link = (source, target)
-        leaves_ns = now_ns if processor is None else processor.send(size if is_new else 0, now_ns)
+        bytes_to_encode = size if is_new else 0
+        leaves_ns = now_ns if processor is None else processor.send(bytes_to_encode, now_ns)
         gone_ns = max(leaves_ns, self._free_ns.get(link, 0)) + int(size * self._ns_per_byte)
         self._free_ns[link] = gone_ns
         times_ns = arrivals(gone_ns, self.travel_ns(source, target))
