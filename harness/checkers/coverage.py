@@ -5,7 +5,7 @@ coverage                           verdict
 =================================  ==========================================================
 some input was unreadable          INCONCLUSIVE
 0 of N                             INCONCLUSIVE
-0 of 0                             not tested: never green, but the run's verdict ignores it
+0 of 0, or an optional 0 of N      not tested: never green, but the run's verdict ignores it
 at least 1                         PASS
 =================================  ==========================================================
 """
@@ -29,7 +29,7 @@ def derive_verdict(check: CheckResult) -> CheckResult:
         return replace(check, verdict=Verdict.INCONCLUSIVE, summary=summary)
     if coverage.checked:
         return check
-    if coverage.total:
+    if coverage.total and not coverage.optional:
         reason = f": {coverage.why}" if coverage.why else ""
         return replace(check, verdict=Verdict.INCONCLUSIVE, summary=f"{coverage} were checked{reason}")
     summary = coverage.why or f"the run has no {coverage.unit}"

@@ -33,7 +33,7 @@ def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
     """The "Not tested: …" suffix for the summary of a passing run, or "" if nothing was unavailable."""
     simulated = [kind for kind in missing if kind in KINDS and KINDS[kind].device in ("clock", "simulation")]
     others = [kind for kind in missing if kind not in simulated]
-    here = [check.name for check in checks if check.not_tested] + _grouped(others)
+    here = [check.name for check in checks if check.not_tested and NEEDS.get(check.name) in missing] + _grouped(others)
     groups = ((here, "unavailable here"), (_grouped(simulated), "only in virtual time"))
     parts = [f"{', '.join(names)} ({why})" for names, why in groups if names]
     return f" Not tested: {'; '.join(parts)}." if parts else ""

@@ -13,7 +13,7 @@ import msgspec
 from harness.checkers.case import Call, Case
 from harness.checkers.linearizability.history import freeze, show_value
 from harness.record.log_lines import LogLine
-from harness.record.results import Violation
+from harness.record.results import Coverage, Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence
 from nemesis.evidence import took_effect
 
@@ -166,6 +166,12 @@ class Recording:
         """The run directory."""
         self.splits_messages: bool = case.plan.virtual.split_share > 0
         """Whether the plan makes TCP messages arrive in pieces."""
+        self.coverage = Coverage(1, 1, "runs")
+        """What the checker has reported with ``covered``."""
+
+    def covered(self, checked: int, total: int, unit: str) -> None:
+        """Report how much your checker examined, as in ``covered(3, 4, "snapshots")``. With 0 checked, it does not pass."""
+        self.coverage = Coverage(int(checked), int(total), str(unit))
 
     @cached_property
     def history(self) -> list[Op]:

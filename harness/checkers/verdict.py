@@ -15,6 +15,7 @@ from harness.checkers import not_tested
 from harness.checkers.blackbox import failovers
 from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.case import Call, Case
+from harness.checkers.coverage import derive_verdict
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.availability import NAME as AVAILABILITY
 from harness.checkers.recorded.availability import availability_of
@@ -71,7 +72,7 @@ def assemble(
     checks.append(guarded(evidence.NAME, evidence.ABOUT, check_evidence, case))
     faults = [step for step in steps if step.kind != VERIFY]
     missing = not_tested.unavailable(case)
-    checks = not_tested.mark_not_tested(checks, missing)
+    checks = not_tested.mark_not_tested([derive_verdict(check) for check in checks], missing)
     counted = [check for check in checks if not check.not_tested]
     verdict = worst([check.verdict for check in counted])
     if interrupted and verdict is Verdict.PASS:
@@ -84,7 +85,7 @@ def assemble(
         name=plan.name,
         verdict=verdict,
         exit_code=exit_code,
-        sentence=sentence(verdict, counted, faults, case.calls, interrupted=interrupted)
+        sentence=sentence(verdict, checks, faults, case.calls, interrupted=interrupted)
         + (not_tested.mention(checks, missing) if verdict is Verdict.PASS else ""),
         not_tested=missing,
         interrupted=interrupted,
@@ -132,12 +133,12 @@ def sentence(
     interrupted: bool,
 ) -> str:
     """The most important reason for the verdict, in one sentence."""
-    worst_checks = [check for check in checks if check.verdict is verdict]
+    worst_checks = [check for check in checks if check.verdict is verdict and not check.not_tested]
     if verdict is Verdict.PASS:
         ok = sum(call.type == "ok" for call in calls)
         begun = sum(fault.begin_ns is not None for fault in faults)
         conditions = {0: "no fault", 1: "one fault"}.get(begun, f"{begun} faults") + failovers.mention(checks)
-        return f"All {len(checks)} checks passed: {ok:,} operations succeeded under {conditions}."
+        return f"All {len(worst_checks)} checks passed: {ok:,} operations succeeded under {conditions}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
     violation = leading_violation(worst_checks)

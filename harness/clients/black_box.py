@@ -16,16 +16,19 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from decimal import Decimal
 from typing import Any, Literal
 
 from harness.clients.follower_errors import FollowerErrors
 from harness.clients.service import Service
+from harness.clients.shards import Shards
 from harness.record.availability import kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
 from harness.systems.awaiting import awaited
 from harness.systems.hooks import client_nodes
 from harness.systems.system import Cluster, Refused, System, has_cluster_client
-from harness.workloads.workload import Request, Workload, ask
+from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.workload import Backlog, Request, Workload, ask
 from nemesis.draws import Draw, stream
 from nemesis.plan import Plan
 
@@ -100,6 +103,8 @@ class Client:
         self.rate = 0.0
         """The operations per second of a reader."""
         self.has_waited = False
+        self.backlog: Backlog | None = None
+        """The consumer's backlog at its last attempt to catch up."""
         self.refusals = 0
         """The number of consecutive failures."""
         self.declined = False
@@ -123,6 +128,7 @@ class BlackBoxClients:
         """The node numbers that the history uses."""
         self.cluster = cluster
         self.workload = workload
+        workload.generation = plan.workload.generation
         self.record = record
         self.counts = {"invoke": 0, "ok": 0, "fail": 0, "info": 0}
         self.changes = 0
@@ -159,6 +165,7 @@ class BlackBoxClients:
         self._surging: dict[tuple[str, int], Surge] = {}
         self.paused = 0
         self.service = Service(len(self.numbers))
+        self.shards = Shards()
         self.methods: dict[str, str] = {}
         """Kind of operation -> the method of the client."""
         self.last_invoked: dict[str, int] = {}
@@ -258,11 +265,34 @@ class BlackBoxClients:
             "lost": self.stuck_threads,
             "paused": self.paused,
             "surges": dict(self._surges),
+            **self._consumers(),
         }
+
+    def _consumers(self) -> dict[str, Any]:
+        """After ``mark``: the consumers that have not reached the end, and how much they lack."""
+        if not (self.workload.has_consumers and self._marked.is_set()):
+            return {}
+        with self.lock:
+            backlogs = [self.workload.backlog(index) for index in range(len(self.ok_counts))]
+        return {
+            "backlog": sum(backlog.size for backlog in backlogs if backlog),
+            "behind": [f"consumer {index} {backlog.description}" for index, backlog in enumerate(backlogs) if backlog],
+        }
+
+    def _catch_up_request(self, client: Client) -> Request | None:
+        """After ``mark``, a consumer fetches without pause while that helps, and otherwise between its usual requests."""
+        if not (self.workload.has_consumers and self._marked.is_set() and client.role == "roaming"):
+            return None
+        with self.lock:
+            backlog = self.workload.backlog(client.index)
+        client.backlog = None if backlog == client.backlog else backlog
+        return client.backlog.request if client.backlog else None
 
     def mark(self) -> None:
         """Reset the baseline for ``progress``. Roaming clients that are in a long wait send their next request at once."""
         self.ok_counts_at_mark = list(self.ok_counts)
+        with self.lock:
+            self.workload.mark_end()
         self._marked.set()
 
     def _must_make_progress(self, client: Client) -> bool:
@@ -295,7 +325,8 @@ class BlackBoxClients:
         draw = stream(f"{self.plan.seed}/client/{client.process}")
         failing_s = 0.0
         while not client.replaced:
-            intended_ns = self._wait_until_due(client, draw, retry=failing_s > 0)
+            catch_up = self._catch_up_request(client)
+            intended_ns = time.monotonic_ns() if catch_up else self._wait_until_due(client, draw, retry=failing_s > 0)
             if not self._released.is_set():
                 self._released.wait()
                 continue
@@ -303,7 +334,7 @@ class BlackBoxClients:
                 break
             node = client.node_index % len(self.nodes)
             with self.lock:
-                request = self._next_request(client, node)
+                request = catch_up or self._next_request(client, node)
             if request is not None and self.ask(client, request, intended_ns)[0] == "ok":
                 failing_s = 0.0
                 if (pause := self._pauses.get(self.nodes[node].number)) is not None:
@@ -331,7 +362,14 @@ class BlackBoxClients:
             for _ in range(SKIPPED_READS):
                 if request is not None and request.function in OBSERVING:
                     request = self.workload.next(client.index)
+        if request is not None and client.declined and self._marked.is_set() and self._must_make_progress(client):
+            return self.with_own_key(client, request)
         return request
+
+    def with_own_key(self, client: Client, request: Request) -> Request:
+        """Redirect a request to a key that the client's node has served. A shard may own none of the keys in use."""
+        key = self.shards.key_of(self._number(client))
+        return request if key is None else self.workload.with_key(request, key)
 
     def _backoff_s(self, client: Client, failing_s: float) -> float:
         """Return the pause of a client that has been failing for this long. If pinned clients will notice a recovery, the
@@ -425,7 +463,11 @@ class BlackBoxClients:
         try:
             if client.connection is None:
                 client.connection = awaited(self.system.connect(node, self.cluster))
-            return "ok", "", recordable(awaited(ask(client.connection, request)))
+            answer = recordable(awaited(ask(client.connection, request)))
+            return "ok", "", self.workload.convert(request, answer)
+        except UnreadableAnswer as error:
+            client.declined = False
+            return "info", describe_exception(error), None
         except BaseException as error:
             raised, client.declined = error, self._follower_errors.recognizes(error)
             if client.connection is None:
@@ -448,12 +490,17 @@ class BlackBoxClients:
             self.changes += request.function not in OBSERVING
             # The cap keeps the few operations that waited through a fault from raising the estimate much.
             self._latency_ns += (min(latency_ns, 2 * self._latency_ns + 1e6) - self._latency_ns) / 16
-            self.workload.answered(client.index, request, answer)
+            try:
+                self.workload.answered(client.index, request, answer)
+            except (TypeError, ValueError, LookupError, AttributeError) as raised:
+                why = f"the workload cannot use the answer {answer!r:.60} to {request.f} ({describe_exception(raised)})"
+                type_, error = "info", describe_exception(UnreadableAnswer(why))
         elif client.index != NOT_IN_LOAD and type_ == "fail":
             self.workload.refused(client.index, request)
         declined = client.declined and error != TIMED_OUT
         kind = kind_of(request.function, request.value)
         self.service.observe(kind, self._number(client), type_ == "ok", declined, now_ns - latency_ns, now_ns)
+        self.shards.observe(request.key, self._number(client), type_ == "ok", declined, now_ns)
         self._record(client, type_, now_ns, answer, error=error)
         if type_ == "info":
             client.process = self._new_process()
@@ -498,7 +545,7 @@ def recordable(answer: Any) -> Any:
         return {recordable(key): recordable(value) for key, value in answer.items()}
     if isinstance(answer, (list, tuple, set, frozenset)):
         return [recordable(one) for one in answer]
-    return repr(answer)
+    return str(answer) if isinstance(answer, Decimal) else repr(answer)
 
 
 def close(connection: Any) -> None:

@@ -72,12 +72,12 @@ def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[
 
 
 def _as_text(digest: object) -> str:
-    text = digest if isinstance(digest, str) else digest.hex() if isinstance(digest, bytes) else _canonical(digest)
-    return (
-        text
-        if len(text) <= MAX_DIGEST_LENGTH
-        else f"sha256:{hashlib.sha256(text.encode(errors='replace')).hexdigest()[:16]}"
-    )
+    if isinstance(digest, bytes):
+        digest = digest.hex()
+    text = digest if isinstance(digest, str) else _canonical(digest)
+    if len(text) <= MAX_DIGEST_LENGTH:
+        return text
+    return f"sha256:{hashlib.sha256(text.encode(errors='replace')).hexdigest()[:16]}"
 
 
 def _canonical(value: object) -> str:

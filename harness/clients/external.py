@@ -28,6 +28,7 @@ import msgspec
 from harness.systems.find import SystemMistake
 from harness.systems.incarnation import client_command
 from harness.systems.system import Cluster, Node, Refused, System
+from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.workload import Workload
 
 LINE_BYTES_MAX = 16 << 20
@@ -52,6 +53,10 @@ PROBES: dict[str, tuple[Any, ...]] = {
 """Operations that show whether a node is ready, and change nothing before the load begins."""
 EXITED, HUNG, BAD_OUTPUT = "exited", "did not answer in time", "printed something other than an answer"
 NO_OUTPUT = ", and printed nothing"
+WITHOUT_VALUE = frozenset({"write", "add", "enqueue", "increment", "transfer", "release"})
+"""Functions that need not return a value."""
+HARMLESS_FIELDS = frozenset({"type", "error", "f", "args", "key", "node", "time", "process", "index"})
+"""Any other field in an answer without ``value`` probably holds the result."""
 
 
 class Answer(msgspec.Struct):
@@ -129,6 +134,8 @@ class ClientPrograms:
             self._answered = True
         except _ProtocolError as error:
             self._count(error, process)
+            if isinstance(error, _MisnamedValue):
+                raise UnreadableAnswer(f"the client program {error}") from None
             advice = "; does it flush each answer?" if error.kind == HUNG and not self._answered else ""
             raise ClientError(f"the client program {error}{advice}") from None
         finally:
@@ -201,6 +208,10 @@ class _ProtocolError(Exception):
         super().__init__(f"{kind}{detail}" + (f": {self.output!r}" if self.output else NO_OUTPUT))
 
 
+class _MisnamedValue(_ProtocolError):
+    """An answer has its result in another field than ``value``."""
+
+
 class _Process:
     def __init__(
         self, node: str, command: tuple[str, ...], folder: str, env: dict[str, str], log: Callable[[bytes], None]
@@ -261,9 +272,18 @@ class _Process:
         applied = answer.value[0] if isinstance(answer.value, list) and answer.value else answer.value
         if function == "cas" and answer.type == "ok" and not isinstance(applied, bool):
             raise self._bad_output(" to cas (its value must be true, false or [false, found])")
+        if answer.type == "ok" and answer.value is None and function not in WITHOUT_VALUE:
+            self._expect_no_misnamed_value(function)
         self._output.clear()
         self._errors, self._has_answered = b"", True
         return answer
+
+    def _expect_no_misnamed_value(self, function: str) -> None:
+        fields = msgspec.json.decode(self._output)
+        unknown = sorted(fields.keys() - HARMLESS_FIELDS)
+        if unknown and "value" not in fields:
+            detail = f' to {function} (the result must be in the field "value", not "{unknown[0]:.40}")'
+            raise _MisnamedValue(BAD_OUTPUT, detail, bytes(self._output[:QUOTED_BYTES]))
 
     def _bad_output(self, detail: str) -> _ProtocolError:
         return _ProtocolError(BAD_OUTPUT, detail, bytes(self._output[:QUOTED_BYTES]))

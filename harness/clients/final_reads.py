@@ -1,19 +1,22 @@
 """The final reads of a run: the workload's last requests, sent to every node.
 
 A lost write may be visible at only one node, so each node has its own client, which retries until it gets an answer. A node
-that declines (perhaps it is not the leader) need not answer if others do. If an answer lacks an acknowledged write, the read is
-repeated, because the node may just be lagging.
+that declines a request (it is not the leader, or does not own the key) need not answer it if another node does. If an answer
+lacks an acknowledged write, the read is repeated, because the node may just be lagging.
 """
 
 import threading
 import time
+from collections import ChainMap, Counter, deque
 from collections.abc import Collection
 from contextlib import suppress
-from typing import Any
+from itertools import groupby
+from typing import Any, NamedTuple
 
 from harness.clients.black_box import BlackBoxClients, Client, close
 from harness.consistency_levels import WEAK, level_of
 from harness.systems.system import has_cluster_client
+from harness.workloads.answers import comparable
 from harness.workloads.workload import Request
 
 RETRY_S = 0.1
@@ -23,26 +26,51 @@ ANSWERS = "answers"
 """The state of a node that has answered some of the final reads, but has not finished them yet."""
 WHOLE_CLUSTER = "the cluster"
 """Used instead of a node name if the system's clients decide for themselves which node to contact."""
+MAX_EMPTY_PAGES = 3
+"""A paged read ends after this many empty pages in a row. One alone does not prove that the log has ended."""
+MAX_DECLINES = 2
+"""A node that declines a request this often, and answers others, does not own the key."""
+
+
+class _Read(NamedTuple):
+    request: Request
+    repeats: int
+    """How often to send the request, unless it returns nothing earlier, as a drained queue does."""
+
+
+class _Failed(Exception):
+    """A request did not succeed."""
 
 
 class FinalReads:
     def __init__(self, clients: BlackBoxClients, keys: Collection[Any] | None = None) -> None:
         """If ``keys`` is given, read only those."""
         self.clients = clients
-        indexes = range(clients.plan.workload.clients)
-        per_client = [clients.workload.last(index) for index in indexes]
+        system, workload = clients.system, clients.workload
+        per_client = [workload.last(index) for index in range(clients.plan.workload.clients)]
         same = all(requests == per_client[0] for requests in per_client)
-        self._requests = per_client[0] if same else [one for requests in per_client for one in requests]
+        requests = per_client[0] if same else [one for requests in per_client for one in requests]
         if keys is not None:
-            self._requests = [one for one in self._requests if one.key is None or one.key in keys]
-        names = [WHOLE_CLUSTER] if has_cluster_client(clients.system) else [node.name for node in clients.nodes]
+            requests = [one for one in requests if one.key is None or one.key in keys]
+        self._reads = [_Read(request, len(list(equal))) for request, equal in groupby(requests)]
+        names = [WHOLE_CLUSTER] if has_cluster_client(system) else [node.name for node in clients.nodes]
         self._states = dict.fromkeys(names, "asked")
+        self._answers: dict[str, dict[int, Any]] = {name: {} for name in names}
+        """Each node's latest answer to each read, by the read's index."""
         self._current: set[int] = set()
-        """The requests, by index, to which some node gave an up-to-date answer."""
-        self._complete: dict[str, list[Any]] = {}
-        """The answers of the nodes that returned everything that was acknowledged."""
-        for number, name in enumerate(names):
-            threading.Thread(target=self._read_all, args=(name, number), daemon=True).start()
+        """The reads, by index, to which some node gave an up-to-date answer."""
+        self._complete: set[str] = set()
+        """The nodes that returned everything that was acknowledged."""
+        weak = level_of(workload.model, workload.level, system.consistency) in WEAK
+        self._awaits_catch_up = not (system.quiet_s or system.final_reads_once or weak)
+        """Otherwise the harness repeats all final reads."""
+        self._cancelled = False
+        for position, name in enumerate(names):
+            threading.Thread(target=self._read_all, args=(name, position), daemon=True).start()
+
+    def cancel(self) -> None:
+        """Stop retrying, because another round begins."""
+        self._cancelled = True
 
     def states(self) -> dict[str, str]:
         """Each node's state: "asked" (no reply), "answers" (partly done), "answered" (done), "refuses" or its last error."""
@@ -50,56 +78,110 @@ class FinalReads:
 
     def is_complete(self) -> bool:
         """Whether every node returned every acknowledged value, so that waiting would change nothing."""
-        answers = list(self._complete.values())
-        differ = self.clients.workload.final_reads_agree and any(one != answers[0] for one in answers)
-        return len(answers) == len(self._states) - list(self._states.values()).count("refuses") and not differ
+        serving = [name for name, state in self._states.items() if state != "refuses"]
+        if not self._complete.issuperset(serving):
+            return False
+        workload = self.clients.workload
+        if not (workload.final_reads_agree or workload.reads_may_lag):
+            return True
+        distinct = {(index, comparable(answer)) for name in serving for index, answer in self._answers[name].items()}
+        return len(distinct) <= len(self._reads)
 
-    def _read_all(self, name: str, number: int) -> None:
-        client = self.clients.extra_client(number)
-        previous: Request | None = None
-        empty = False
-        answers = []
-        for request in self._requests:
-            if request == previous and empty:
-                continue  # the same request just returned nothing: the queue is drained
-            while True:
-                type_, error, answer = self.clients.ask(client, request, time.monotonic_ns())
-                if type_ == "ok":
-                    self._states[name] = ANSWERS
-                    break
-                self._states[name] = "refuses" if client.declined else error
-                time.sleep(RETRY_S)
-            previous, empty = request, answer is None
-            answers.append(answer)
-        system, workload = self.clients.system, self.clients.workload
-        weak = level_of(workload.model, workload.level, system.consistency) in WEAK
-        if not (system.quiet_s or system.final_reads_once or weak):  # otherwise all final reads are repeated
-            self._await_catch_up(client, answers)
-        with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
-            if answers and workload.is_complete(answers):
-                self._complete[name] = answers
-        self._states[name] = "answered"
+    def _read_all(self, name: str, position: int) -> None:
+        client = self.clients.extra_client(position)
+        self._ask_until_answered(name, client, position)
+        if not self._cancelled:
+            self._states[name] = ANSWERS
+            if self._awaits_catch_up:
+                self._await_catch_up(client, self._answers[name])
+            if self._has_everything(name):
+                self._complete.add(name)
+            self._states[name] = "answered"
         close(client.connection)
 
-    def _await_catch_up(self, client: Client, answers: list[Any]) -> None:
-        behind = [index for index, answer in enumerate(answers) if self._is_behind(index, answer)]
+    def _ask_until_answered(self, name: str, client: Client, position: int) -> None:
+        answers = self._answers[name]
+        waiting = deque(range(len(self._reads)))
+        declines: Counter[int] = Counter()
+        while waiting and not self._cancelled:
+            index = waiting[0]
+            if answers and declines[index] >= MAX_DECLINES and any(index in one for one in self._answers.values()):
+                waiting.popleft()
+                continue
+            try:
+                answers[index] = self._perform(client, self._reads[index], name)
+                waiting.popleft()
+            except _Failed as error:
+                if not client.declined:
+                    self._states[name] = str(error)
+                    time.sleep(RETRY_S)
+                    continue
+                waiting.rotate(-1)
+                if not declines:
+                    waiting = self._own_keys_first(waiting, position)
+                declines[index] += 1
+                if not answers or declines[index] > MAX_DECLINES:
+                    self._states[name] = "refuses"
+                    time.sleep(RETRY_S)
+
+    def _own_keys_first(self, indexes: Collection[int], position: int) -> deque[int]:
+        node, shards = self.clients.numbers[position], self.clients.shards
+        return deque(sorted(indexes, key=lambda index: shards.owner(self._reads[index].request.key) != node))
+
+    def _perform(self, client: Client, read: _Read, name: str = "") -> Any:
+        """Return the whole answer to a read. Raises _Failed."""
+        answer = None
+        for _ in range(read.repeats):
+            answer = self._ask(client, read.request)
+            if name:
+                self._states[name] = ANSWERS
+            if answer is None:
+                break
+        empty_pages = 0
+        while empty_pages < MAX_EMPTY_PAGES:
+            request = self.clients.workload.next_page(read.request, answer)
+            if request is None:
+                break
+            page = self._ask(client, request)
+            advanced = bool(page) and page[-1:] != answer[-1:]
+            empty_pages = 0 if advanced else empty_pages + 1
+            answer = [*answer, *page]
+        return answer
+
+    def _ask(self, client: Client, request: Request) -> Any:
+        outcome, error, answer = self.clients.ask(client, request, time.monotonic_ns())
+        if outcome != "ok":
+            raise _Failed(error)
+        return answer
+
+    def _has_everything(self, name: str) -> bool:
+        workload = self.clients.workload
+        if self._awaits_catch_up and workload.reads_may_lag:
+            return True  # the node has had its time, so only disagreement is worth another round
+        answers = ChainMap(self._answers[name], *self._answers.values())
+        with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
+            ordered = [answers[index] for index, read in enumerate(self._reads) for _ in range(read.repeats)]
+            return bool(ordered) and workload.is_complete(ordered)
+        return False
+
+    def _await_catch_up(self, client: Client, answers: dict[int, Any]) -> None:
+        behind = [index for index, answer in answers.items() if self._is_behind(index, answer)]
         began_s = time.monotonic()
-        while behind:
+        while behind and not self._cancelled:
             waited_s, recovery_s = time.monotonic() - began_s, self.clients.system.recovery_s
             limit_s = recovery_s / 2 if self._current.issuperset(behind) else min(CATCH_UP_S, recovery_s / 2)
             if waited_s >= limit_s:
                 return
             time.sleep(min(max(2 * RETRY_S, waited_s), limit_s - waited_s))
-            for index in list(behind):
-                type_, _, answer = self.clients.ask(client, self._requests[index], time.monotonic_ns())
-                if type_ != "ok":
-                    break
-                if not self._is_behind(index, answer):
-                    behind.remove(index)
+            with suppress(_Failed):
+                for index in list(behind):
+                    answers[index] = self._perform(client, self._reads[index])
+                    if not self._is_behind(index, answers[index]):
+                        behind.remove(index)
 
     def _is_behind(self, index: int, answer: Any) -> bool:
         with suppress(TypeError, ValueError):  # the checkers report an answer of the wrong shape
-            if self.clients.workload.is_behind(self._requests[index], answer):
+            if self.clients.workload.is_behind(self._reads[index].request, answer):
                 return True
         self._current.add(index)
         return False

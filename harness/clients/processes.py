@@ -24,6 +24,7 @@ from harness.clients.context import open_system
 from harness.clients.final_reads import FinalReads
 from harness.clients.follower_errors import declines
 from harness.clients.operator_hooks import Actions, Restarts
+from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
 from harness.ipc.seq_queue import SeqQueue
 from harness.record.rows import Operation, RowWriter
@@ -63,8 +64,13 @@ def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, 
     actions = Actions(system, cluster)
     verifier = Verifier(clients)
     restarts = Restarts(system, cluster)
+
+    def start() -> None:
+        clients.start()
+        start_survey(clients)
+
     commands: dict[str, Callable[..., None]] = {
-        "start": clients.start,
+        "start": start,
         "mark": clients.mark,
         "stop": clients.stop,
         "pause": lambda node: clients.pause(int(node)),
@@ -86,13 +92,15 @@ def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, 
             if word == "finish":
                 break
             if word == "read_back":
+                if final_reads is not None:
+                    final_reads.cancel()
                 final_reads = FinalReads(clients, verifier.keys if arguments else None)
             else:
                 commands[word](*arguments)
         clients.poll()
         verifier.poll()
         if count := len(rows):  # a client may append meanwhile, so only what was written is removed
-            writer.write(rows[:count])
+            _write(writer, rows[:count])
             del rows[:count]
         reads = {} if final_reads is None else {"read_back": final_reads.states(), "whole": final_reads.is_complete()}
         report = {"order": last_command, **clients.progress(), **reads, "actions": dict(actions.outcomes)}
@@ -100,7 +108,28 @@ def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, 
         report["remarks"] = [*restarts.remarks(), *(programs.remarks() if programs else ())]
         if report != reported:
             line.put(_encode(reported := report))
-    writer.write(rows)
+    _write(writer, rows)
+    writer.close()
+
+
+def _write(writer: RowWriter, rows: list[Operation]) -> None:
+    try:
+        writer.write(rows)
+    except OverflowError:
+        writer.write(
+            [msgspec.structs.replace(row, value=_storable(row.value), seen=_storable(row.seen)) for row in rows]
+        )
+
+
+def _storable(value: Any) -> Any:
+    """The record holds integers of up to 64 bits. Larger ones become decimal strings, which the models read as numbers."""
+    if isinstance(value, dict):
+        return {_storable(key): _storable(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [_storable(item) for item in value]
+    if isinstance(value, int) and not -(2**63) <= value < 2**64:
+        return str(value)
+    return value
 
 
 class _ReadinessPoller:
@@ -165,7 +194,8 @@ class _LeaderPoller:
             # An expensive poll must not add much load.
             soon_s = max(NO_LEADER_S, now_s - asked_s, PRECISION * (now_s - changed_s))
             try:
-                wait_s = LAZY_S if lazy else min(soon_s, LEADER_S) if unsettled else LEADER_S
+                eager_s = min(soon_s, LEADER_S) if unsettled else LEADER_S
+                wait_s = LAZY_S if lazy else eager_s
                 lazy = msgspec.msgpack.decode(commands.get(timeout=wait_s))
                 while not commands.empty():
                     lazy = msgspec.msgpack.decode(commands.get())

@@ -51,7 +51,12 @@ class Service:
         return any(one == kind and time_ns >= since_ns for (one, _), time_ns in self._served_ns.items())
 
     def missing(
-        self, served_ns: dict[str, int | None], nodes: Collection[int], since_ns: int, healthy_until_ns: int
+        self,
+        served_ns: dict[str, int | None],
+        nodes: Collection[int],
+        since_ns: int,
+        healthy_until_ns: int,
+        may_decline: Collection[int] = (),
     ) -> Iterator[Pair]:
         """Yield each required (kind, node) without a success since ``since_ns``. ``served_ns`` maps each kind to when any node
         first served it again. Refusals before that time do not count as answers, because there may have been no leader."""
@@ -65,7 +70,8 @@ class Service:
             everywhere = not by_role and self._max_concurrent[kind] == self._nodes
             for node in nodes:
                 pair = kind, node
-                declines = not everywhere and self._declined_ns.get(pair, -1) >= again_ns
+                must_serve = everywhere and node not in may_decline
+                declines = not must_serve and self._declined_ns.get(pair, -1) >= again_ns
                 if declines or self._served_ns.get(pair, -1) >= since_ns:
                     waiting.discard(node)
                 elif pair in self._served_ns and (by_role or self._max_concurrent[kind] > 1):

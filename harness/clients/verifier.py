@@ -95,7 +95,8 @@ class Verifier:
                     del self._served_ns[kind]
                 elif served_ns is None and clients.service.served_since(kind, self._began_ns):
                     self._served_ns[kind] = time.monotonic_ns()
-            return list(clients.service.missing(self._served_ns, nodes, self._began_ns, healthy_until_ns))
+            may_decline = clients.shards.handed_over(healthy_until_ns)
+            return list(clients.service.missing(self._served_ns, nodes, self._began_ns, healthy_until_ns, may_decline))
 
     def _is_probing(self, node: int) -> bool:
         """Whether the node has a live probe. One sent before the node recovered may hang, so it expires, with backoff."""
@@ -126,6 +127,8 @@ class Verifier:
             request = clients.workload.next_of(probe.index, clients.methods.get(kind, ""))
         if request is None:
             return False
+        if probe.declined and probe.seq % 3:  # not always, because that key may have moved
+            request = clients.with_own_key(probe, request)
         self.keys.add(request.key)
         return clients.ask(probe, request, time.monotonic_ns())[0] == "ok"
 

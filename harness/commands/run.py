@@ -183,11 +183,12 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
         for event in explained.events:
             click.echo(f"    {instant(event['time_ns']):>10}  {event['node']:4} {shown(event['text'], 160)}")
     for check in results.checks:
-        mark, colour = MARKS[check.verdict]
+        mark, colour = ("-", None) if check.not_tested else MARKS[check.verdict]
         click.secho(f"  {mark} {check.name:24}", fg=colour, nl=False)
         repeated = bool(check.violations) and check.summary == check.violations[0].sentence
         total = check.stats.get("violations", len(check.violations))
-        click.echo(f" {count(total, 'violation') if repeated else shown(check.summary, MAX_SENTENCE)}")
+        click.echo(f" {count(total, 'violation') if repeated else shown(check.summary, MAX_SENTENCE)}", nl=False)
+        click.secho(f" [{shown(str(check.coverage), 80)}]" if check.coverage else "", dim=True)
         listed = list({one.rule: one for one in reversed(check.violations)}.values())[::-1][:3]
         for violation in listed:
             click.echo(f"      {violation.rule}: {shown(violation.sentence, MAX_SENTENCE)}")

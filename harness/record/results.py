@@ -81,6 +81,8 @@ class Coverage(msgspec.Struct, frozen=True, omit_defaults=True):
     """How many items the check skipped because it could not read them."""
     why: str = ""
     """Why items were left unchecked."""
+    optional: bool = False
+    """Whether the run may pass even if none of the items was checked."""
 
     def __str__(self) -> str:
         return f"{self.checked:,} of {self.total:,} {self.unit}"

@@ -125,11 +125,17 @@ class BlackBoxProcedure:
         workload = find_workload(name)
         level = level_of(workload.model, workload.level, system.consistency)
         self._quiet_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
+        # Maelstrom's workloads keep Maelstrom's rules.
+        may_lag = workload.reads_may_lag and self._run.plan.cluster.deployment != "maelstrom"
+        if may_lag and not self._quiet_s:
+            self._quiet_s = system.recovery_s
         facts = {
             "name": name,
             "model": workload.model,
             "init": workload.init,
             "level": level,
+            "must_converge": may_lag or level in WEAK,
+            "paged": True,
             "offered": sorted(offered),
             "failover_s": self._system.failover_s,
             "start_date": getattr(self._backend, "start_date", ""),
@@ -187,6 +193,7 @@ class BlackBoxProcedure:
         that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
         """
         run, backend = self._run, self._backend
+        self._await_consumers()
         totals = backend.client_totals()
         if not run.plan.final_power_cut or (totals is not None and not totals["progressed"]):
             return
@@ -197,6 +204,20 @@ class BlackBoxProcedure:
         else:
             self._final_fault, evidence = "power", backend.power_cut(everyone, "lost", run.plan.seed)
         run.record("begin", -1, self._final_fault, run.names, evidence)
+
+    def _await_consumers(self) -> None:
+        """Wait until every consumer has reached the end, for as long as they advance."""
+        run = self._run
+        healthy = not run.scheduler.active() and not run.scheduler.verification.failed
+        if not healthy or "backlog" not in self._client_report() or run.plan.cluster.deployment == "maelstrom":
+            return
+        for _ in range(FINAL_READS_FACTOR):
+            before = self._client_report()["backlog"]
+            done, starvation = run.wait_for_recovery(lambda: not self._client_report()["behind"], run.plan.settle_ns)
+            if done or self._client_report()["backlog"] >= before:
+                run.note("consumers", (), {"behind": self._client_report()["behind"]} | starvation)
+                return
+        run.note("slow_consumers", (), {"behind": self._client_report()["behind"]})
 
     def read_back(self) -> None:
         run = self._run

@@ -25,6 +25,7 @@ from nemesis.validation import SIZES_MB, SIZES_MB_TEXT, is_name
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
+LOAD_GENERATION = 2
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
 REAL_TIME_EPISODES, VIRTUAL_EPISODES = 6, 12
@@ -134,6 +135,7 @@ def plan_for(asked: PlanOptions) -> Plan:
     plan = generate(asked.strategy, seed, frame)
     tests_first_boot = not base.durable_first_boot and stream(f"{seed}/first boot")() < FIRST_BOOT_SHARE
     plan = replace(plan, durable_first_boot=not tests_first_boot)
+    plan = replace(plan, workload=replace(plan.workload, generation=LOAD_GENERATION))
     if plan.storm is not None:
         plan = _storm(plan, asked)
     elif asked.kinds is not None:

@@ -49,6 +49,14 @@ def as_rows(value: Any, what: str, *columns: str) -> list[Any]:
     return rows
 
 
+def as_swap(answer: Any) -> Any:
+    """The answer of a compare-and-set. Refuses answers that would wrongly count as true, such as "false"."""
+    applied = answer[0] if isinstance(answer, list | tuple) and answer else answer
+    if isinstance(applied, list | dict) or applied in ("false", "False", "0"):
+        raise wrong_type("the result of cas", "True, False or (False, value found)", answer)
+    return applied if answer == [applied] else answer
+
+
 def comparable(answer: Any) -> Any:
     """A hashable form of an answer that ignores the order of a set or a map."""
     if isinstance(answer, dict):

@@ -2,6 +2,7 @@
 
 from typing import Any, ClassVar
 
+from harness.workloads.answers import as_integer
 from harness.workloads.workload import Request, Workload
 
 KEY = "counter"
@@ -30,6 +31,11 @@ class Counting(Workload):
     def last(self, client: int) -> list[Request]:
         return [Request("count", KEY, recorded="read")]
 
+    def convert(self, request: Request, answer: Any) -> Any:
+        if request.f != "count":
+            return answer
+        return 0 if answer is None else as_integer(answer, "the result of count")
+
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == "increment":
             self._sum += request.arguments[0]
@@ -50,6 +56,10 @@ class StaleCounting(Counting):
     name = "stale-counter"
     about = "a counter whose reads may be stale; the final sum must be right"
     model = "stale-counter"
+    reads_may_lag = True
+
+    def is_behind(self, request: Request, answer: Any) -> bool:
+        return not self.is_complete([answer])
 
 
 class SignedCounting(StaleCounting):

@@ -2,6 +2,9 @@
 
 from typing import Any, ClassVar
 
+from msgspec.structs import replace
+
+from harness.workloads.answers import as_swap
 from harness.workloads.workload import Request, Workload
 
 OPEN_INSTANCES = 3
@@ -28,7 +31,17 @@ class Decisions(Workload):
         key = f"i{newest - self.choose(*range(OPEN_INSTANCES))}"
         return Request("read", key) if self.function() == "read" else Request("cas", key, (None, self.unique()))
 
+    def with_key(self, request: Request, key: Any) -> Request:
+        return replace(request, key=key)
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        return as_swap(answer) if request.f == "cas" else answer
+
     def last(self, client: int) -> list[Request]:
+        if client:
+            return []
         newest = self._requests // (2 * self.clients) + OPEN_INSTANCES
         instances = range(max(1, newest - FINAL_INSTANCES), newest)
-        return [Request("cas", f"i{at}", (None, self.unique())) for at in instances]
+        proposals = [Request("cas", f"i{at}", (None, self.unique())) for at in instances]
+        reads = [Request("read", f"i{at}") for at in range(1, newest + 1)]
+        return reads + proposals

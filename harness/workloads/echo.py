@@ -9,5 +9,8 @@ class Echo(Workload):
     needs = ("echo",)
     model = "echo"
 
+    def can_probe(self) -> bool:
+        return True
+
     def next(self, client: int) -> Request:
         return Request("echo", None, (self.unique(),))

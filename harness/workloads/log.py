@@ -2,7 +2,8 @@
 
 from typing import Any, ClassVar
 
-from harness.workloads.workload import Request, Workload
+from harness.workloads.answers import as_integer, as_rows
+from harness.workloads.workload import Backlog, Request, Workload
 
 
 class Logs(Workload):
@@ -14,6 +15,7 @@ class Logs(Workload):
     model = "log"
     mix: ClassVar[dict[str, float]] = {"poll": 0.5, "send": 0.5}
     settings: ClassVar[dict[str, int]] = {"keys": 3, "writes": 0}
+    has_consumers = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -23,6 +25,9 @@ class Logs(Workload):
         self._topics = [f"t{number}" for number in range(self.settings["keys"])]
         self._count_of = dict.fromkeys(self._topics, 0)
         """Topic -> values sent to it."""
+        self._last_offsets: dict[str, int] = {}
+        """Topic -> the highest offset that a send or a poll returned."""
+        self._marked_offsets: dict[str, int] = {}
 
     def next(self, client: int) -> Request:
         topic: str = self.choose(*self._topics)
@@ -38,18 +43,51 @@ class Logs(Workload):
     def can_probe(self) -> bool:
         return True
 
-    def answered(self, client: int, request: Request, answer: Any) -> None:
+    def convert(self, request: Request, answer: Any) -> Any:
         if request.f == "send":
-            self._sent[request.arguments[0]] = request.key
+            return None if answer is None else as_integer(answer, "the offset that send returns")
+        records = as_rows(answer, "the result of poll", "offset", "value")
+        return [[as_integer(offset, "an offset"), value] for offset, value in records]
+
+    def answered(self, client: int, request: Request, answer: Any) -> None:
+        topic, offset = request.key, None
+        if request.f == "send":
+            self._sent[request.arguments[0]] = topic
+            offset = answer
         elif answer:
-            self._offset[client, request.key] = answer[-1][0] + 1
+            offset, _ = answer[-1]
+            self._offset[client, topic] = offset + 1
+        if offset is not None:
+            self._last_offsets[topic] = max(offset, self._last_offsets.get(topic, offset))
+
+    def mark_end(self) -> None:
+        self._marked_offsets = dict(self._last_offsets)
+
+    def backlog(self, client: int) -> Backlog | None:
+        ends = self._marked_offsets
+        positions = {topic: self._offset.get((client, topic), 0) for topic in ends}
+        behind = [topic for topic in ends if positions[topic] <= ends[topic]]
+        if not behind:
+            return None
+        topic = behind[0]
+        return Backlog(
+            Request("poll", topic, (positions[topic],)),
+            size=sum(ends[one] + 1 - positions[one] for one in behind),
+            description=f"still polls {topic} at offset {positions[topic]}, although the log reaches offset {ends[topic]}",
+        )
+
+    def next_page(self, request: Request, received: Any) -> Request | None:
+        offset = received[-1][0] + 1 if received else 0
+        if offset > self._last_offsets.get(request.key, -1) and not self.is_behind(request, received):
+            return None
+        return Request("poll", request.key, (offset,))
 
     def last(self, client: int) -> list[Request]:
         return [Request("poll", topic, (0,)) for topic in self._count_of]
 
     def is_behind(self, request: Request, answer: Any) -> bool:
-        polled = {value for _, value in answer or ()}
-        return any(topic == request.key and value not in polled for value, topic in self._sent.items())
+        polled = {str(value) for _, value in answer or ()}
+        return any(topic == request.key and str(value) not in polled for value, topic in self._sent.items())
 
     def is_complete(self, answers: list[Any]) -> bool:
         return self._sent.keys() <= {value for polled in answers for _, value in polled or ()}

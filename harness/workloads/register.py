@@ -7,6 +7,9 @@ somebody reads it, instead of being overwritten within milliseconds.
 import math
 from typing import Any, ClassVar
 
+from msgspec.structs import replace
+
+from harness.workloads.answers import as_swap
 from harness.workloads.workload import Request, Workload
 
 KEYS = ("r0", "r1", "r2", "r3", "r4")
@@ -111,6 +114,12 @@ class Registers(Workload):
         if not isinstance(answer, str) or answer not in values:
             return answer is None and bool(values)
         return values[answer][1] < max(serial for serial, _ in values.values())
+
+    def with_key(self, request: Request, key: Any) -> Request:
+        return replace(request, key=key)
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        return as_swap(answer) if request.f == "cas" else answer
 
     def last(self, client: int) -> list[Request]:
         """Read every key, the newest first."""

@@ -2,6 +2,7 @@
 
 from typing import Any, ClassVar
 
+from harness.workloads.answers import as_list
 from harness.workloads.workload import Request, Workload
 
 KEY = "set"
@@ -14,7 +15,7 @@ class Sets(Workload):
     model = "set"
     reads: ClassVar[float] = 0.1
     """The share of reads, unless ``mix`` is set."""
-    stateless_clients = True
+    stateless_clients = final_reads_agree = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -28,6 +29,9 @@ class Sets(Workload):
 
     def last(self, client: int) -> list[Request]:
         return [Request("members", KEY, recorded="read")]
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        return as_list(answer, "the result of members") if request.f == "members" else answer
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == "add":
@@ -47,3 +51,4 @@ class Broadcast(Sets):
     about = "a set whose reads may be stale; the final read must be complete"
     model = "stale-set"
     reads = 0.5
+    reads_may_lag = True

@@ -2,7 +2,12 @@
 
 from typing import Any, ClassVar
 
+from harness.workloads.answers import as_rows, wrong_type
 from harness.workloads.workload import Request, Workload
+
+WRITE_ONCE_SHARE = 0.15
+MAX_WRITE_ONCE_KEYS = 500
+KEYS_PER_FINAL_READ = 5
 
 
 class _Transactions(Workload):
@@ -10,7 +15,7 @@ class _Transactions(Workload):
 
     needs = ("txn",)
     model = "multi-register"
-    stateless_clients = True
+    stateless_clients = reads_may_lag = True
     _write: ClassVar[str]
     """The function of the steps that write."""
 
@@ -19,10 +24,29 @@ class _Transactions(Workload):
         self._written: dict[str, int] = {}
         self._rotations = [0] * self.settings["keys"]
         """How often each key slot has been rotated."""
+        self._acknowledged: dict[str, list[Any]] = {}
+        """Key -> the values that acknowledged transactions wrote to it."""
 
     def next(self, client: int) -> Request:
         max_steps = self.settings["steps"]
         return Request("txn", None, ([self._step() for _ in range(self.choose(*range(1, max_steps + 1)))],))
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        steps = as_rows(answer, "the result of txn", "function", "key", "value")
+        if not steps and any(f == "r" for f, _, _ in request.arguments[0]):
+            raise wrong_type("the result of txn", "its steps with the reads filled in", answer)
+        return steps or request.arguments[0]
+
+    def answered(self, client: int, request: Request, answer: Any) -> None:
+        for f, key, value in request.arguments[0]:
+            if f != "r":
+                self._acknowledged.setdefault(key, []).append(value)
+
+    def is_behind(self, request: Request, answer: Any) -> bool:
+        return any(self._lacks(found, self._acknowledged[key]) for _, key, found in answer if key in self._acknowledged)
+
+    def _lacks(self, found: Any, written: list[Any]) -> bool:
+        return found is None or (self._write == "append" and not set(written) <= set(found))
 
     def _key(self, slot: int, rotations: int) -> str:
         raise NotImplementedError
@@ -65,10 +89,23 @@ class RegisterTransactions(_Transactions):
     settings: ClassVar[dict[str, int]] = {"keys": 5, "steps": 4, "writes": 0}
     _write = "w"
 
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._write_once_keys: list[str] = []
+
     def _key(self, slot: int, rotations: int) -> str:
         return f"x{slot}.{rotations}" if rotations else f"x{slot}"
 
+    def _step(self) -> list[Any]:
+        """Some keys are written only once. Under weak isolation, any other lost write looks as if it was overwritten."""
+        keys = self._write_once_keys
+        if self.generation > 1 and len(keys) < MAX_WRITE_ONCE_KEYS and self.draw() < WRITE_ONCE_SHARE:
+            keys.append(self._key(len(self._rotations) + len(keys), 0))
+            return ["w", keys[-1], self.unique()]
+        return super()._step()
+
     def last(self, client: int) -> list[Request]:
-        return [
-            Request("txn", None, ([["r", self._key(slot, count), None] for slot, count in enumerate(self._rotations)],))
-        ]
+        live = [self._key(slot, count) for slot, count in enumerate(self._rotations)]
+        retired = [key for key in (*self._written, *self._write_once_keys) if key not in live]
+        groups = [retired[at : at + KEYS_PER_FINAL_READ] for at in range(0, len(retired), KEYS_PER_FINAL_READ)]
+        return [Request("txn", None, ([["r", key, None] for key in keys],)) for keys in (live, *groups)]

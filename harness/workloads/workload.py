@@ -101,7 +101,7 @@ class Workload:
     """Whether the model accepts stale reads. The final reads are then repeated until all nodes agree."""
     has_consumers: ClassVar[bool] = False
     """Whether each client must catch up after the faults; see ``backlog``."""
-    generation = 0
+    generation = 1
     """The plan's ``workload.generation``."""
     mix: ClassVar[dict[str, float]] = {}
     """Method -> its share of the requests; ``function`` picks methods with these weights. ``--mix`` overrides it."""
@@ -184,7 +184,7 @@ class Workload:
         return False
 
     def is_behind(self, request: Request, answer: Any) -> bool:
-        """Whether this answer to a final request (see ``last``) certainly lacks an acknowledged write.
+        """Whether this answer to a final request (see ``last``) seems to lack an acknowledged write.
 
         The request is then repeated for a while, to distinguish a node that lags from one that lost the write.
         """

@@ -32,6 +32,7 @@ _BY_RULE = {
         (DUPLICATE, "a value that was added once appears twice"),
     ),
     **dict.fromkeys(("dequeued-twice", "given-twice", "seen-twice"), (DUPLICATE, "a value was delivered twice")),
+    "skipped": ("Skipped record", ""),
     "two-leaders": (SPLIT_BRAIN, "one term had two leaders"),
     "G0": ("Dirty write", "two transactions overwrote each other"),
     "G1c": ("Circular information flow", "transactions depend on each other in a cycle"),
@@ -49,6 +50,7 @@ _FALLBACK = {
 """Like ``_BY_RULE``, but used only if no read that missed a write is found, which would be the better explanation."""
 _WITHOUT_OPERATIONS = {
     **dict.fromkeys(("recovery/no-progress", "recovery/operation-stuck", "recovery/node-lost"), "Outage"),
+    "recovery/consumer-stalled": "Stalled consumer",
     "recovery/node-ended": "Crash",
     "durability/lost-transfer": LOST,
 }
@@ -156,7 +158,7 @@ class Explainer:
     def _explain_operations(self, violation: Violation, ops: list[Op]) -> Explanation:
         rule = violation.rule.partition("/")[2]
         final = violation.rule.startswith("durability/")
-        if rule not in _BY_RULE:
+        if rule not in _BY_RULE and (final or not any(op.f == "poll" for op in ops)):  # a poll may be only one batch
             for op in sorted(ops, key=lambda op: op.start_ns):
                 for read in (one for one in accesses(op) if not one.writes):
                     key = self._key(read.key)
@@ -169,7 +171,9 @@ class Explainer:
         )
         ops = sorted(ops, key=lambda op: op.time_ns)
         shown = ops if len(ops) <= 3 else [ops[0], *ops[-2:]]
-        return Explanation(anomaly, f"{meaning.rstrip('.')}: {'; '.join(map(_describe_op, shown))}", ops)
+        return Explanation(
+            anomaly, f"{(meaning or violation.sentence).rstrip('.')}: {'; '.join(map(_describe_op, shown))}", ops
+        )
 
     @cached_property
     def _accesses(self) -> dict[str, list[Access]]:

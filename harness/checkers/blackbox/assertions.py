@@ -22,7 +22,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, listed, shortened
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
 from harness.record.log_lines import LogLine
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "assertions"
 ABOUT = "The program's own Antithesis-style assertions hold."
@@ -39,10 +39,13 @@ def check(case: Case) -> CheckResult | None:
     times_held: Counter[str] = Counter()
     violations: dict[str, Violation] = {}
     names: set[str] = set()
+    evaluated: set[str] = set()
     for seen in _assertions(case, unreadable):
         assertion = seen[0]
         names.add(assertion.name)
         forbidden = assertion.assert_type == "reachability" and not assertion.must_hit
+        if assertion.hit or forbidden:
+            evaluated.add(assertion.name)
         if assertion.hit and (forbidden or (assertion.assert_type == "always" and not assertion.condition)):
             if assertion.name not in violations and not (forbidden and _reports_injected_error(case, seen)):
                 violations[assertion.name] = _violation(case, seen, forbidden)
@@ -62,7 +65,8 @@ def check(case: Case) -> CheckResult | None:
         more = [f"{len(never) - MAX_NAMED} more"] if len(never) > MAX_NAMED else []
         named = [f"`{shortened(label, 80)}`" for label in never[:MAX_NAMED]]
         summary += f"; never held or reached: {listed(named + more)}"
-    return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats)
+    coverage = Coverage(len(evaluated), len(names), "assertions", why=summary, optional=True)
+    return conclude(NAME, ABOUT, case, (), list(violations.values()), summary, stats, coverage=coverage)
 
 
 def _reports_injected_error(case: Case, seen: Seen) -> bool:

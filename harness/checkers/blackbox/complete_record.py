@@ -3,6 +3,7 @@
 from collections import Counter
 
 from harness.checkers.case import Case
+from harness.checkers.coverage import all_of
 from harness.record.results import CheckResult, Verdict
 
 NAME = "record"
@@ -19,4 +20,5 @@ def check(case: Case) -> CheckResult:
     if not case.calls:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the history is empty", (), counts, ABOUT)
     summary = f"{len(case.calls):,} operations, {types['ok']:,} succeeded"
-    return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT)
+    coverage = all_of(len(case.calls), "operations")
+    return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage)

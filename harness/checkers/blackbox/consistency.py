@@ -1,12 +1,17 @@
 """Check the history against the model that its workload names."""
 
-from harness.checkers.blackbox.facts import note, notes
-from harness.checkers.case import Case
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.convergence import divergences
+from harness.checkers.blackbox.facts import note, notes, unreadable_answers
+from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER
 from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.recorded.linearizable import check_history
+from harness.consistency_levels import WEAK
 from harness.record.results import CheckResult, Verdict
 
 
@@ -18,7 +23,20 @@ def check(case: Case) -> CheckResult | None:
         return None
     history = history_of(case.operations)
     history.final_from = final_reads_ns(case)
-    return check_history(case, history, make_model(workload["model"], workload["init"], workload.get("level")))
+    result = check_history(case, history, make_model(workload["model"], workload["init"], workload.get("level")))
+    if result.verdict is Verdict.FAIL:
+        return result
+    must_converge = workload.get("must_converge", workload.get("level") in WEAK)
+    violations = list(divergences(case)) if must_converge else []
+    if violations:
+        return conclude(
+            result.name, result.about, case, ("history", "end"), violations, "", result.stats, result.coverage
+        )
+    unreadable = unreadable_answers(case)
+    if unreadable and result.coverage:
+        coverage = replace(result.coverage, unreadable=len(unreadable), why=unreadable[0])
+        return derive_verdict(replace(result, verdict=Verdict.PASS, coverage=coverage))
+    return result
 
 
 def final_reads_ns(case: Case) -> int:

@@ -20,6 +20,7 @@ from itertools import takewhile
 from harness.checkers.blackbox import runtime_errors
 from harness.checkers.blackbox.facts import declared, may_stop, notes, restarts
 from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording, listed, seconds, shortened
 from harness.record.results import CheckResult, Violation
 
@@ -46,14 +47,17 @@ def check(case: Case) -> CheckResult:
         exits = [ended for ended in run.exits if ended.node == node and ended.time_ns >= 0]
         unexplained = [ended for ended in exits if not _excused(case, ended, expected)]
         found = _failed_restart(case, run, unexplained) or _crash(case, run, unexplained, reported)
-        violations += [found] if found else []
-        excused += [node] if exits and not found else []
+        if found:
+            violations.append(found)
+        elif exits:
+            excused.append(node)
     earliest = {(one.rule, one.agents): one for one in sorted(reported, key=lambda one: -one.time_ns)}
     violations = sorted([*earliest.values(), *violations], key=lambda one: one.time_ns)
     summary = "no panic, failed assertion or crash"
     if excused:
         summary += f"; {listed(excused)} stopped deliberately or for a reason that faults explain"
-    return conclude(NAME, ABOUT, case, (), violations, summary, {"exits": len(run.exits)})
+    coverage = all_of(len(run.nodes), "nodes")
+    return conclude(NAME, ABOUT, case, (), violations, summary, {"exits": len(run.exits)}, coverage=coverage)
 
 
 def _reports(case: Case, run: Recording, expected: re.Pattern[str] | None) -> Iterator[Violation]:

@@ -7,6 +7,7 @@ import msgspec
 from harness.checkers.case import Case
 from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
+from harness.workloads.answers import is_unreadable
 from nemesis.faults import KINDS
 from nemesis.faults.disks import AFFECTED_CALLS
 from nemesis.faults.verify import VERIFY
@@ -52,6 +53,11 @@ def last_reads(case: Case) -> dict[str, Any]:
     """The outcome of the final reads: ``read_back``, and ``last_reads`` by node."""
     fault = final_fault(case)
     return note(case, "last_reads") if fault is None else fault[1].evidence
+
+
+def unreadable_answers(case: Case) -> list[str]:
+    """For each answer of the wrong type, what was wrong with it."""
+    return [str(call.error).partition(": ")[2] for call in case.calls if is_unreadable(call.error)]
 
 
 def _hits(row: FaultEvent, name: str) -> bool:

@@ -13,7 +13,7 @@ from harness.checkers.blackbox.facts import final_fault, note, notes, restarts
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.record.availability import READS, kind_of
-from harness.record.results import CheckResult, Verdict
+from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import FaultEvent
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
@@ -46,7 +46,8 @@ def check(case: Case) -> CheckResult | None:
 def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> CheckResult:
     reached = {"failover": failovers, "restart during catch-up": _crashes_before_serving(case)}
     stats = {"failovers": failovers, "median_failover_ns": median_ns, "reached": reached}
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
+    coverage = Coverage(failovers, failovers, "failovers", why="" if failovers else summary)
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
 
 
 def _without_leader(case: Case) -> CheckResult:

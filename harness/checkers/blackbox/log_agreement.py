@@ -23,7 +23,7 @@ from harness.checkers.blackbox.facts import LOSES_DATA, declared, notes, verific
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.log_lines import LogLine, Logs
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.declared import groups
 
 NAME = "agreement"
@@ -77,14 +77,19 @@ def check(case: Case) -> CheckResult | None:
     if settings.digest:
         differences, gap, summary = _digests(case)
         violations += differences
-        gaps += [gap] if gap else []
+        if gap:
+            gaps.append(gap)
         parts.append(summary)
     elif not any(matched.values()) and len(run.nodes) > 1:  # a single node often holds no elections
         gaps.append(f"no log line matched {listed([repr(name) for name in matched])}; compare the patterns with logs/")
     stats: dict[str, Any] = {"matched_lines": dict(matched)}
     if gaps and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, gaps[0], (), stats, ABOUT)
-    return conclude(NAME, ABOUT, case, (), violations, f"no conflict ({'; '.join(parts)})", stats)
+    compared = len(+matched) + settings.digest
+    coverage = Coverage(
+        compared, len(matched) + settings.digest, "invariants", why="no log line matched", optional=True
+    )
+    return conclude(NAME, ABOUT, case, (), violations, f"no conflict ({'; '.join(parts)})", stats, coverage=coverage)
 
 
 def _conflicts(run: Recording, name: str, found: Iterable[Claim]) -> Iterator[Violation]:

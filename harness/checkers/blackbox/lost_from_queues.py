@@ -7,7 +7,7 @@ dequeues.
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, conclude
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 
 def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
@@ -27,7 +27,8 @@ def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
     undelivered = len(_undelivered(acknowledged, dequeues))
     summary = f"the final drain returned every remaining value ({len(acknowledged):,} enqueued)"
     summary += f", except for {undelivered:,} that dequeues without an answer may have taken" if undelivered else ""
-    return conclude(name, about, case, ("history", "end"), violations, summary, stats)
+    coverage = Coverage(len(acknowledged) - undelivered, len(acknowledged), "acknowledged writes")
+    return conclude(name, about, case, ("history", "end"), violations, summary, stats, coverage)
 
 
 def _undelivered(enqueues: list[Call], dequeues: list[Call]) -> list[Call]:

@@ -11,22 +11,27 @@ Rules
 * durability/lost-transfer: the final balances reflect the acknowledged transfers.
 """
 
+import math
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 import msgspec
 
 from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
-from harness.checkers.blackbox import lost_from_queues, lost_transactions
+from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers
 from harness.checkers.blackbox.facts import final_fault, last_reads, note, notes
 from harness.checkers.case import Call, Case, conclude
+from harness.checkers.linearizability.models.fields import number
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.availability import READS
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
+UNIT = "acknowledged writes"
+BY_MODEL = "only the workload's model checks the final reads; see linearizability"
 FIRST_OFFSET = 0
-"""The offset of a poll that returns a whole log."""
+"""The offset of a poll that starts at the beginning of a log."""
 MAX_VALUES_SHOWN = 5
 """A message lists a container's values only if there are at most this many."""
 
@@ -35,53 +40,107 @@ def check(case: Case) -> CheckResult | None:
     workload = note(case, "workload")
     if workload.get("model") == "":
         return None
-    in_real_time = workload.get("level") not in (SEQUENTIAL, SESSION, EVENTUAL)
-    final = final_fault(case)
-    final_reads = notes(case, "last_questions")
-    since_ns = final[0].time_ns if final is not None else final_reads[-1].time_ns if final_reads else case.healed_ns
+    since_ns = _final_reads_ns(case)
     if since_ns is None or not last_reads(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the final reads", about=ABOUT)
-    if any(call.f == "enqueue" for call in case.calls):
+    functions = {call.f for call in case.calls}
+    if "enqueue" in functions:
         return lost_from_queues.check(case, since_ns, NAME, ABOUT)
+    final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
+    if functions & {"txn", "transfer"}:
+        find_lost = lost_transactions.find_lost if "txn" in functions else lost_transfers.find_lost
+        violations, coverage = find_lost(case.calls, final_ops)
+        return _result(case, violations, "the final reads show no lost transaction", coverage, len(final_ops))
+    if not any(written_value(call) is not None for call in case.calls):
+        return _left_to_model(case, final_ops)
+    return _check_values(case, final_ops, since_ns)
+
+
+def _final_reads_ns(case: Case) -> int | None:
+    final = final_fault(case)
+    if final is not None:
+        return final[0].time_ns
+    rounds = notes(case, "last_questions")
+    return rounds[-1].time_ns if rounds else case.healed_ns
+
+
+def _result(case: Case, violations: list[Violation], summary: str, coverage: Coverage, reads: int) -> CheckResult:
+    violations.sort(key=lambda one: -one.time_ns)
+    stats: dict[str, Any] = {"acknowledged_changes": coverage.total, "last_reads": reads, "lost": len(violations)}
+    if violations and coverage.total:
+        stats["lost_share"] = len(violations) / coverage.total
+    if final_fault(case) is None:
+        summary += " (no final power cut)"
+    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage)
+
+
+def _left_to_model(case: Case, final_ops: list[Call]) -> CheckResult:
+    """For a workload whose writes this check does not know."""
+    reads = sum(call.f in READS for call in final_ops)
+    why = BY_MODEL if reads else "the workload writes nothing that can be read back"
+    return _result(case, [], why, Coverage(0, 0, UNIT, why=why), reads)
+
+
+def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResult:
+    """Check registers, sets, lists and logs."""
+    in_real_time = note(case, "workload").get("level") not in (SEQUENTIAL, SESSION, EVENTUAL)
     by_key: dict[str, list[Call]] = {}
     for call in case.calls:
         by_key.setdefault(call.key, []).append(call)
-    final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
+    reads = _last_reads(case, final_ops, by_key)
+    lost: dict[int, Violation] = {}
+    after_power_loss = final_fault(case) is not None
+    for read in reads:
+        if in_real_time or isinstance(read.result, list | tuple | None):
+            for change in missing_writes(by_key[read.key], read):
+                lost.setdefault(change.index, _violation(case, change, read, since_ns, after_power_loss))
+    changes = [call for call in case.calls if call.type == "ok" and written_value(call) is not None]
+    read_keys = {read.key for read in reads}
+    covered = sum(call.key in read_keys for call in changes)
+    share = "all" if covered == len(changes) else f"{covered:,} of"
+    summary = f"{len(reads)} final reads reflect {share} {len(changes):,} acknowledged writes"
+    if any(call.f == "add" for call in changes) and any(isinstance(read.result, int) for read in reads):
+        summary = BY_MODEL
+    elif not in_real_time and not any(call.f in APPENDING_FUNCTIONS for call in changes):
+        summary = f"none of {len(reads)} final reads finds a written key empty; this level lets any of its writes win"
+    why = "no final read was answered for their keys" if covered < len(changes) else ""
+    return _result(case, list(lost.values()), summary, Coverage(covered, len(changes), UNIT, why=why), len(reads))
+
+
+def _last_reads(case: Case, final_ops: list[Call], by_key: dict[str, list[Call]]) -> list[Call]:
+    """Each node's last read of each key. The pages of a log are joined into one read."""
+    final = final_fault(case)
     # The verification after the final reads writes again. Keep its reads apart, so they cannot hide a loss.
     verification_ns = final[1].time_ns if final is not None else case.ended_ns
-    reads = {(one.node, one.key, one.call_ns > verification_ns): one for call in final_ops for one in as_read(call)}
-    lost: dict[int, tuple[Call, Call]] = {}  # index of a change -> the change, and the read that misses it
-    for read in reads.values():
-        any_may_win = not in_real_time and not isinstance(read.result, list | tuple | None)
-        for change in () if any_may_win else missing_writes(by_key[read.key], read):
-            lost.setdefault(change.index, (change, read))
-    violations = [_violation(case, change, read, since_ns, final is not None) for change, read in lost.values()]
-    transactional = final is not None and any(call.f in ("txn", "transfer") for call in case.calls) and bool(final_ops)
-    violations += lost_transactions.find_lost(case.calls, final_ops) if transactional else ()
-    violations.sort(key=lambda one: -one.time_ns)
-    changes = [call for call in case.calls if call.type == "ok" and written_value(call) is not None]
-    acknowledged = len(changes)
-    stats: dict[str, Any] = {"acknowledged_changes": acknowledged, "last_reads": len(reads), "lost": len(lost)}
-    if lost:
-        stats["lost_share"] = len(lost) / acknowledged
-    if transactional:
-        summary = "the final reads show no lost transaction"
-        return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
-    counted = {call.key for call in case.calls if call.f == "add" and isinstance(call.value, int)}
-    if not any(written_value(call) for call in case.calls) or (counted and reads and not violations):
-        summary = "only the workload's model checks the final reads; see linearizability"
-        summary = summary if final_ops else "the workload writes nothing that can be read back"
-        return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
-    if not reads:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "no final read was answered", (), stats, ABOUT)
-    read_keys = {read.key for read in reads.values()}
-    covered = sum(call.key in read_keys for call in changes)
-    share = "all" if covered == acknowledged else f"{covered:,} of"
-    summary = f"{len(reads)} final reads reflect {share} {acknowledged:,} acknowledged writes"
-    if not in_real_time and not any(call.f in APPENDING_FUNCTIONS for call in case.calls):
-        summary = f"none of {len(reads)} final reads finds a written key empty; this level lets any of its writes win"
-    summary += "" if final is not None else " (no final power cut)"
-    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
+    rounds_ns = (row.time_ns for row in notes(case, "last_questions") if row.time_ns > verification_ns)
+    verified_ns = next(rounds_ns, math.inf)
+    reads: dict[tuple[int, str, bool], Call] = {}
+    exhausted: dict[tuple[int, str, bool], bool] = {}
+    for call in final_ops:
+        reader = (call.node, call.key, call.call_ns > verification_ns)
+        if call.f != "poll":
+            reads.update((reader, read) for read in as_read(call))
+        elif verification_ns < call.call_ns < verified_ns:
+            continue  # a probe, which reads only one batch
+        elif call.value == FIRST_OFFSET:
+            reads[reader] = msgspec.structs.replace(call, result=list(call.result or ()))
+            exhausted[reader] = not call.result
+        elif reader in reads and _continues(call, reads[reader]):
+            reads[reader].result.extend(call.result or ())
+            exhausted[reader] = not call.result
+    if note(case, "workload").get("paged"):
+        # A node that stopped answering in the middle of a log has not shown that the rest is lost.
+        for reader, at_end in exhausted.items():
+            if not at_end and missing_writes(by_key[reads[reader].key], reads[reader]):
+                del reads[reader]
+    return list(reads.values())
+
+
+def _continues(poll: Call, read: Call) -> bool:
+    if not read.result:
+        return False
+    last_offset, _ = read.result[-1]
+    return bool(number(poll.value) == number(last_offset) + 1)
 
 
 def as_read(call: Call) -> Iterator[Call]:

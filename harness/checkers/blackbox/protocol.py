@@ -16,7 +16,7 @@ from harness.checkers.blackbox.facts import notes
 from harness.checkers.case import Call, Case, conclude
 from harness.maelstrom.messages import BAD_LINES
 from harness.record.log_lines import last_lines
-from harness.record.results import CheckResult, Violation
+from harness.record.results import CheckResult, Coverage, Violation
 
 NAME = "protocol"
 ABOUT = "Nodes follow the Maelstrom protocol."
@@ -38,7 +38,8 @@ def check(case: Case) -> CheckResult:
         *_never_succeeded(case, [f for f in never if attempts[f] >= MIN_ATTEMPTS or not succeeded]),
     ]
     summary = f"every kind of request got well-formed replies ({', '.join(sorted(succeeded)) or 'none'})"
-    return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"never_succeeded": never})
+    coverage = Coverage(len(succeeded), len(attempts), "kinds of request")
+    return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"never_succeeded": never}, coverage=coverage)
 
 
 def _exits(case: Case) -> Iterable[Violation]:

@@ -5,6 +5,7 @@ Rules
 * recovery/no-progress: every client gets an answer within `recovery_s` after the faults are healed.
 * recovery/operation-stuck: every kind of operation that has succeeded succeeds again, at the nodes that served it, within
   `recovery_s` after the faults are healed and in each `verify` step.
+* recovery/consumer-stalled: after the faults are healed, every consumer reaches the end from its own offset.
 * recovery/node-ended: no node exits after the faults are healed, and none ever exits after printing the system's `bug_line`.
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 
@@ -23,12 +24,13 @@ from harness.checkers.blackbox.facts import (
     last_reads,
     may_stop,
     notes,
+    unreadable_answers,
     verifications,
 )
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import listed, seconds
 from harness.record.availability import kind_of
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import FaultEvent
 from nemesis.deadline import STARVED
 from nemesis.verification import FAILED
@@ -44,6 +46,10 @@ def check(case: Case) -> CheckResult:
         )
     if not any(call.type == "ok" for call in case.calls) and not any(_exits(case)):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "no operation ever succeeded", about=ABOUT)
+    unreadable = unreadable_answers(case)
+    if unreadable and not any(_exits(case)):
+        text = f"an unreadable answer cannot be told from an outage: {unreadable[0]}"
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, about=ABOUT)
     bound_s = case.plan.settle_ns / 1e9
     first_ns = min(
         (call.ret_ns for call in case.calls if call.type == "ok" and call.ret_ns and call.call_ns >= case.healed_ns),
@@ -58,6 +64,7 @@ def check(case: Case) -> CheckResult:
     stats["verifications"] = dict(Counter(row.evidence["outcome"] for row in verified))
     stuck = [one for row in verified if row.evidence["outcome"] == FAILED for one in _stuck(case, row)]
     violations = [*_exits(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
+    violations += _stalled_consumers(case, bound_s)
     if not violations and (starved := [row.evidence[STARVED] for row in case.faults if STARVED in row.evidence]):
         text = (
             f"the machine is overloaded: the system had not recovered after {seconds(starved[0]['waited_ns'])}, but its nodes "
@@ -65,14 +72,41 @@ def check(case: Case) -> CheckResult:
             "use `torture simulate`"
         )
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
-    summary = f"every client was served and every node was back within {bound_s:g} s"
+    slow = notes(case, "slow_consumers")
+    if slow and not violations:
+        text = f"the consumers advanced too slowly to reach the end ({slow[0].evidence['behind'][0]}); raise recovery_s"
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
+    coverage = _coverage(case, case.healed_ns)
+    back = "every node was" if coverage.checked == coverage.total else f"{coverage} were"
+    summary = f"every client was served and {back} back within {bound_s:g} s"
     final = [row.evidence for row in verified if row.fault < 0]
     if skipped := [evidence["why"] for evidence in final if "why" in evidence]:
         summary += f"; not every kind of operation was verified, because {skipped[0]}"
     elif final:
         excused = any(row.kind in declared(case).read_only_after for row in case.faults)
         summary = f"{'reads' if excused else 'every kind of operation'} succeeded again, {summary}"
-    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats)
+    if notes(case, "consumers"):
+        summary += "; every consumer reached the end"
+    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage=coverage)
+
+
+def _coverage(case: Case, healed_ns: int) -> Coverage:
+    """The nodes that answered after the heal, of those that clients used. A follower's refusal is an answer."""
+    names = dict(enumerate(case.roster.names))
+    states = last_reads(case).get("last_reads", {})
+    used = {call.node for call in case.calls if call.type != "info"}
+    answered = {call.node for call in case.calls if call.type == "ok" and (call.ret_ns or 0) >= healed_ns}
+    answered |= {node for node in used if states.get(names.get(node)) == "refuses"}
+    return Coverage(len(answered), len(used), "clusters" if used == {-1} else "nodes")
+
+
+def _stalled_consumers(case: Case, bound_s: float) -> Iterable[Violation]:
+    for row in notes(case, "consumers"):
+        behind = row.evidence["behind"]
+        if behind and STARVED not in row.evidence:
+            who = f"{len(behind)} of {case.plan.workload.clients} consumers"
+            text = f"{who} received nothing new in {bound_s:g} s without faults"
+            yield Violation("recovery/consumer-stalled", f"{text}; {behind[0]}", row.time_ns)
 
 
 def _exits(case: Case) -> Iterable[Violation]:

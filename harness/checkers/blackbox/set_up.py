@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from harness.checkers.blackbox.facts import declared, note, notes
 from harness.checkers.case import Call, Case
-from harness.record.results import CheckResult, Verdict
+from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import TIMED_OUT
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 
@@ -40,7 +40,11 @@ def check(case: Case) -> CheckResult:
             "directory at node.folder, or in an image make that directory a volume"
         )
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)
-    return CheckResult(NAME, Verdict.PASS, "; ".join(remarks) or "clients are served", (), stats, ABOUT)
+    served = {call.f for call in case.calls if call.type == "ok"}
+    coverage = Coverage(len(served), len({call.f for call in case.calls}), "kinds of operation")
+    return CheckResult(
+        NAME, Verdict.PASS, "; ".join(remarks) or "clients are served", (), stats, ABOUT, coverage=coverage
+    )
 
 
 def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:

@@ -43,9 +43,10 @@ def _run(checker: Any, name: str, case: Case) -> CheckResult:
     text = checker.__doc__ if checker.__doc__ != Checker.__doc__ else ""
     about = inspect.cleandoc(text or "A checker from the system file.").partition("\n")[0]
     violations: list[Violation] = []
+    run = Recording(case)
     try:
         instance: Any = checker() if inspect.isclass(checker) else checker
-        for found in _as_list(getattr(instance, "check", instance)(Recording(case))):
+        for found in _as_list(getattr(instance, "check", instance)(run)):
             violations.append(_as_violation(found, name))  # noqa: PERF401 (keeps those before an exception)
     except AssertionError as error:
         frame = _checker_frame(error)
@@ -60,7 +61,7 @@ def _run(checker: Any, name: str, case: Case) -> CheckResult:
         summary = f"your checker raised {type(error).__name__}{where}: {error}"
         if not violations:
             return CheckResult(name, Verdict.ERROR, summary, (), {"traceback": traceback.format_exc()}, about)
-    return conclude(name, about, case, (), violations, "no violation")
+    return conclude(name, about, case, (), violations, "no violation", coverage=run.coverage)
 
 
 def _as_list(returned: Any) -> Iterable[Any]:

@@ -25,6 +25,7 @@ from harness.checkers.linearizability.models.invariant import RuleViolation
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import search
 from harness.consistency_levels import EVENTUAL, MODELS, READ_AFTER_WRITE, SEQUENTIAL, SESSION, WEAKER
+from harness.workloads.answers import comparable
 
 NAME = "consistency"
 ABOUT = "The results satisfy the declared consistency level, and the final reads have converged."
@@ -34,12 +35,13 @@ HINT_STEPS, HINT_OPERATIONS = 300_000, 200_000
 
 def check_consistency(history: History, model: Model, level: str, steps: int) -> Result:
     """``steps`` bounds the work on each key."""
-    undecided, final_reads = None, 0
+    undecided, final_reads, unsettled_keys = None, 0, 0
     session_of = _session_names(history.ops, history.failed if history.reconnects else [])
     for key, unordered in by_key(history.ops).items():
         ops = sorted(unordered, key=lambda op: op.call)
         final = _final_reads(ops, history.final_from) if history.final_from is not None or level == EVENTUAL else []
         final_reads += len(final)
+        unsettled_keys += len({comparable(read.result) for read in final}) > 1
         try:
             _check_key(ops, session_of, final, model, level, steps)
         except RuleViolation as violation:
@@ -51,6 +53,8 @@ def check_consistency(history: History, model: Model, level: str, steps: int) ->
     if level == EVENTUAL and not final_reads and history.final_from != NEVER:
         return Result(None, "no read began after the last write, so convergence was not checked", NAME)
     agree = f", and {final_reads:,} final reads have converged" if final_reads else ""
+    if unsettled_keys:
+        agree = f"; the final reads of {unsettled_keys:,} keys differ, which writes with an unknown outcome may explain"
     return undecided or Result(True, f"{len(history.ops):,} operations are {_title(level)}{agree}", NAME)
 
 

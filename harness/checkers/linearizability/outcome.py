@@ -5,12 +5,13 @@ from typing import Any
 import msgspec
 
 from harness.checkers.consistency import check as consistency
+from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.explain import describe_assumptions
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.result import Result
 from harness.consistency_levels import WEAK
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "linearizability"
 ABOUT = "Some order of the operations that respects real time explains every result."
@@ -27,9 +28,11 @@ def to_check_result(
         name = consistency.NAME
         about = consistency.ABOUT
         stats["level"] = model.consistency
+    coverage = _coverage(result, history, model)
     if result.legal is not False:
-        verdict = Verdict.PASS if result.legal else Verdict.INCONCLUSIVE
-        return CheckResult(name, verdict, result.sentence, (), stats, about)
+        verdict = Verdict.PASS if result.legal or coverage.unreadable else Verdict.INCONCLUSIVE
+        checked = CheckResult(name, verdict, result.sentence, (), stats, about, coverage=coverage)
+        return derive_verdict(checked) if coverage.total else checked
     more: dict[str, Any] = dict(details or {})
     if result.states:
         more["possible_states"] = list(result.states)
@@ -50,7 +53,18 @@ def to_check_result(
         details=more,
         anomaly=consistency.anomaly(result.rule) if name == consistency.NAME else "",
     )
-    return CheckResult(name, Verdict.FAIL, result.sentence, (violation,), stats, about)
+    return CheckResult(name, Verdict.FAIL, result.sentence, (violation,), stats, about, coverage=coverage)
+
+
+def _coverage(result: Result, history: History, model: Model) -> Coverage:
+    """An operation counts as checked if it completed with a result that the model can read."""
+    completed = [op for op in history.ops if not op.pending]
+    unreadable = [op for op in completed if op.result is not UNKNOWN and model.unreadable(op)]
+    checked = 0 if result.legal is None else len(completed) - len(unreadable)
+    why = "" if completed else "no operation succeeded"
+    if unreadable:
+        why = f"{model.unreadable(unreadable[0])}, but it returned {show_value(unreadable[0].result):.80}"
+    return Coverage(checked, len(history.ops), "operations", len(unreadable), why)
 
 
 def _time(result: Result, history: History) -> int:

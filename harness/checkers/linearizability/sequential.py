@@ -55,6 +55,10 @@ class Model:
         """Convert the operations to the form that ``step`` expects."""
         return ops
 
+    def unreadable(self, op: Op) -> str:
+        """Why the model must skip the result of this completed operation, or "". Such a history cannot pass."""
+        return ""
+
     def is_query(self, op: Op) -> bool:
         """Whether this operation, with its result, never changes the state."""
         return op.f in self.queries

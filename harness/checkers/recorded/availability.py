@@ -3,6 +3,7 @@
 from typing import Any
 
 from harness.checkers.case import Case
+from harness.checkers.coverage import all_of
 from harness.record.availability import READS, Availability, availability, by_kind, kind_of, window_width_ns
 from harness.record.results import CheckResult, Verdict
 
@@ -37,7 +38,8 @@ def check(case: Case) -> CheckResult:
     ]
     summary = f"available for {'; '.join(parts)}" if parts else "no operation was attempted"
     stats = _stats(availability_of(case)) | {"by_kind": {kind: _stats(found) for kind, found in kinds.items()}}
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
+    coverage = all_of(len(case.calls), "operations")
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
 
 
 def _stats(found: Availability) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.plugins.registry import plugin_for
-from harness.record.results import CheckResult, FaultResult, Verdict
+from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.describe import describe
 from nemesis.evidence import NOT_LANDED, took_effect
@@ -137,8 +137,13 @@ def _by_role(run: Recording) -> dict[str, int]:
     for fault in run.faults:
         leader = run.leader_at(fault.start_ns)
         hit = [node for node in run.nodes if fault.hit(node)]
-        role = "node" if leader is None else "leader" if leader in hit else "follower"
-        counts[f"{fault.kind} {'all' if len(hit) == len(run.nodes) else role}"] += fault.index >= 0
+        if len(hit) == len(run.nodes):
+            role = "all"
+        elif leader is None:
+            role = "node"
+        else:
+            role = "leader" if leader in hit else "follower"
+        counts[f"{fault.kind} {role}"] += fault.index >= 0
     return dict(+counts)
 
 
@@ -156,7 +161,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         text = "the plan has no faults"
         if never_triggered:
             text = "the plan's only faults wait for a trigger that needs a bug in the system to fire"
-        return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT)
+        return CheckResult(NAME, Verdict.PASS, text, (), stats, ABOUT, coverage=Coverage(0, 0, "faults", why=text))
     missing = [fault for fault in faults if not fault.landed and "overshadowed_by" not in fault.evidence]
     if stats["landed"]:
         missing = [fault for fault in missing if not _may_have_no_effect(case.plan.faults[fault.index], fault)]
@@ -176,4 +181,5 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         actions = "1 action" if len(raised) == 1 else f"{len(raised)} actions"
         text += f" ({actions} with an unknown outcome: {next(iter(raised[0].evidence['raised'].values()))})"
     summary = f"{text}; {stats['ok_inside']} operations succeeded during faults (summed per fault)"
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
+    coverage = Coverage(stats["landed"], len(faults), "faults")
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)

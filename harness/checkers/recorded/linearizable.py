@@ -29,7 +29,7 @@ from harness.checkers.linearizability.outcome import ABOUT, NAME, to_check_resul
 from harness.checkers.linearizability.shrink import shrink_result
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
-from harness.record.results import RANK, CheckResult, Verdict
+from harness.record.results import RANK, CheckResult, Coverage, Verdict
 from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import as_operation
 
@@ -41,7 +41,11 @@ NOT_SIMULATED = "``witness`` compares the same results with the agreed log, in a
 def check(case: Case) -> CheckResult:
     results = [check_history(case, history, model) for history, model in histories_of(_excusing_corruption(case))]
     worst = max(results, key=lambda result: RANK[result.verdict])
-    return worst if len(results) == 1 else replace(worst, summary="; ".join(result.summary for result in results))
+    if len(results) == 1:
+        return worst
+    parts = [result.coverage for result in results if result.coverage]
+    coverage = Coverage(sum(part.checked for part in parts), sum(part.total for part in parts), "operations")
+    return replace(worst, summary="; ".join(result.summary for result in results), coverage=coverage)
 
 
 def _excusing_corruption(case: Case) -> list[Call]:

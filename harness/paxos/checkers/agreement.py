@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from harness.checkers.case import Case, Chosen, Learner, brief, conclude
+from harness.checkers.coverage import all_of
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import AgentEvent
 
@@ -71,7 +72,8 @@ def check(case: Case) -> CheckResult:
     violations = [_two_values(at, case.log[at], *rows[position]) for at, position in first_wrong.items()]
     stats = {"rows": len(rows), "slots": len(case.log)}
     summary = f"{len(case.log)} slots, {len(rows)} learned or applied values, one value per slot"
-    return conclude(NAME, ABOUT, case, (), violations, summary, stats)
+    coverage = all_of(len(case.log), "decided slots")
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
 
 
 def _two_values(slot: int, chosen: Chosen, second: Learner, row: AgentEvent) -> Violation:

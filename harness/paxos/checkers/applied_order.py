@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from harness.checkers.case import Case, Learner, brief, conclude, skipped
+from harness.checkers.coverage import all_of
 from harness.paxos.checkers.memory_damage import DamagePeriods
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import AgentEvent
@@ -45,7 +46,8 @@ def check(case: Case) -> CheckResult:
     violations.sort(key=lambda violation: violation.time_ns)
     stats = {"applied": applied, "states_compared": compared}
     summary = f"{applied} slots applied in order with equal outcomes, {compared} states compared"
-    return conclude(NAME, ABOUT, case, (), violations, summary, stats)
+    coverage = all_of(applied, "applied slots")
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
 
 
 def _misapplied(case: Case, rows: list[AgentEvent]) -> Iterator[tuple[AgentEvent, str, str]]:

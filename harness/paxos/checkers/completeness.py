@@ -17,6 +17,7 @@ Rules
 from collections.abc import Iterator
 
 from harness.checkers.case import MAX_VIOLATIONS, Case
+from harness.checkers.coverage import all_of
 from harness.paxos.checkers.violations import problems_as_violations
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import Ballot
@@ -51,7 +52,8 @@ def check(case: Case) -> CheckResult:
     if not case.calls:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the history holds no operation", (), counts, ABOUT)
     summary = f"{counts['operations']} operations, {counts['slots']} slots, {counts['incarnations']} incarnations"
-    return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT)
+    coverage = all_of(len(case.calls), "operations")
+    return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage)
 
 
 def effects_before_causes(case: Case) -> Iterator[str]:

@@ -21,6 +21,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import all_of
 from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
 from harness.record.results import CheckResult, Verdict, Violation
@@ -49,7 +50,8 @@ def check(case: Case) -> CheckResult:
     if outside and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, outside[0], (), stats | {"others": outside[1:20]}, ABOUT)
     summary = "no node exited on its own" + (f", except {planned} after planned disk faults" if planned else "")
-    return conclude(NAME, ABOUT, case, (), violations, summary, stats)
+    coverage = all_of(len(case.roster.names), "nodes")
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
 
 
 def failed_disks(case: Case) -> list[str]:

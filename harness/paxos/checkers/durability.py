@@ -13,6 +13,7 @@ Rules
 from typing import Any
 
 from harness.checkers.case import Call, Case, conclude
+from harness.checkers.coverage import all_of
 from harness.paxos.checkers.crashes import excused, failed_disks, lost_majority
 from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
@@ -57,5 +58,6 @@ def check(case: Case) -> CheckResult:
     }
     how = "after the final power cut" if case.final_cut else "at the end (no final power cut was made)"
     summary = f"{len(acknowledged)} acknowledged writes are all present {how}"
-    result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats)
+    coverage = all_of(len(acknowledged), "acknowledged writes")
+    result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
     return result if len(lost) < len(violations) else excused(result, lost_majority(case) + failed_disks(case))

@@ -12,6 +12,7 @@ Rules
 from collections.abc import Iterable
 
 from harness.checkers.case import NOT_APPLIED, Case, Entry, OperationName, brief, conclude, skipped
+from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN
 from harness.paxos.checkers.violations import about_entry
 from harness.record.results import CheckResult, Violation
@@ -39,7 +40,8 @@ def check(case: Case) -> CheckResult:
     repeated = sum(len(where) - 1 for where in again.values())
     summary = f"{len(first)} commands, {repeated} chosen again and skipped there"
     stats = {"commands": len(first), "chosen_again": repeated}
-    return conclude(NAME, ABOUT, case, (), violations, summary, stats)
+    coverage = all_of(len(first), "commands")
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
 
 
 def _executed_twice(case: Case, operation: OperationName, where: list[Place]) -> Violation | None:

@@ -9,6 +9,7 @@ Some rules can be checked only during a simulation. The simulator writes their v
 import msgspec
 
 from harness.checkers.case import MAX_VIOLATIONS, SEEN, Case
+from harness.checkers.coverage import all_of
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.results import CheckResult, Verdict, Violation
 from nemesis.plan import changes_members
@@ -60,4 +61,5 @@ def check(case: Case) -> CheckResult:
         text = f"the trace is incomplete ({problems[0]})"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats | {"suspicions": [v.rule for v in found]}, ABOUT)
     summary = f"{len(rows)} events obey every rule that can be checked in a record"
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT)
+    coverage = all_of(len(rows), "traced events")
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)

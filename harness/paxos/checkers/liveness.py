@@ -29,6 +29,7 @@ Rules
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, conclude
+from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN
 from harness.checkers.roster import client_of
 from harness.paxos.checkers.crashes import (
@@ -95,7 +96,8 @@ def check(case: Case) -> CheckResult:
     if not asked and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "no client sent a request after the heal", (), stats, ABOUT)
     summary = f"every client made progress and all learners converged within {bound / 1e9:g} s of the heal"
-    result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats)
+    coverage = all_of(len(asked), "clients")
+    result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
     return excused(result, lost_majority(case) + failed_disks(case) + killed_by_others(case, since_ns=healed))
 
 

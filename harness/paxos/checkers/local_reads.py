@@ -14,6 +14,7 @@ Source: The Part-Time Parliament, section 3.3.4 (learning the law).
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, conclude
+from harness.checkers.coverage import all_of
 from harness.checkers.model import shown
 from harness.paxos.checkers.violations import about_call
 from harness.record.results import CheckResult, Violation
@@ -30,7 +31,10 @@ def check(case: Case) -> CheckResult:
     violations = [*_version_regressions(reads), *_differing(case, reads)]
     violations.sort(key=lambda violation: violation.time_ns)
     summary = f"{len(reads)} local reads return states of the agreed log, none older than an earlier read"
-    return conclude(NAME, ABOUT, case, ("decided", "history"), violations, summary, {"reads": len(reads)})
+    coverage = all_of(len(reads), "local reads")
+    return conclude(
+        NAME, ABOUT, case, ("decided", "history"), violations, summary, {"reads": len(reads)}, coverage=coverage
+    )
 
 
 def _version_regressions(reads: Iterable[Call]) -> Iterable[Violation]:

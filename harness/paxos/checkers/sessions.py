@@ -14,6 +14,7 @@ Source: Ongaro's thesis, section 6.3.
 """
 
 from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import all_of
 from harness.paxos.checkers.violations import about_entry
 from harness.record.results import CheckResult, Violation
 from paxos_impl.decrees import DECREES
@@ -86,4 +87,5 @@ def check(case: Case) -> CheckResult:
         if why is None:
             executed[client] = now
     summary = f"{len(opened)} sessions, none expired early or late"
-    return conclude(NAME, ABOUT, case, ("decided",), violations, summary, {"sessions": len(opened)})
+    coverage = all_of(len(opened), "sessions")
+    return conclude(NAME, ABOUT, case, ("decided",), violations, summary, {"sessions": len(opened)}, coverage=coverage)

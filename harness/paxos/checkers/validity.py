@@ -10,6 +10,7 @@ Rules
 """
 
 from harness.checkers.case import Call, Case, Chosen, Entry, brief, conclude
+from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN, shown
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import Command
@@ -34,7 +35,8 @@ def check(case: Case) -> CheckResult:
             violations.append(_violation(entry, "too-early", f"it was requested only {early_ms:.3f} ms later"))
     violations.sort(key=lambda violation: violation.slot or 0)
     summary = f"{len(entries)} chosen commands were all requested earlier and unaltered"
-    return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"commands": len(entries)})
+    coverage = all_of(len(entries), "chosen commands")
+    return conclude(NAME, ABOUT, case, ("history",), violations, summary, {"commands": len(entries)}, coverage=coverage)
 
 
 def asks_for(call: Call, command: Command) -> bool:

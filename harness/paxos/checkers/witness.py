@@ -16,6 +16,7 @@ Rules
 from collections.abc import Iterable
 
 from harness.checkers.case import Call, Case, Entry, conclude
+from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN, difference
 from harness.paxos.checkers.memory_damage import explains
 from harness.paxos.checkers.violations import about_call
@@ -32,7 +33,8 @@ def check(case: Case) -> CheckResult:
     answers = [call for call in case.calls if call.type == "ok" and not _needs_no_slot(case, call)]
     stats = {"executed": len(case.executions), "answers": len(answers)}
     summary = f"{stats['answers']} answers equal the replay of {stats['executed']} commands, in real-time order"
-    return conclude(NAME, ABOUT, case, ("decided", "history"), violations, summary, stats)
+    coverage = all_of(len(answers), "answers")
+    return conclude(NAME, ABOUT, case, ("decided", "history"), violations, summary, stats, coverage=coverage)
 
 
 def _missing(case: Case) -> Iterable[Violation]:

@@ -15,7 +15,7 @@ from nemesis.faults import KINDS
 from nemesis.plan import MILLISECOND, Plan, members
 from nemesis.port import AgentView
 
-EPOCH_NS = 7 * 10**18
+EPOCH_NS = 3 * 10**18
 """No real monotonic clock is that far."""
 
 

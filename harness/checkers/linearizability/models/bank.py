@@ -31,6 +31,10 @@ def transfer(op: Op) -> tuple[str, str, Any]:
     return without_colon(source), without_colon(target), number(amount)
 
 
+def _unreadable(op: Op) -> str:
+    return "a read must return the balances" if op.f == "read" and not balances(op.result) else ""
+
+
 class Bank(InvariantModel):
     """Checks only the total, which fits snapshot isolation and above: a read may be stale, but must be consistent."""
 
@@ -44,6 +48,9 @@ class Bank(InvariantModel):
         self.init = init
         if isinstance(init, (dict, tuple)):
             self.init = sum((balances(tuple(init.items()) if isinstance(init, dict) else init) or {}).values())
+
+    def unreadable(self, op: Op) -> str:
+        return _unreadable(op)
 
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
         for op in history.ops:
@@ -89,6 +96,9 @@ class CurrentBank(Model):
         else:
             held = balances(tuple(init.items()) if isinstance(init, dict) else init) or {}
             self.init = (True, frozenset(held.items()))
+
+    def unreadable(self, op: Op) -> str:
+        return _unreadable(op)
 
     def is_query(self, op: Op) -> bool:
         return False  # the first read reveals the initial balances

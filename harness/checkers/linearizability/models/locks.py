@@ -71,7 +71,9 @@ class ReentrantLock(OwnedLock):
 
 def fence(op: Op) -> Any:
     """The token that an acquire returned, or None."""
-    token = number(op.result) if isinstance(op.result, (int, str)) else number(field(op.result, "fence", "token"))
+    token = (
+        number(op.result) if isinstance(op.result, (int, float, str)) else number(field(op.result, "fence", "token"))
+    )
     return token if isinstance(token, (int, float)) else None
 
 
@@ -87,6 +89,11 @@ class FencedLock(OwnedLock):
     def describe(self, state: Any) -> str:
         last = "" if state[1] is None else f", the last fence was {state[1]}"
         return f"{held_by(state[0])}{last}"
+
+    def unreadable(self, op: Op) -> str:
+        if op.f == "acquire" and fence(op) is None:
+            return "acquire must return its fencing token as a number"
+        return ""
 
     def step(self, state: Any, op: Op) -> Any:
         holder, last = state

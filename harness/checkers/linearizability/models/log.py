@@ -4,7 +4,8 @@ Rules
 * *two-values*, *two-places*: an offset holds one value, and a value that was sent once has one offset.
 * *phantom*: a poll returned a value that nobody sent, or whose send failed.
 * *lost*: a value has an offset, polls went past it, and none returned it.
-* *skipped*: a poll omitted an offset that holds a value, either within its result or since its client's previous poll.
+* *skipped*: a poll omitted an offset that holds a value, within its result, after its start offset, or since its
+  client's previous poll.
 * *backwards*: a client polled an offset again. After ``assign`` a client starts afresh. With ``subscribe`` the broker may
   reassign clients, so *skipped* and *backwards* do not apply between polls.
 * *send-order*: a send that began after another had returned got a lower offset.
@@ -18,7 +19,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show_value
-from harness.checkers.linearizability.models.fields import is_map, without_colon
+from harness.checkers.linearizability.models.fields import is_map, number, without_colon
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
 
 Polled = tuple[tuple[Any, Any], ...]
@@ -51,6 +52,13 @@ class Log(InvariantModel):
     queries = frozenset()
     functions = frozenset({"send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"})
 
+    def unreadable(self, op: Op) -> str:
+        if op.f == "poll" and not isinstance(op.result, tuple | None):
+            return "poll must return a list of [offset, value]"
+        if op.f == "send" and op.result != op.value and not isinstance(number(op.result), int | tuple | None):
+            return "send must return its offset as an integer"
+        return ""
+
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
         logs = _reconstruct(history)
         polled = sum(len(log.polled) for log in logs.values())
@@ -60,7 +68,9 @@ class Log(InvariantModel):
             _find_lost(key, log)
         _check_sends(logs, history.ops)
         _check_polls(logs, history.ops)
-        return f"{polled} values of {len(logs)} logs, each at one offset, none lost", {}
+        unread = sum(len(log.values) for log in logs.values()) - polled
+        rest = f"; no poll reached the last {unread}" if unread else ""
+        return f"{polled} values of {len(logs)} logs, each at one offset, none lost{rest}", {}
 
 
 def _reconstruct(history: History) -> dict[Any, _Log]:
@@ -125,6 +135,8 @@ def _check_polls(logs: dict[Any, _Log], ops: list[Op]) -> None:
             polled = [(offset, op) for offset, _ in records]
             if consumer in last and not may_rebalance and not _has_start_offset(op):
                 polled.insert(0, last[consumer])
+            if records and _has_start_offset(op):
+                _check_start(logs[key], known[key], key, op, records[0][0])
             for (offset, by), (after, _) in itertools.pairwise(polled):
                 if after <= offset:
                     why = f"offset {after} of {_log_name(key)} was polled after {offset}"
@@ -137,13 +149,25 @@ def _check_polls(logs: dict[Any, _Log], ops: list[Op]) -> None:
                 last[consumer] = (records[-1][0], op)
 
 
+def _check_start(log: _Log, offsets: list[Any], key: Any, poll: Op, first: Any) -> None:
+    """Check that a poll omits no record between its start offset and ``first``, the first offset that it returned."""
+    start = number(poll.value)
+    if first <= start:
+        return
+    expected = offsets[bisect.bisect_left(offsets, start)]
+    if expected < first:
+        _, proof = log.values[expected]
+        why = f"a poll of {_log_name(key)} from offset {start} skipped offset {expected}, and began at {first}"
+        raise RuleViolation("skipped", why, poll, proof)
+
+
 def _log_name(key: Any) -> str:
     return "the log" if key is None else f"log {key}"
 
 
 def _has_start_offset(op: Op) -> bool:
     """A poll that names its start offset need not continue from the last one."""
-    return op.f == "poll" and isinstance(op.value, int)
+    return op.f == "poll" and isinstance(number(op.value), int)
 
 
 def _steps(value: Any) -> list[tuple[Any, ...]]:
@@ -157,7 +181,8 @@ def _sends(op: Op) -> Iterator[tuple[Any, Any, Any]]:
     answered = not op.pending and op.result is not UNKNOWN
     steps = _steps(op.result if answered and op.result is not None else op.value)
     if op.f == "send" and not steps:
-        offset = op.result if answered and isinstance(op.result, int) else None
+        returned = op.result if op.result == op.value else number(op.result)
+        offset = returned if answered and isinstance(returned, int) else None
         keyed = op.key is None and isinstance(op.value, tuple) and len(op.value) == 2
         key, value = op.value if keyed else (op.key, op.value)
         yield key, offset, value
@@ -176,7 +201,7 @@ def _polls(op: Op) -> Iterator[tuple[Any, Polled]]:
         if op.key is None and op.result and all(is_map(records) for _, records in op.result):
             yield from op.result  # {"a": [[0 5]]}
         else:
-            yield op.key, op.result
+            yield op.key, tuple((number(offset), value) for offset, value in op.result)
     for step in steps:
         if without_colon(step[0]) == "poll" and len(step) > 1 and isinstance(step[1], tuple):
             yield from ((key, records) for key, records in step[1] if records)

@@ -12,6 +12,9 @@ class UniqueIds(InvariantModel):
     queries = frozenset()
     functions = frozenset({"generate"})
 
+    def unreadable(self, op: Op) -> str:
+        return "generate must return an id" if op.result is None else ""
+
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
         first_returned: dict[object, Op] = {}
         for op in history.ops:

@@ -44,7 +44,10 @@ def test_each_assertion_kind_has_the_right_verdict(
     write(run, text)
     check = run.check("assertions")
     assert ([one.rule for one in check.violations], check.stats["never_held"]) == (rules, never_held)
-    assert check.verdict is (Verdict.FAIL if rules else Verdict.PASS)
+    if check.coverage.checked:
+        assert check.verdict is (Verdict.FAIL if rules else Verdict.PASS)
+    else:
+        assert check.not_tested
 
 
 def test_sometimes_assertion_needs_to_hold_in_only_one_incarnation(tmp_path: Path) -> None:

@@ -1,0 +1,145 @@
+"""Find transfers that a bank lost or applied twice. Its total does not show them.
+
+From the first read to a final one, the balances must change by all acknowledged transfers in between, plus some subset of the
+*uncertain* ones: those with an unknown outcome, and those that the first or the final read may not reflect.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from itertools import combinations
+from operator import add
+from typing import Any, NamedTuple
+
+from harness.checkers.case import Call
+from harness.checkers.linearizability.history import freeze
+from harness.checkers.linearizability.models.bank import balances
+from harness.record.results import Coverage, Violation
+
+UNIT = "acknowledged transfers"
+MAX_ENUMERATED = 14
+"""With more uncertain transfers, only the bounds for single accounts and pairs of accounts are checked."""
+_NO_FUNDS = re.compile(r"fund|balance|overdra|insufficient|negative|enough|money|constraint", re.IGNORECASE)
+Balances = dict[str, Any]
+
+
+class Transfer(NamedTuple):
+    source: str
+    target: str
+    amount: int
+    call: Call
+
+    def effect(self, *accounts: str) -> int:
+        """The change of these accounts' sum."""
+        received = self.amount if self.target in accounts else 0
+        paid = self.amount if self.source in accounts else 0
+        return received - paid
+
+
+class Read(NamedTuple):
+    held: Balances
+    call: Call
+
+
+def find_lost(calls: Sequence[Call], final: Sequence[Call]) -> tuple[list[Violation], Coverage]:
+    """``final``: the successful operations since the final reads began."""
+    attempts = [call for call in calls if call.f == "transfer" and call.type != "fail" and call.result is not False]
+    total = sum(call.type == "ok" for call in attempts)
+    if not all(isinstance(call.value, list | tuple) and len(call.value) == 3 for call in attempts):
+        return [], Coverage(0, total, UNIT, why="a transfer's arguments must be source, target and amount")
+    reads, final_reads = _reads(calls), _reads(final)
+    if not final_reads:
+        return [], Coverage(0, total, UNIT, why="no final read returned the balances")
+    transfers = [_transfer(call) for call in attempts]
+    first, end_ns = reads[0], final_reads[0].call.call_ns
+    if any(not {one.source, one.target} <= first.held.keys() for one in transfers):
+        return [], Coverage(0, total, UNIT, why="balances() must name the accounts as transfer() gets them")
+    certain = [one for one in transfers if _is_between(one.call, first.call.ret_ns or 0, end_ns)]
+    certain_indexes = {one.call.index for one in certain}
+    uncertain = [one for one in transfers if one.call.index not in certain_indexes]
+    expected = {name: held + sum(one.effect(name) for one in certain) for name, held in first.held.items()}
+    coverage = Coverage(len(certain), total, UNIT)
+    # The verification after the final reads makes more transfers, which would only widen the bounds.
+    resumed_ns = min((one.call.call_ns for one in uncertain if one.call.call_ns > end_ns), default=None)
+    if resumed_ns is not None and (final_reads[0].call.ret_ns or 0) < resumed_ns:
+        final_reads = [read for read in final_reads if (read.call.ret_ns or 0) < resumed_ns]
+        uncertain = [one for one in uncertain if one.call.call_ns < resumed_ns]
+    distinct = {repr(read.held): read for read in final_reads}.values()
+    mismatches = [_mismatch(read.held, expected, uncertain) for read in distinct]
+    if not all(mismatches):
+        return [], coverage
+    if _may_skip_silently(calls, reads, transfers):
+        advice = "if the bank skips a transfer for lack of funds, return False or raise Refused('no funds')"
+        return [], Coverage(0, total, UNIT, why=f"{mismatches[-1]}; {advice}")
+    last = list(distinct)[-1].call
+    return [
+        Violation("durability/lost-transfer", mismatches[-1], last.ret_ns or 0, operations=(last.as_dict(),))
+    ], coverage
+
+
+def _transfer(call: Call) -> Transfer:
+    source, target, amount = call.value
+    return Transfer(str(source), str(target), amount, call)
+
+
+def _reads(calls: Sequence[Call]) -> list[Read]:
+    """The reads that returned balances. The bank model reports the others."""
+    reads = (
+        Read(balances(freeze(call.result)) or {}, call) for call in calls if call.f == "read" and call.type == "ok"
+    )
+    return [read for read in reads if read.held and all(isinstance(one, int | float) for one in read.held.values())]
+
+
+def _is_between(call: Call, begin_ns: int, end_ns: int) -> bool:
+    return call.ret_ns is not None and begin_ns < call.call_ns and call.ret_ns < end_ns
+
+
+def _mismatch(found: Balances, expected: Balances, uncertain: list[Transfer]) -> str:
+    """Why no subset of the uncertain transfers leads from the expected balances to those found; "" if one may."""
+    for accounts in (*combinations(expected, 1), *combinations(expected, 2)):
+        effects = [one.effect(*accounts) for one in uncertain]
+        base = sum(expected[account] for account in accounts)
+        low = base + sum(effect for effect in effects if effect < 0)
+        high = base + sum(effect for effect in effects if effect > 0)
+        held = sum(found.get(account, 0) for account in accounts)
+        if not low <= held <= high:
+            who = f"account {accounts[0]} holds" if len(accounts) == 1 else f"accounts {' and '.join(accounts)} hold"
+            bounds = low if low == high else f"{low} to {high}"
+            return f"{who} {held} in the final read, but the transfers since the first read leave {bounds}"
+    if len(uncertain) > MAX_ENUMERATED:
+        return ""
+    possible = {tuple(expected.values())}
+    for transfer in uncertain:
+        effects = [transfer.effect(account) for account in expected]
+        possible |= {tuple(map(add, state, effects)) for state in possible}
+    if tuple(found.get(account, 0) for account in expected) in possible:
+        return ""
+    return (
+        f"the final balances are {found}, but the acknowledged transfers lead to {expected}, and no subset of the "
+        f"{len(uncertain)} others explains the difference"
+    )
+
+
+def _may_skip_silently(calls: Sequence[Call], reads: list[Read], transfers: list[Transfer]) -> bool:
+    """Whether the bank may acknowledge transfers that it skips for lack of funds."""
+    for call in calls:
+        if call.f == "transfer" and (call.result is False or _NO_FUNDS.search(call.error or "")):
+            return False
+    lowest = min(min(read.held.values()) for read in reads)
+    largest_amount = max((one.amount for one in transfers), default=0)
+    if not 0 <= lowest < 2 * largest_amount or all(read.held == reads[0].held for read in reads):
+        return False
+    # The worst case for each account: it pays as early, and is paid as late, as possible.
+    first_ns = reads[0].call.ret_ns or 0
+    changes = [(one.call.call_ns, one.source, -one.amount) for one in transfers]
+    changes += [
+        (one.call.ret_ns, one.target, one.amount)
+        for one in transfers
+        if one.call.ret_ns and one.call.call_ns > first_ns
+    ]
+    held = Counter(reads[0].held)
+    for _, account, change in sorted(changes):
+        held[account] += change
+        if held[account] < 0:
+            return True
+    return False

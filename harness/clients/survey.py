@@ -1,0 +1,44 @@
+"""Sends every kind of operation to every node when the load begins.
+
+A node must serve after the faults what it served before them (``service.py``). A light load may never show that all nodes
+accept writes, and a node that is stuck would then pass for a follower.
+"""
+
+import threading
+import time
+
+from harness.clients.black_box import BlackBoxClients, Client, close
+
+ROUNDS = 2
+"""The second round shows that the nodes serve at the same time, and not one after another as leaders do."""
+REQUESTS_WITHOUT_MIX = 4
+
+
+def start_survey(clients: BlackBoxClients) -> None:
+    if clients.workload.generation > 1 and clients.workload.can_probe() and len(clients.numbers) > 1:
+        threading.Thread(target=_survey, args=(clients,), name="survey", daemon=True).start()
+
+
+def _survey(clients: BlackBoxClients) -> None:
+    probes = [clients.probe_client(position) for position in range(len(clients.numbers))]
+    for _ in range(ROUNDS):
+        threads = [threading.Thread(target=_send_each_kind, args=(clients, probe), daemon=True) for probe in probes]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+    for probe in probes:
+        probe.replaced = True
+        close(probe.connection)
+
+
+def _send_each_kind(clients: BlackBoxClients, probe: Client) -> None:
+    with clients.lock:
+        methods = [method for method, weight in clients.workload.weights.items() if weight]
+    for method in methods or [""] * REQUESTS_WITHOUT_MIX:
+        if probe.replaced or not clients.running:
+            return
+        with clients.lock:
+            request = clients.workload.next_of(probe.index, method)
+        if request is not None:
+            clients.ask(probe, request, time.monotonic_ns())
