@@ -3,7 +3,8 @@
 A watcher returns the list of values, or of ``[revision value]``, that it saw. For values that were written once:
 * none is seen twice, and none is seen that nobody wrote;
 * all watchers agree on the value just before it, and on the value just after it;
-* a write that began after another had returned is seen after it, and no watcher skips a write between two that it saw.
+* a write that began after another had returned is seen after it, and no watcher skips a write between two that it saw;
+* a watcher misses no write that began after it did, unless it stopped while the key was still being written.
 """
 
 import bisect
@@ -23,7 +24,7 @@ class Watch(InvariantModel):
     keyed = True
 
     def examine(self, history: History) -> tuple[str, dict[str, Any]] | None:
-        count = 0
+        count = complete = 0
         for key, ops in by_key(history.ops).items():
             failed = {op.value: op for op in history.failed if op.key == key and op.f == "write"}
             watched = _WatchedKey(key, [op for op in ops if op.f == "write"], failed)
@@ -31,7 +32,14 @@ class Watch(InvariantModel):
                 if op.f == "watch" and isinstance(op.result, tuple):
                     watched.add(op)
                     count += 1
-        return (f"{count} watchers saw all changes, in one order", {}) if count else None
+                    complete += watched.is_complete(op)
+        if not _saw_changes(history):
+            return None
+        return f"{count} watchers saw changes in one order and without gaps; {complete} of them saw every write", {}
+
+
+def _saw_changes(history: History) -> bool:
+    return any(op.f == "watch" and isinstance(op.result, tuple) and op.result for op in history.ops)
 
 
 class _WatchedKey:
@@ -49,6 +57,7 @@ class _WatchedKey:
         self.calls = [op.call for op in self.by_call]
         self.first_returned = list(accumulate(reversed(self.by_call), partial(min, key=lambda op: op.ret)))[::-1]
         """``first_returned[i]`` is the write that returned first among ``by_call[i:]``."""
+        self.last_returned = max((op.ret for op in once), default=0)
 
     def add(self, watch: Op) -> None:
         """Check one watcher's result. Raises RuleViolation."""
@@ -65,6 +74,25 @@ class _WatchedKey:
         for before, after in pairwise(values):
             if before not in self.repeated and after not in self.repeated:
                 self._check_neighbours(watch, before, after)
+        self._check_ends(watch, known)
+
+    def is_complete(self, watch: Op) -> bool:
+        seen = set(self._values(watch))
+        return all(op.pending or value in seen for value, op in self.writes.items())
+
+    def _check_ends(self, watch: Op, seen: set[Any]) -> None:
+        """Check for writes that are missing before the first value seen, or after the last."""
+        writes = [self.writes[value] for value in seen - self.repeated]
+        subscribed = min([watch.call, *(write.ret for write in writes)])
+        latest_call = max((write.call for write in writes), default=subscribed)
+        for position in range(bisect.bisect_right(self.calls, subscribed), len(self.calls)):
+            write = self.by_call[position]
+            if write.call > watch.ret:
+                break
+            is_due = write.ret < latest_call or self.last_returned < watch.ret
+            if is_due and write.value not in seen:
+                why = f"a watcher never saw {show_value(write.value)}, which was written after its starting point"
+                raise RuleViolation("missed", why, watch, write, key=self.key)
 
     def _values(self, watch: Op) -> list[Any]:
         """The values in the order seen, without their revisions if they have any."""
