@@ -61,7 +61,7 @@ STACK_BYTES = 1 << 19
 NOT_IN_LOAD = -1
 NO_CONNECTION = "no connection"
 """Prefix of the error of an operation whose client could not connect."""
-OBSERVING = frozenset({"read", "poll"})
+OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
 """Functions that change nothing."""
 
 Role = Literal["roaming", "pinned", "reader", "surge", "probe"]

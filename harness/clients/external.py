@@ -45,7 +45,7 @@ REPEATED, FATAL_COUNT, FATAL_AFTER_S = 3, 10, 3.0
 errors over at least ``FATAL_AFTER_S`` seconds abort the run's startup."""
 NOT_CONNECTED = re.compile(r"connect|\bECONN|\bdial\b|unreach|no route|timed? ?out", re.IGNORECASE)
 PROBES: dict[str, tuple[Any, ...]] = {
-    **dict.fromkeys(("read", "members", "count", "echo", "dequeue"), ("ready",)),
+    **dict.fromkeys(("read", "vread", "members", "count", "echo", "dequeue"), ("ready",)),
     **dict.fromkeys(("balances", "generate"), ()),
     "poll": ("ready", 0),
     "txn": ([["r", 0, None]],),

@@ -119,7 +119,8 @@ class FunctionNames(dict[Any, str]):
 
 
 KNOWN_FUNCTIONS = frozenset(ALIASES.values()).union(
-    {"append", "txn", "drain", "transfer", "generate", "send", "poll", "watch", "leader", "assign", "subscribe"}
+    {"append", "txn", "drain", "transfer", "generate", "send", "poll", "watch", "leader", "assign", "subscribe"},
+    {"vread", "vwrite", "vcas", "vdelete", "final-watch", "renew"},
 )
 """Functions that are recognised in any capitalisation."""
 

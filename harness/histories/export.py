@@ -17,7 +17,7 @@ from harness.record.rows import Operation, RecordedRun
 from nemesis.plan import load_plan
 
 Metadata = dict[str, Any]
-"""Extra fields, written into the first event, that say how the run was checked: ``model``, ``level`` and ``final_reads_ns``."""
+"""Fields of the first event that say how the run was checked: ``model``, ``level``, ``init`` and ``final_reads_ns``."""
 
 
 def edn_value(value: Any) -> str:
@@ -108,6 +108,8 @@ def export_run(directory: Path, target: Path) -> None:
     if metadata["model"] is None:
         metadata = {"model": workload.get("model"), "level": workload.get("level")}
         metadata["final_reads_ns"] = final_reads_ns(case)
+        if workload.get("init") is not None:
+            metadata["init"] = workload["init"]
     writer = {".edn": write_edn, ".jsonl": write_native}.get(target.suffix)
     if writer is None:
         raise UserError(f"--export {target}: the name must end in .edn (for Jepsen's tools) or .jsonl (native)")

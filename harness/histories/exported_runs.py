@@ -34,6 +34,7 @@ class Export(NamedTuple):
     """The history and its model. A history of the built-in Paxos has one part for each model."""
     model: str | None
     level: str | None
+    init: Any = None
 
 
 def read_export(part: Part) -> Export | None:
@@ -60,7 +61,7 @@ def read_export(part: Part) -> Export | None:
         return Export(list(histories_of(calls.values())), None, None)
     history = history_of(rows)
     history.final_from = first.final_reads_ns
-    return Export([(history, None)], first.model, first.level)
+    return Export([(history, None)], first.model, first.level, first.init)
 
 
 def _from_edn(line: bytes) -> _Exported:

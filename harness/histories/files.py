@@ -36,7 +36,19 @@ from harness.histories.reader import Format, ReadOptions, Stream
 from harness.histories.source import HistorySource
 from harness.record.results import RANK, CheckResult, Verdict
 
-_WITHOUT_INITIAL_VALUE = ("owned-lock", "log", "watch", "unique-ids", "echo", "leader")
+_WITHOUT_INITIAL_VALUE = (
+    "owned-lock",
+    "log",
+    "watch",
+    "unique-ids",
+    "echo",
+    "leader",
+    "versions",
+    "revisions",
+    "tags",
+    "versioned-watch",
+    "coalesced-watch",
+)
 
 
 def check_file(
@@ -92,6 +104,8 @@ def _check_export(export: Export, stream: Stream, options: _Options) -> CheckRes
             how = f"the model {export.model}; name it with --model" if export.model else "no model: nothing was read"
             raise ValueError(f"{name}: its run was checked against {how}")
         options = options._replace(model=export.model, level=options.level or export.level)
+        if options.init is None:
+            options = options._replace(init=export.init)
     chosen = options.model != "auto" or options.level is not None or options.init is not None
     if chosen and len(export.parts) > 1:
         raise ValueError(f"{name} has the operations of several models; leave out --model, --level and --init")

@@ -67,6 +67,8 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     """In the first event of an export: the consistency or isolation level."""
     final_reads_ns: int | None = None
     """In the first event of an export: when the run's final reads began."""
+    init: Any = None
+    """In the first event of an export: the model's ``--init``."""
 
 
 def schema() -> dict[str, Any]:

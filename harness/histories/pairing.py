@@ -13,7 +13,7 @@ from harness.histories.faults import Faults
 
 Clock = Literal["place", "time"]
 """What orders the events: their position in the file (``place``) or their time."""
-LOCKS = frozenset({"acquire", "release"})
+LOCKS = frozenset({"acquire", "renew", "release"})
 
 
 class Block(NamedTuple):

@@ -15,7 +15,7 @@ import msgspec
 MAX_WINDOWS = 120
 GAPS_PER_WINDOW = 7
 READ_ONLY_TXN = "read-only txn"
-READS = frozenset({"read", "local-read", "poll", READ_ONLY_TXN})
+READS = frozenset({"read", "local-read", "poll", "vread", "watch", READ_ONLY_TXN})
 """The kinds of operation that change nothing."""
 
 
@@ -23,7 +23,7 @@ def kind_of(function: str, value: Any) -> str:
     """The kind of an operation: its function, except that transactions without writes are a kind of their own."""
     if function == "txn" and isinstance(value, list | tuple):
         return READ_ONLY_TXN if all(isinstance(step, list | tuple) and "r" in step[:1] for step in value) else function
-    return function
+    return "watch" if function == "final-watch" else function
 
 
 def window_width_ns(duration_ns: int) -> int:

@@ -9,11 +9,15 @@ import zlib
 from contextlib import closing, suppress
 from typing import Any, ClassVar
 
+from harness.systems.etcd_gateway import CLIENTS, Gateway, WatchStream, encoded, value_of
 from harness.systems.settings import Between
-from harness.systems.system import Cluster, Node, System
-from harness.systems.tcp_client import TcpClient
+from harness.systems.system import Cluster, Node, Refused, System
 
-PEERS, CLIENTS = 2380, 2379
+PEERS = 2380
+LEASE_TTL_S = 1
+WATCH_WAIT_S = 0.15
+"""etcd serves a watch that begins in the past within 100 ms."""
+OPEN_WATCHES = 4
 ACTIONS = {
     "defragment": r"finished defragmenting",
     "compact": r"finished scheduled compaction",
@@ -26,7 +30,7 @@ LEARNER = "http://127.0.0.1:2390"
 """The peer address of a learner that never starts."""
 SEGMENT_BYTES, LARGE_VALUE_BYTES = 64_000_000, 1_000_000
 """etcd starts a new log segment at ``SEGMENT_BYTES``."""
-_idle: dict[str, _Gateway] = {}
+_idle: dict[str, Gateway] = {}
 """The connections of finished status polls, by address."""
 
 
@@ -40,7 +44,7 @@ class Etcd(System):
     version_command = ("etcd", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "reads": ("linearizable", "serializable"),
-        "actions": ("all", "none", *ACTIONS, "large_writes", "learners"),
+        "actions": ("all", "none", *ACTIONS, "large_writes", "learners", "compact_latest"),
         "recovery": ("keepalive", "prompt"),
         "snapshot_count": Between(10, 500, default=100_000),
         "padding": Between(300, 3000, default=0),
@@ -57,7 +61,8 @@ class Etcd(System):
 
     @property
     def actions(self) -> tuple[str, ...]:  # type: ignore[override]
-        groups = {"all": (*ACTIONS, "large_writes", *LEARNER_ACTIONS), "none": (), "learners": LEARNER_ACTIONS}
+        every = (*ACTIONS, "large_writes", *LEARNER_ACTIONS, "compact_latest")
+        groups = {"all": every, "none": (), "learners": LEARNER_ACTIONS}
         return groups.get(self.setting("actions"), (self.setting("actions"),))
 
     @property
@@ -88,7 +93,7 @@ class Etcd(System):
     def replace(self, node: Node, cluster: Cluster) -> None:
         others = [one.address for one in cluster.nodes if one.name != node.name]
         url = f"http://{node.address}:{PEERS}"
-        with closing(_Gateway(random.choice(others), timeout_s=3.0)) as connection:
+        with closing(Gateway(random.choice(others), timeout_s=3.0)) as connection:
             for member in connection.request("cluster/member/list", {})["members"]:
                 if url in member["peerURLs"]:
                     if not member.get("name"):
@@ -97,52 +102,58 @@ class Etcd(System):
             connection.request("cluster/member/add", {"peerURLs": [url]})
 
     def defragment(self, node: Node, cluster: Cluster) -> None:
-        with closing(_Gateway(node.address)) as connection:
+        with closing(Gateway(node.address)) as connection:
             connection.request("maintenance/defragment", {})
 
     def compact(self, node: Node, cluster: Cluster) -> None:
-        """Delete a scratch key, then compact. Compaction treats tombstones differently, and no workload creates any."""
-        with closing(_Gateway(node.address)) as connection:
-            connection.request("kv/put", {"key": _base64("scratch")})
-            revision = connection.request("kv/deleterange", {"key": _base64("scratch")})["header"]["revision"]
+        """Delete a scratch key, then compact. Compaction treats tombstones differently, and few workloads create any."""
+        with closing(Gateway(node.address)) as connection:
+            connection.request("kv/put", {"key": encoded("scratch")})
+            revision = connection.request("kv/deleterange", {"key": encoded("scratch")})["header"]["revision"]
+            connection.request("kv/compaction", {"revision": revision})
+
+    def compact_latest(self, node: Node, cluster: Cluster) -> None:
+        """Compact at the current revision, as etcd's maintenance guide does."""
+        with closing(Gateway(node.address)) as connection:
+            revision = connection.request("maintenance/status", {})["header"]["revision"]
             connection.request("kv/compaction", {"revision": revision})
 
     def backup(self, node: Node, cluster: Cluster) -> None:
         """Download the member's database, as ``etcdctl snapshot save`` does."""
-        with closing(_Gateway(node.address)) as connection:
+        with closing(Gateway(node.address)) as connection:
             connection.post("maintenance/snapshot", {})
 
     def transfer_leadership(self, node: Node, cluster: Cluster) -> None:
         """Transfer the leadership to this node, or to the next one if it already leads."""
         leader = next(one for one in cluster.nodes if one.name == self.leader(cluster))
         successor = node if node != leader else cluster.nodes[(node.number + 1) % len(cluster.nodes)]
-        with closing(_Gateway(successor.address)) as connection:
+        with closing(Gateway(successor.address)) as connection:
             member = connection.request("maintenance/status", {})["header"]["member_id"]
-        with closing(_Gateway(leader.address)) as connection:
+        with closing(Gateway(leader.address)) as connection:
             connection.request("maintenance/transfer-leadership", {"targetID": member})
 
     def add_learner(self, node: Node, cluster: Cluster) -> None:
-        with closing(_Gateway(node.address)) as connection:
+        with closing(Gateway(node.address)) as connection:
             connection.request("cluster/member/add", {"peerURLs": [LEARNER], "isLearner": True})
 
     def remove_learner(self, node: Node, cluster: Cluster) -> None:
-        with closing(_Gateway(node.address)) as connection:
+        with closing(Gateway(node.address)) as connection:
             for member in connection.request("cluster/member/list", {})["members"]:
                 if LEARNER in member["peerURLs"]:
                     connection.request("cluster/member/remove", {"ID": member["ID"]})
 
     def large_writes(self, node: Node, cluster: Cluster) -> None:
         """Write enough that each member starts a new log file. The condition always fails, so the database does not grow."""
-        put = {"request_put": {"key": _base64("scratch"), "value": _base64("x" * LARGE_VALUE_BYTES)}}
-        never = {"key": _base64("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
-        with closing(_Gateway(node.address)) as connection:
+        put = {"request_put": {"key": encoded("scratch"), "value": encoded("x" * LARGE_VALUE_BYTES)}}
+        never = {"key": encoded("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
+        with closing(Gateway(node.address)) as connection:
             for _ in range(SEGMENT_BYTES // LARGE_VALUE_BYTES):
                 connection.request("kv/txn", {"compare": [never], "success": [put]})
 
     def digest(self, node: Node, cluster: Cluster) -> object:
         """Summarise the member's own revision and all of its keys, each with its revisions."""
-        everything = {"key": _base64("\0"), "range_end": _base64("\0"), "serializable": True}
-        with closing(_Gateway(node.address)) as connection:
+        everything = {"key": encoded("\0"), "range_end": encoded("\0"), "serializable": True}
+        with closing(Gateway(node.address)) as connection:
             found = connection.request("kv/range", everything)
         keys = json.dumps(found.get("kvs", []), sort_keys=True).encode()
         return f"revision {found['header']['revision']}, keys {zlib.crc32(keys):08x}"
@@ -156,60 +167,31 @@ class Etcd(System):
         return None
 
 
-class _Gateway(TcpClient):
-    """A connection to etcd's HTTP gateway. With ``http.client``, a simulated run would cost a tenth more."""
-
-    def __init__(self, address: str, timeout_s: float = 10.0) -> None:
-        super().__init__(address, CLIENTS, timeout_s)
-        self._host = f"{address}:{CLIENTS}"
-
-    def request(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        found: dict[str, Any] = json.loads(self.post(path, body))
-        return found
-
-    def post(self, path: str, body: dict[str, Any]) -> bytes:
-        text = json.dumps(body)
-        headers = f"Host: {self._host}\r\nContent-Type: application/json\r\nContent-Length: {len(text)}"
-        try:
-            self._socket.sendall(f"POST /v3/{path} HTTP/1.1\r\n{headers}\r\n\r\n{text}".encode())
-            status, answer = self._read_line(), self._read_body()
-        except OSError:
-            self.close()  # the next request must not get this one's late answer
-            raise
-        if not status.startswith("HTTP/1.1 200"):
-            raise OSError(answer.decode(errors="replace")[:200] or status)
-        return answer
-
-    def _read_body(self) -> bytes:
-        for header in list(iter(self._read_line, "")):
-            if header.startswith("Content-Length:"):
-                return self._read_bytes(int(header.partition(":")[2]))
-        chunks = []
-        while size := int(self._read_line(), 16):
-            chunks.append(self._read_bytes(size + 2)[:-2])
-        list(iter(self._read_line, ""))  # the trailers
-        return b"".join(chunks)
-
-
 class Client:
     """Reads are linearizable unless ``serializable`` is set. A list is stored as JSON, and changed by compare-and-set."""
 
     def __init__(self, address: str, *, serializable: bool = False, padding: int = 0) -> None:
-        self._connection = _Gateway(address)
+        self._connection = Gateway(address)
         self._serializable = serializable
         self._padding = " " * padding
+        self._address = address
+        self._watches: dict[str, WatchStream] = {}
+        """By key, the least recently used first."""
+        self._leases: dict[str, str] = {}
 
     def close(self) -> None:
         self._connection.close()
+        for stream in self._watches.values():
+            stream.close()
 
     def read(self, key: str) -> Any:
         return self._get(key, serializable=self._serializable)[0]
 
     def write(self, key: str, value: str) -> None:
-        self._connection.request("kv/put", {"key": _base64(key), "value": self._stored(value)})
+        self._connection.request("kv/put", {"key": encoded(key), "value": self._stored(value)})
 
     def delete(self, key: str) -> None:
-        self._connection.request("kv/deleterange", {"key": _base64(key)})
+        self._connection.request("kv/deleterange", {"key": encoded(key)})
 
     def cas(self, key: str, expected: Any, new: str) -> tuple[bool, Any]:
         """Return whether the swap happened, and otherwise the value found. A missing key holds None."""
@@ -225,17 +207,69 @@ class Client:
             if self._put_if(key, new, {"target": "MOD", "mod_revision": revision})[0]:
                 return len(new)
 
+    def vread(self, key: str) -> tuple[int, Any] | None:
+        value, revision = self._get(key, serializable=self._serializable)
+        return None if value is None else (int(revision), value)
+
+    def vwrite(self, key: str, value: str) -> int:
+        return _revision(self._connection.request("kv/put", {"key": encoded(key), "value": self._stored(value)}))
+
+    def vcas(self, key: str, version: int | None, value: str) -> int | None:
+        return self._put_at(key, version or 0, value)
+
+    def vdelete(self, key: str) -> int | None:
+        answer = self._connection.request("kv/deleterange", {"key": encoded(key)})
+        return _revision(answer) if answer.get("deleted") else None
+
+    def watch(self, key: str, after: int) -> object:
+        """Continue the key's open stream if it is at that revision, or else open a new one."""
+        if key in self._watches and self._watches[key].position != after:
+            self._watches.pop(key).close()
+        stream = self._watches.pop(key, None) or WatchStream(self._address, key, after)
+        self._watches[key] = stream
+        if len(self._watches) > OPEN_WATCHES:
+            self._watches.pop(next(iter(self._watches))).close()
+        return stream.poll(WATCH_WAIT_S)
+
+    def acquire(self, name: str) -> int:
+        """Create the key under a new lease. Its revision is the fencing token."""
+        if self.read(name) is not None:
+            raise Refused("the lease is taken")
+        lease = self._connection.request("lease/grant", {"TTL": LEASE_TTL_S})["ID"]
+        token = self._put_at(name, 0, "held", lease)
+        if token is None:
+            raise Refused("the lease is taken")
+        self._leases[name] = lease
+        return token
+
+    def renew(self, name: str) -> None:
+        answer = self._connection.request("lease/keepalive", {"ID": self._leases[name]})
+        if int(answer["result"].get("TTL", 0)) <= 0:
+            raise Refused("the lease has expired")
+
+    def release(self, name: str) -> None:
+        self._connection.request("lease/revoke", {"ID": self._leases.pop(name)})
+
+    def _put_at(self, key: str, revision: int, value: str, lease: str = "0") -> int | None:
+        """Write if the key was last changed at that revision (0: it does not exist). Returns the new revision."""
+        transaction = {
+            "compare": [{"key": encoded(key), "result": "EQUAL", "target": "MOD", "mod_revision": revision}],
+            "success": [{"request_put": {"key": encoded(key), "value": self._stored(value), "lease": lease}}],
+        }
+        answer = self._connection.request("kv/txn", transaction)
+        return _revision(answer) if answer.get("succeeded") else None
+
     def _stored(self, value: Any) -> str:
-        return _base64(json.dumps(value) + self._padding)
+        return encoded(json.dumps(value) + self._padding)
 
     def _get(self, key: str, *, serializable: bool = False) -> tuple[Any, str]:
-        return _value(self._connection.request("kv/range", {"key": _base64(key), "serializable": serializable}))
+        return _value(self._connection.request("kv/range", {"key": encoded(key), "serializable": serializable}))
 
     def _put_if(self, key: str, value: Any, condition: dict[str, str]) -> tuple[bool, Any]:
         transaction = {
-            "compare": [{"key": _base64(key), "result": "EQUAL", **condition}],
-            "success": [{"request_put": {"key": _base64(key), "value": self._stored(value)}}],
-            "failure": [{"request_range": {"key": _base64(key)}}],
+            "compare": [{"key": encoded(key), "result": "EQUAL", **condition}],
+            "success": [{"request_put": {"key": encoded(key), "value": self._stored(value)}}],
+            "failure": [{"request_range": {"key": encoded(key)}}],
         }
         answer = self._connection.request("kv/txn", transaction)
         if answer.get("succeeded"):
@@ -245,15 +279,15 @@ class Client:
 
 def text_at(address: str, key: str) -> str | None:
     """Return the text that another program has stored under a key."""
-    with closing(_Gateway(address, timeout_s=0.5)) as connection:
-        pairs = connection.request("kv/range", {"key": _base64(key)}).get("kvs", ())
+    with closing(Gateway(address, timeout_s=0.5)) as connection:
+        pairs = connection.request("kv/range", {"key": encoded(key)}).get("kvs", ())
     return next((base64.b64decode(pair["value"]).decode() for pair in pairs), None)
 
 
 def _status(address: str) -> dict[str, Any]:
     """Return a member's status. Polls reuse their connection, which costs less than half as much."""
     reused = _idle.pop(address, None)
-    connection = reused or _Gateway(address, timeout_s=0.5)
+    connection = reused or Gateway(address, timeout_s=0.5)
     try:
         status = connection.request("maintenance/status", {})
     except ConnectionError:
@@ -264,12 +298,12 @@ def _status(address: str) -> dict[str, Any]:
     return status
 
 
+def _revision(answer: dict[str, Any]) -> int:
+    return int(answer["header"]["revision"])
+
+
 def _value(found: dict[str, Any]) -> tuple[Any, str]:
     """Return the value and the revision that last changed it, or (None, "0")."""
     for pair in found.get("kvs", ()):
-        return json.loads(base64.b64decode(pair["value"])), pair["mod_revision"]
+        return value_of(pair), pair["mod_revision"]
     return None, "0"
-
-
-def _base64(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()

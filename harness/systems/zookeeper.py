@@ -53,8 +53,10 @@ class ZooKeeper(System):
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         options = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false"]
-        options += ["-Dzookeeper.snapshot.trust.empty=true"] if self.setting("snapshot") == "spared" else []
-        options += ["-Dzookeeper.forceSnapshotSync=true"] if self.setting("catch_up") == "snapshot" else []
+        if self.setting("snapshot") == "spared":
+            options.append("-Dzookeeper.snapshot.trust.empty=true")
+        if self.setting("catch_up") == "snapshot":
+            options.append("-Dzookeeper.forceSnapshotSync=true")
         config = str(node.folder / "zoo.cfg")
         return [
             "java",
@@ -156,7 +158,46 @@ class Client:
             except (BadVersionError, NodeExistsError):
                 continue
 
-    def _get(self, key: str) -> tuple[str | None, Any]:
+    def vread(self, key: str) -> tuple[int, str] | None:
+        """A version is the zxid of a change. A znode's own version number starts again when the znode is recreated."""
+        value, stat = self._get_with_stat(key)
+        return (stat.mzxid, value) if value else None
+
+    def vwrite(self, key: str, value: str) -> int:
+        from kazoo.exceptions import NodeExistsError, NoNodeError
+
+        while True:
+            with suppress(NoNodeError):
+                return int(self._zoo.set(f"/{key}", value.encode()).mzxid)
+            with suppress(NodeExistsError):
+                return self._create(key, value)
+
+    def vcas(self, key: str, version: int | None, value: str) -> int | None:
+        from kazoo.exceptions import BadVersionError, NodeExistsError
+
+        while True:
+            found, stat = self._get_with_stat(key)
+            current = stat.mzxid if found else None
+            if current != version:
+                return None
+            with suppress(BadVersionError, NodeExistsError):
+                if stat is None:
+                    return self._create(key, value)
+                return int(self._zoo.set(f"/{key}", value.encode(), stat.version).mzxid)
+
+    def vdelete(self, key: str) -> int:
+        """Empty the znode. Removing it would reset the version number on which ``vcas`` relies."""
+        return self.vwrite(key, "")
+
+    def _create(self, key: str, value: str) -> int:
+        _, stat = self._zoo.create(f"/{key}", value.encode(), include_data=True)
+        return int(stat.mzxid)
+
+    def _get(self, key: str) -> tuple[str | None, int]:
+        value, stat = self._get_with_stat(key)
+        return value, -1 if stat is None else stat.version
+
+    def _get_with_stat(self, key: str) -> tuple[str | None, Any]:
         from kazoo.exceptions import NoNodeError
 
         if self._write_first:
@@ -164,7 +205,7 @@ class Client:
         try:
             if self._sync:
                 self._zoo.sync(f"/{key}")
-            value, about = self._zoo.get(f"/{key}")
+            value, stat = self._zoo.get(f"/{key}")
         except NoNodeError:
-            return None, -1
-        return value.decode(), about.version
+            return None, None
+        return value.decode(), stat

@@ -12,6 +12,7 @@ from harness.workloads.bank import Bank
 from harness.workloads.counter import Counting, SignedCounting, StaleCounting
 from harness.workloads.decisions import Decisions
 from harness.workloads.echo import Echo
+from harness.workloads.lease import Leases, RenewedLeases
 from harness.workloads.lock import FencedLocking, Locking
 from harness.workloads.log import Logs
 from harness.workloads.queue import FirstInFirstOut, Queueing
@@ -19,6 +20,8 @@ from harness.workloads.register import PlainRegisters, Registers
 from harness.workloads.sets import Broadcast, Sets
 from harness.workloads.transactions import Appends, RegisterTransactions
 from harness.workloads.unique_ids import UniqueIds
+from harness.workloads.versions import Revisions, Tags, Versions
+from harness.workloads.watch import CoalescedWatches, Watches
 from harness.workloads.workload import Workload
 from harness.workloads.write_only import WriteOnly
 from nemesis.suggest import did_you_mean
@@ -44,6 +47,13 @@ WORKLOADS: dict[str, type[Workload]] = {
         Logs,
         UniqueIds,
         Echo,
+        Watches,
+        CoalescedWatches,
+        Versions,
+        Revisions,
+        Tags,
+        Leases,
+        RenewedLeases,
         WriteOnly,
     )
 }

@@ -42,6 +42,12 @@ METHODS = {
     "poll": "poll(topic, offset) returns [[offset, value], …] from that offset on",
     "generate": "generate() returns an id that was never returned before",
     "echo": "echo(value) returns the value",
+    "vread": "vread(key) returns (version, value), or None",
+    "vwrite": "vwrite(key, value) returns the new version",
+    "vcas": "vcas(key, version, value) returns the new version, or None if the key has another version",
+    "vdelete": "vdelete(key) returns the version of the delete, or None if the key had no value",
+    "watch": 'watch(key, after) returns the next changes as [[version, value], …], or {"compacted": version}',
+    "renew": "renew(lock) restarts the time to live of the client's lease",
 }
 """The client methods that bundled workloads call, and their results."""
 

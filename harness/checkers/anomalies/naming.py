@@ -40,6 +40,23 @@ _BY_RULE = {
     "G2-item": ("Write skew", "each transaction missed a write of the next"),
 }
 """(anomaly, meaning) for the rules that determine the anomaly on their own, keyed by the last part of the rule id."""
+_SELF_EXPLAINING = {
+    "unwritten-change": GARBAGE,
+    "two-versions": DUPLICATE,
+    "version-reused": "Reused version",
+    "version-decreased": "Version went back",
+    "stale-version": STALE,
+    "lost-version": LOST,
+    "cas-conflict": "Lost update",
+    "no-version-order": "Consistency violation",
+    "event-repeated": "Duplicate event",
+    "event-order": "Reordered events",
+    "event-missed": "Missed event",
+    "watcher-behind": "Stalled watcher",
+    "lease-token": "Stale fencing token",
+    "lease-ended-early": "Lease ended early",
+}
+"""The anomaly of each rule whose first reason already says what happened."""
 _FALLBACK = {
     **dict.fromkeys(
         ("forked-lists", "forked-sets", "incompatible-order", "two-values", "two-orders"),
@@ -157,6 +174,9 @@ class Explainer:
 
     def _explain_operations(self, violation: Violation, ops: list[Op]) -> Explanation:
         rule = violation.rule.partition("/")[2]
+        if rule in _SELF_EXPLAINING:
+            evidence = "; ".join(map(_describe_op, sorted(ops, key=lambda op: op.time_ns)))
+            return Explanation(_SELF_EXPLAINING[rule], f"{violation.because[0]}: {evidence}", ops)
         final = violation.rule.startswith("durability/")
         if rule not in _BY_RULE and (final or not any(op.f == "poll" for op in ops)):  # a poll may be only one batch
             for op in sorted(ops, key=lambda op: op.start_ns):

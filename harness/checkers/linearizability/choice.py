@@ -20,7 +20,16 @@ from nemesis.suggest import did_you_mean
 ANY = "any"
 """The ``init`` for an unknown initial value."""
 COUNTER_FUNCTIONS = Counter.functions - {"read", "add"}
-_OWN_FUNCTION = {"bank": "transfer", "unique-ids": "generate", "leader": "leader", "watch": "watch", "echo": "echo"}
+_OWN_FUNCTION = {
+    "bank": "transfer",
+    "unique-ids": "generate",
+    "leader": "leader",
+    "watch": "watch",
+    "echo": "echo",
+    "versioned-watch": "watch",
+    "versions": "vwrite",
+    "lease": "renew",
+}
 """Model -> a function that only this model has."""
 _LOG_FUNCTIONS = frozenset({"send", "poll"})
 

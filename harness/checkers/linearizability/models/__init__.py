@@ -20,12 +20,20 @@ from harness.checkers.linearizability.containers import AppendList, Counter, Fif
 from harness.checkers.linearizability.models.bank import Bank, CurrentBank, SolventBank
 from harness.checkers.linearizability.models.echo import Echo
 from harness.checkers.linearizability.models.leader import Leader
+from harness.checkers.linearizability.models.lease import Lease
 from harness.checkers.linearizability.models.locks import FencedLock, OwnedLock, ReentrantLock
 from harness.checkers.linearizability.models.log import Log
 from harness.checkers.linearizability.models.semaphore import Semaphore
 from harness.checkers.linearizability.models.stale_counter import StaleCounter
 from harness.checkers.linearizability.models.stale_set import StaleSet
 from harness.checkers.linearizability.models.unique_ids import UniqueIds
+from harness.checkers.linearizability.models.versions.stores import (
+    CoalescedWatch,
+    Revisions,
+    Tags,
+    VersionedWatch,
+    Versions,
+)
 from harness.checkers.linearizability.models.watch import Watch
 from harness.checkers.linearizability.registers import (
     CasRegister,
@@ -84,5 +92,11 @@ MODELS: dict[str, type[Model]] = {
         UniqueIds,
         Echo,
         Leader,
+        Versions,
+        Revisions,
+        Tags,
+        VersionedWatch,
+        CoalescedWatch,
+        Lease,
     )
 }

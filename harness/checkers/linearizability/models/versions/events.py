@@ -1,0 +1,69 @@
+"""Check what the watchers of one key received. A watch names the version after which it begins, so it is checked alone.
+
+Rules
+-----
+* linearizability/event-repeated, linearizability/event-order: each event has a higher version than the one before it, and than
+  the version after which the watch began.
+* linearizability/event-missed: a watch skips no change, unless the store coalesces events.
+* linearizability/watcher-behind: in the end, every watcher reaches the last change.
+"""
+
+from bisect import bisect_right
+from collections.abc import Iterable
+
+from harness.checkers.linearizability.models.versions.changes import Change, describe, violation
+from harness.checkers.linearizability.models.versions.operations import Access
+from harness.checkers.linearizability.models.versions.order import Timeline
+from harness.workloads.version_replies import FINAL_WATCH, WATCHES
+
+
+def check_order(watch: Access) -> None:
+    position = watch.version
+    for index, event in enumerate(watch.events):
+        if event.version <= position:
+            is_repeat = event.version <= watch.version or event in watch.events[:index]
+            why = f"a watcher at version {position} received {describe(event)}"
+            raise violation("event-repeated" if is_repeat else "event-order", why, watch.op)
+        position = event.version
+
+
+def check_gaps(watches: Iterable[Access], changes: dict[int, Change]) -> set[int | None]:
+    """Return the versions whose direct successor a watch has shown. None stands for the beginning."""
+    versions = sorted(changes)
+    followed: set[int | None] = set()
+    for watch in watches:
+        position = watch.version
+        for index, event in enumerate(watch.events, bisect_right(versions, watch.version)):
+            due = changes[versions[index]]
+            if due.version != event.version:
+                why = f"a watcher at version {position} missed {due} and received {describe(event)}"
+                raise violation("event-missed", why, watch.op, due.witness)
+            followed.add(position or None)
+            position = event.version
+    return followed
+
+
+def check_final_watches(watches: Iterable[Access], changes: dict[int, Change]) -> None:
+    """In a run, a watcher that has waited for the whole recovery time asks once more, with a ``final-watch``."""
+    timeline = Timeline(changes.values())
+    for watch in watches:
+        if watch.op.f == FINAL_WATCH and watch.is_empty:
+            _expect_reached(watch, timeline.newest_before(watch.op.call))
+
+
+def check_last_watches(accesses: Iterable[Access], changes: dict[int, Change]) -> None:
+    """In a history file, a client's last watch must reach the last change, if it ended after that change was known."""
+    if not changes:
+        return
+    newest = changes[max(changes)]
+    last_watches = {one.op.process: one for one in accesses if one.op.f in WATCHES}
+    for watch in last_watches.values():
+        if not watch.op.pending and watch.compacted is None and newest.known_at < watch.op.ret:
+            _expect_reached(watch, newest)
+
+
+def _expect_reached(watch: Access, change: Change | None) -> None:
+    position = watch.events[-1].version if watch.events else watch.version
+    if change is not None and position < change.version:
+        why = f"a watcher stayed at version {position} and never received {change}"
+        raise violation("watcher-behind", why, watch.op, change.witness)

@@ -1,0 +1,63 @@
+"""The replies of a versioned store, as both the workloads and the checkers read them. Parsers raise ValueError."""
+
+from typing import Any, NamedTuple
+
+READ, WRITE, CAS, DELETE = "vread", "vwrite", "vcas", "vdelete"
+WATCH, FINAL_WATCH = "watch", "final-watch"
+WATCHES = (WATCH, FINAL_WATCH)
+
+
+class Event(NamedTuple):
+    version: Any
+    value: Any
+    """None for a delete."""
+
+
+class Batch(NamedTuple):
+    """The reply to a watch."""
+
+    events: tuple[Event, ...]
+    position: int
+    """The version after which the watcher resumes."""
+    compacted: int | None = None
+
+
+def parse_version(version: Any, *, ordered: bool) -> Any:
+    """An integer if versions are ordered, and otherwise a string."""
+    if not ordered:
+        if type(version) not in (str, int):
+            raise ValueError(f"expected a string or an integer as the tag, found {version!r:.60}")
+        return str(version)
+    is_whole = type(version) is float and version.is_integer()
+    if type(version) is int or is_whole or (isinstance(version, str) and version.isdecimal()):
+        return int(version)
+    raise ValueError(f"expected an integer as the version, found {version!r:.60}")
+
+
+def parse_read(reply: Any, *, ordered: bool) -> Event | None:
+    """None if the key has no value."""
+    if reply is None or (_is_pair(reply) and reply[1] is None):
+        return None
+    return _event(reply, ordered)
+
+
+def parse_batch(reply: Any, after: int) -> Batch:
+    items = list(reply.items()) if isinstance(reply, dict) else reply
+    if not isinstance(items, list | tuple):
+        raise ValueError(f'expected a list of events or {{"compacted": version}}, found {reply!r:.60}')
+    if len(items) == 1 and _is_pair(items[0]) and items[0][0] in ("compacted", ":compacted"):
+        compacted = parse_version(items[0][1], ordered=True)
+        return Batch((), max(after, compacted), compacted)
+    events = tuple(_event(item, ordered=True) for item in items)
+    return Batch(events, max([after, *(event.version for event in events)]))
+
+
+def _event(pair: Any, ordered: bool) -> Event:
+    if not _is_pair(pair) or _is_pair(pair[0]):
+        raise ValueError(f"expected [version, value], found {pair!r:.60}")
+    version, value = pair
+    return Event(parse_version(version, ordered=ordered), value)
+
+
+def _is_pair(value: Any) -> bool:
+    return isinstance(value, list | tuple) and len(value) == 2
