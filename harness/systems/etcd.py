@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from typing import Any, ClassVar
 
 from harness.systems.etcd_gateway import CLIENTS, Gateway, WatchStream, encoded, value_of
-from harness.systems.settings import Between
+from harness.systems.settings import Between, OneOf
 from harness.systems.system import Cluster, Node, Refused, System
 
 PEERS = 2380
@@ -44,13 +44,14 @@ class Etcd(System):
     version_command = ("etcd", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {
         "reads": ("linearizable", "serializable"),
-        "actions": ("all", "none", *ACTIONS, "large_writes", "learners", "compact_latest"),
+        "actions": ("all", "none", *ACTIONS, "large_writes", "learners"),
         "recovery": ("keepalive", "prompt"),
         "snapshot_count": Between(10, 500, default=100_000),
         "padding": Between(300, 3000, default=0),
+        "retention": OneOf("all", "1s", "3s"),
     }
     """``padding`` is the number of spaces after each value, so that a log record spans several sectors and a power cut can
-    tear it."""
+    tear it. ``retention`` is the history that automatic compaction keeps."""
     undoes: ClassVar[dict[str, str]] = {"remove_learner": "add_learner"}
     exclude_code = r"/(proxy|client|clientv3|v2\w+)/(?!pkg/)"
 
@@ -61,8 +62,7 @@ class Etcd(System):
 
     @property
     def actions(self) -> tuple[str, ...]:  # type: ignore[override]
-        every = (*ACTIONS, "large_writes", *LEARNER_ACTIONS, "compact_latest")
-        groups = {"all": every, "none": (), "learners": LEARNER_ACTIONS}
+        groups = {"all": (*ACTIONS, "large_writes", *LEARNER_ACTIONS), "none": (), "learners": LEARNER_ACTIONS}
         return groups.get(self.setting("actions"), (self.setting("actions"),))
 
     @property
@@ -71,7 +71,7 @@ class Etcd(System):
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         peers = ",".join(f"{one.name}=http://{one.address}:{PEERS}" for one in cluster.nodes)
-        return [
+        command = [
             "etcd",
             f"--name={node.name}",
             f"--data-dir={node.folder / 'data'}",
@@ -85,6 +85,9 @@ class Etcd(System):
             "--election-timeout=500",
             f"--snapshot-count={self.setting('snapshot_count')}",
         ]
+        if self.setting("retention") != "all":
+            command.append(f"--auto-compaction-retention={self.setting('retention')}")
+        return command
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         serializable = self.setting("reads") == "serializable"
@@ -110,12 +113,6 @@ class Etcd(System):
         with closing(Gateway(node.address)) as connection:
             connection.request("kv/put", {"key": encoded("scratch")})
             revision = connection.request("kv/deleterange", {"key": encoded("scratch")})["header"]["revision"]
-            connection.request("kv/compaction", {"revision": revision})
-
-    def compact_latest(self, node: Node, cluster: Cluster) -> None:
-        """Compact at the current revision, as etcd's maintenance guide does."""
-        with closing(Gateway(node.address)) as connection:
-            revision = connection.request("maintenance/status", {})["header"]["revision"]
             connection.request("kv/compaction", {"revision": revision})
 
     def backup(self, node: Node, cluster: Cluster) -> None:

@@ -3,6 +3,7 @@
 from typing import Any, ClassVar
 
 from harness.errors import UserError
+from harness.workloads.answers import as_integer
 from harness.workloads.workload import Request, Workload
 
 KEY = "lease"
@@ -38,6 +39,9 @@ class Leases(Workload):
         if self.draw() < self.renewed_share:
             return Request("renew", KEY)
         return Request("acquire" if self.draw() < ABANDONED_SHARE else "release", KEY)
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        return as_integer(answer, "a fencing token") if request.f == "acquire" else answer
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f != "release" and answer is not False:

@@ -42,6 +42,8 @@ def parse_read(reply: Any, *, ordered: bool) -> Event | None:
 
 
 def parse_batch(reply: Any, after: int) -> Batch:
+    if reply is None:  # Go encodes an empty list as null
+        return Batch((), after)
     items = list(reply.items()) if isinstance(reply, dict) else reply
     if not isinstance(items, list | tuple):
         raise ValueError(f'expected a list of events or {{"compacted": version}}, found {reply!r:.60}')

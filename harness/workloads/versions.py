@@ -3,10 +3,10 @@
 As with registers, every value is written once, and a key retires after a few changes so that a lost one stays visible.
 """
 
-from contextlib import suppress
 from typing import Any, ClassVar
 
-from harness.workloads.version_replies import CAS, DELETE, READ, WRITE
+from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.version_replies import CAS, DELETE, READ, WRITE, parse_read, parse_version
 from harness.workloads.workload import Request, Workload
 
 KEYS_PER_GROWTH_STEP = 100
@@ -26,6 +26,7 @@ class Versions(Workload):
     settings: ClassVar[dict[str, int]] = {"keys": 3, "writes": 0}
     mix: ClassVar[dict[str, float]] = {READ: 0.4, WRITE: 0.25, CAS: 0.25, DELETE: 0.1}
     stateless_clients = True
+    ordered: ClassVar[bool] = True
     changes_per_key: ClassVar[tuple[int, ...]] = (2, 4, 8, 24)
 
     def __init__(self, *args: Any, **options: Any) -> None:
@@ -66,14 +67,31 @@ class Versions(Workload):
         expected = self.choose(*seen) if self.draw() < OLD_VERSION_SHARE else seen[-1]
         return Request(CAS, key, (expected, self.unique()))
 
+    def with_key(self, request: Request, key: Any) -> Request:
+        arguments = (None, request.arguments[-1]) if request.f == CAS else request.arguments
+        return Request(request.f, key, arguments)
+
+    def convert(self, request: Request, answer: Any) -> Any:
+        try:
+            self._validate(request, answer)
+        except ValueError as error:
+            raise UnreadableAnswer(f"the answer to {request.f}: {error}") from None
+        return answer
+
+    def _validate(self, request: Request, answer: Any) -> None:
+        changed_nothing = request.f != WRITE and (answer is None or answer is False)
+        if request.f == READ:
+            parse_read(answer, ordered=self.ordered)
+        elif not changed_nothing and not (request.f == DELETE and answer is True):
+            parse_version(answer, ordered=self.ordered)
+
     def answered(self, client: int, request: Request, answer: Any) -> None:
         seen = self._seen[request.key]
         if request.f == DELETE or (request.f == READ and answer is None):
             seen.append(None)
         elif request.f == READ:
-            with suppress(TypeError, ValueError):  # the checker reports an answer of the wrong shape
-                version, value = answer
-                seen.append(None if value is None else version)
+            version, value = answer
+            seen.append(None if value is None else version)
         elif answer is not None and answer is not False:
             seen.append(answer)
 
@@ -95,3 +113,4 @@ class Tags(Versions):
     name = "tags"
     about = "versions that are opaque, such as ETags"
     model = "tags"
+    ordered = False

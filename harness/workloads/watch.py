@@ -4,16 +4,28 @@ Each client resumes a key from the last version that it received, at whichever n
 earlier version instead, so that they meet restored and compacted history.
 """
 
-from contextlib import suppress
+from bisect import insort
+from collections import defaultdict
 from typing import Any, ClassVar
 
-from harness.workloads.version_replies import CAS, DELETE, READ, WATCH, WRITE, parse_batch, parse_version
+from harness.workloads.version_replies import DELETE, READ, WATCH, WRITE, parse_batch, parse_version
 from harness.workloads.versions import Versions
-from harness.workloads.workload import Request
+from harness.workloads.workload import Backlog, Request
 
 REWIND_SHARE = 0.25
 FOLLOWED_KEYS = 3
 """A client follows this many retired keys to their end. It gives up older ones, to keep up with a surge of writes."""
+
+
+class _Watcher:
+    def __init__(self) -> None:
+        self.positions: dict[str, int] = {}
+        """For each key that it follows, the version after which it resumes."""
+        self.waits_for: str | None = None
+        """The key whose last watch delivered nothing, although a change was due."""
+
+    def request(self, key: str) -> Request:
+        return Request(WATCH, key, (self.positions[key],))
 
 
 class Watches(Versions):
@@ -23,37 +35,66 @@ class Watches(Versions):
     model = "versioned-watch"
     settings: ClassVar[dict[str, int]] = {"keys": 2, "writes": 0}
     mix: ClassVar[dict[str, float]] = {WATCH: 0.4, WRITE: 0.3, DELETE: 0.2, READ: 0.1}
+    has_consumers = True
     changes_per_key = (4, 16, 32, 64)
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self._positions: dict[int, dict[str, int]] = {}
-        """Client -> a key that it follows -> the version after which it resumes."""
+        self._watchers: defaultdict[int, _Watcher] = defaultdict(_Watcher)
         self._acknowledged: dict[str, list[int]] = {}
+        """The versions of each key's changes, in ascending order."""
+        self._ends: dict[str, int] | None = None
+        """The version of each key when the last fault was healed."""
 
     def _newest(self, key: str) -> int:
-        return max(self._acknowledged.get(key, ()), default=0)
+        return self._acknowledged.get(key, [0])[-1]
 
     def _request(self, client: int, function: str) -> Request:
         if function != WATCH:
             return super()._request(client, function)
-        if self.draw() < REWIND_SHARE:
+        watcher = self._watchers[client]
+        positions = watcher.positions
+        if watcher.waits_for is not None:  # watching anything else could replace a stalled subscription
+            return watcher.request(watcher.waits_for)
+        if self._ends is None and self.draw() < REWIND_SHARE:
             key = self._recent_key()
-            return Request(WATCH, key, (self.choose(0, *self._acknowledged.get(key, ())),))
-        positions = self._positions.get(client, {})
+            positions[key] = self.choose(0, *self._acknowledged.get(key, ()))
+            return watcher.request(key)
         unfinished = [key for key in positions if key not in self._live and positions[key] < self._newest(key)]
-        positions = {key: positions.get(key, 0) for key in (*unfinished[-FOLLOWED_KEYS:], *self._live)}
-        self._positions[client] = positions
-        behind = [key for key in positions if positions[key] < self._newest(key)]
-        key = self.choose(*(behind or positions))
-        return Request(WATCH, key, (positions[key],))
+        watcher.positions = {key: positions.get(key, 0) for key in (*unfinished[-FOLLOWED_KEYS:], *self._live)}
+        behind = [key for key, position in watcher.positions.items() if position < self._newest(key)]
+        return watcher.request(self.choose(*(behind or self._live)))
+
+    def _validate(self, request: Request, answer: Any) -> None:
+        if request.f == WATCH:
+            parse_batch(answer, request.value)
+        else:
+            super()._validate(request, answer)
+
+    def with_key(self, request: Request, key: Any) -> Request:
+        return Request(WATCH, key, (0,)) if request.f == WATCH else super().with_key(request, key)
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
-        with suppress(ValueError):  # a delete may return no version, and the checker reports any other shape
-            if request.f == WATCH:
-                self._positions.setdefault(client, {})[request.key] = parse_batch(answer, request.value).position
-            elif request.f in (WRITE, CAS, DELETE):
-                self._acknowledged.setdefault(request.key, []).append(parse_version(answer, ordered=True))
+        if request.f == WATCH:
+            watcher = self._watchers[client]
+            position = parse_batch(answer, request.value).position
+            watcher.positions[request.key] = position
+            got_nothing = position == request.value
+            watcher.waits_for = request.key if got_nothing and position < self._newest(request.key) else None
+        elif request.f != READ and not isinstance(answer, bool | None):
+            insort(self._acknowledged.setdefault(request.key, []), parse_version(answer, ordered=True))
+
+    def mark_end(self) -> None:
+        self._ends = {key: self._newest(key) for key in self._acknowledged}
+
+    def backlog(self, client: int) -> Backlog | None:
+        watcher, ends = self._watchers[client], self._ends or {}
+        behind = {key: position for key, position in watcher.positions.items() if position < ends.get(key, 0)}
+        if not behind:
+            return None
+        size = sum(behind[key] < version <= ends[key] for key in behind for version in self._acknowledged[key])
+        key = watcher.waits_for if watcher.waits_for in behind else next(iter(behind))
+        return Backlog(watcher.request(key), size, f"watches {key} at version {behind[key]} of {ends[key]}")
 
     def last(self, client: int) -> list[Request]:
         return [*super().last(client), *(Request(WATCH, key, (0,)) for key in reversed(self._acknowledged))]

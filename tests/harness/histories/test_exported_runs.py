@@ -17,7 +17,7 @@ from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS
 from harness.runs.execute import execute
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Fault, Plan, Workload
-from tests.harness.workloads.test_verdicts import run
+from tests.harness.workloads.test_verdicts import CHECKED, run
 
 WRITERS = {".jsonl": write_native, ".edn": write_edn}
 VERDICTS = {True: "PASS", False: "FAIL"}
@@ -39,7 +39,7 @@ def as_recorded(row):
 
 
 @pytest.mark.parametrize("suffix", WRITERS)
-@pytest.mark.parametrize("name", [name for name, workload in WORKLOADS.items() if workload.model])
+@pytest.mark.parametrize("name", CHECKED)
 def test_export_of_each_workload_keeps_its_verdict(tmp_path, name, suffix):
     path, model = tmp_path / f"history{suffix}", WORKLOADS[name].model
     for forgets_at in (100, -1):
@@ -76,3 +76,11 @@ def test_export_cannot_load_a_model_file(tmp_path):
     write_native(tmp_path / "h.jsonl", map(as_recorded, run("set", 20)), metadata={"model": "mine.py:Model"})
     with pytest.raises(ValueError, match="--model"):
         check_file(tmp_path / "h.jsonl")
+
+
+@pytest.mark.parametrize("suffix", WRITERS)
+def test_export_of_leases_keeps_their_time_to_live(tmp_path, suffix):
+    path = tmp_path / f"history{suffix}"
+    rows = [as_recorded(row) for row in run("fenced-lock", 20) if row.f == "acquire"]
+    WRITERS[suffix](path, rows, metadata={"model": "lease", "init": {"ttl_ms": 1000}})
+    assert check_file(path).violations[0].rule == "linearizability/lease-ended-early"

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.systems import etcd
+from harness.systems import etcd, etcd_gateway
 
 FOUND = b'{"kvs": [{"value": "ImEi", "mod_revision": "2"}]}'
 
@@ -34,7 +34,7 @@ def serve(monkeypatch):
                     connection.sendall(response)
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        monkeypatch.setattr(etcd, "CLIENTS", listener.getsockname()[1])
+        monkeypatch.setattr(etcd_gateway, "CLIENTS", listener.getsockname()[1])
         monkeypatch.setattr(etcd, "_idle", idle := {})
         yield lambda *connections: threading.Thread(target=answer, args=(connections,), daemon=True).start()
     for connection in idle.values():

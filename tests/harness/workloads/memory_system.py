@@ -6,9 +6,12 @@ import itertools
 from collections import defaultdict
 from typing import Any
 
+from tests.harness.workloads.versioned_store import VersionedStore
 
-class MemorySystem:
+
+class MemorySystem(VersionedStore):
     def __init__(self) -> None:
+        super().__init__()
         self.registers: dict[str, Any] = {}
         self.lists: defaultdict[str, list[Any]] = defaultdict(list)
         self.sets: defaultdict[str, set[Any]] = defaultdict(set)
@@ -71,6 +74,9 @@ class MemorySystem:
         assert not self.holder.get(lock), "the workload would wait for ever"
         self.holder[lock] = True
         return next(self.fences)
+
+    def renew(self, lock: str) -> None:
+        assert self.holder[lock]
 
     def release(self, lock: str) -> None:
         self.holder[lock] = False

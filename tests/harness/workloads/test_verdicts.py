@@ -17,7 +17,8 @@ from harness.workloads.workload import Request, Workload, ask
 from tests.harness.workloads.memory_system import MemorySystem
 
 CLIENTS = 4
-CHECKED = [name for name, workload in WORKLOADS.items() if workload.model]
+CHECKED = [name for name, workload in WORKLOADS.items() if workload.model not in ("", "lease")]
+"""Leases need a clock, which ``MemorySystem`` lacks."""
 
 
 def run(name: str, count: int, *, forgets_at: int = -1) -> list[Operation]:
@@ -68,7 +69,10 @@ def _row(kind: Any, clock: int, client: int, seq: int, request: Request, value: 
 
 
 def verdict(name: str, rows: list[Operation]) -> bool | None:
-    return check(history_of(rows), make_model(WORKLOADS[name].model, WORKLOADS[name].init)).legal
+    history = history_of(rows)
+    if "watch" in name:
+        history.final_from = rows[-1].time_ns  # as in a run, whose watchers may give up retired keys
+    return check(history, make_model(WORKLOADS[name].model, WORKLOADS[name].init)).legal
 
 
 @pytest.mark.parametrize("name", CHECKED)

@@ -22,8 +22,11 @@ def test_workload_calls_only_the_methods_it_declares(name: str) -> None:
     for _ in range(300):
         request = workload.next(0)
         assert request is not None
+        if workload.model == "lease":
+            system.holder[request.key] = request.f != "acquire"  # an abandoned lease has expired
         workload.answered(0, request, ask(system, request))
         asked.add(request.f)
+    system.holder.clear()
     for request in workload.last(0)[:20]:
         ask(system, request)
         asked.add(request.f)
