@@ -63,3 +63,17 @@ def test_leader_is_found_right_after_its_restart(serve):
     serve([leads, leads], [leads])
     cluster = SimpleNamespace(nodes=[SimpleNamespace(name="n1", address="127.0.0.1")])
     assert [etcd.Etcd().leader(cluster) for _ in range(3)] == ["n1"] * 3
+
+
+def test_watch_reports_deletes_compaction_and_a_closed_stream(serve):
+    def stream(*results):
+        return [b"HTTP/1.0 200 OK\r\n\r\n" + b"".join(json.dumps({"result": one}).encode() + b"\n" for one in results)]
+
+    events = [{"kv": {"value": "ImEi", "mod_revision": "2"}}, {"type": "DELETE", "kv": {"mod_revision": "5"}}]
+    serve(stream({"created": True}, {"events": events}), stream({"canceled": True, "compact_revision": "9"}))
+    with closing(etcd_gateway.WatchStream("127.0.0.1", "key", 0)) as watch:
+        assert watch.poll(60) == [(2, "a"), (5, None)]
+        with pytest.raises(ConnectionError):
+            watch.poll(60)
+    with closing(etcd_gateway.WatchStream("127.0.0.1", "key", 5)) as watch:
+        assert watch.poll(60) == {"compacted": 8}
