@@ -77,12 +77,17 @@ class Watches(Versions):
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == WATCH:
             watcher = self._watchers[client]
-            position = parse_batch(answer, request.value).position
-            watcher.positions[request.key] = position
-            got_nothing = position == request.value
-            watcher.waits_for = request.key if got_nothing and position < self._newest(request.key) else None
+            batch = parse_batch(answer, request.value)
+            watcher.positions[request.key] = batch.position
+            is_behind = batch.position < self._newest(request.key)
+            watcher.waits_for = request.key if is_behind and not batch.events else None
         elif request.f != READ and not isinstance(answer, bool | None):
             insort(self._acknowledged.setdefault(request.key, []), parse_version(answer, ordered=True))
+
+    def refused(self, client: int, request: Request) -> None:
+        super().refused(client, request)
+        if request.f == WATCH:  # the node may never serve this key
+            self._watchers[client].waits_for = None
 
     def mark_end(self) -> None:
         self._ends = {key: self._newest(key) for key in self._acknowledged}
