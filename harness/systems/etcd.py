@@ -48,7 +48,7 @@ class Etcd(System):
         "recovery": ("keepalive", "prompt"),
         "snapshot_count": Between(10, 500, default=100_000),
         "padding": Between(300, 3000, default=0),
-        "retention": OneOf("all", "1s", "3s"),
+        "retention": OneOf("all", "1s"),
     }
     """``padding`` is the number of spaces after each value, so that a log record spans several sectors and a power cut can
     tear it. ``retention`` is the history that automatic compaction keeps."""
