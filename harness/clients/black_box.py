@@ -497,6 +497,8 @@ class BlackBoxClients:
                 type_, error = "info", describe_exception(UnreadableAnswer(why))
         elif client.index != NOT_IN_LOAD and type_ == "fail":
             self.workload.refused(client.index, request)
+            if self.workload.contended and client.declined and client.role == "roaming":
+                self.ok_counts[client.index] += 1
         declined = client.declined and error != TIMED_OUT
         kind = kind_of(request.function, request.value)
         self.service.observe(kind, self._number(client), type_ == "ok", declined, now_ns - latency_ns, now_ns)

@@ -13,6 +13,8 @@ from contextlib import suppress
 from itertools import groupby
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from harness.clients.black_box import BlackBoxClients, Client, close
 from harness.consistency_levels import WEAK, level_of
 from harness.systems.system import has_cluster_client
@@ -65,6 +67,8 @@ class FinalReads:
         self._awaits_catch_up = not (system.quiet_s or system.final_reads_once or weak)
         """Otherwise the harness repeats all final reads."""
         self._cancelled = False
+        self._has_stalled = False
+        """Whether a subscription has used up the recovery time. One is proof enough, so the others stop waiting."""
         for position, name in enumerate(names):
             threading.Thread(target=self._read_all, args=(name, position), daemon=True).start()
 
@@ -137,6 +141,7 @@ class FinalReads:
                 self._states[name] = ANSWERS
             if answer is None:
                 break
+        self._follow(client, read.request, answer)
         empty_pages = 0
         while empty_pages < MAX_EMPTY_PAGES:
             request = self.clients.workload.next_page(read.request, answer)
@@ -147,6 +152,25 @@ class FinalReads:
             empty_pages = 0 if advanced else empty_pages + 1
             answer = [*answer, *page]
         return answer
+
+    def _follow(self, client: Client, request: Request, answer: Any) -> None:
+        """Follow a subscription to its end. Raises _Failed."""
+        workload, system = self.clients.workload, self.clients.system
+        progress_s = time.monotonic()
+        while not self._cancelled and not self._has_stalled:
+            following = workload.resume(request, answer)
+            if following is None:
+                return
+            waited_s = time.monotonic() - progress_s
+            if following != request:
+                request, progress_s = following, time.monotonic()
+                answer = self._ask(client, request)
+            elif waited_s < system.recovery_s:
+                time.sleep(max(RETRY_S, waited_s / 4))
+                answer = self._ask(client, request)
+            else:
+                answer = self._ask(client, replace(request, recorded=f"final-{request.f}"))
+                self._has_stalled |= workload.resume(request, answer) == request
 
     def _ask(self, client: Client, request: Request) -> Any:
         outcome, error, answer = self.clients.ask(client, request, time.monotonic_ns())

@@ -20,6 +20,7 @@ class Leases(Workload):
     model = "lease"
     settings: ClassVar[dict[str, int]] = {"ttl_ms": 1000, "clock_error_ms": 0}
     init: ClassVar[Any] = {"ttl_ms": settings["ttl_ms"]}
+    contended = True
     renewed_share: ClassVar[float] = 0.0
 
     def __init_subclass__(cls) -> None:

@@ -104,6 +104,12 @@ class Watches(Versions):
     def last(self, client: int) -> list[Request]:
         return [*super().last(client), *(Request(WATCH, key, (0,)) for key in reversed(self._acknowledged))]
 
+    def resume(self, request: Request, answer: Any) -> Request | None:
+        if request.f != WATCH:
+            return None
+        position = parse_batch(answer, request.value).position
+        return Request(WATCH, request.key, (position,)) if position < self._newest(request.key) else None
+
 
 class CoalescedWatches(Watches):
     name = "coalesced-watch"

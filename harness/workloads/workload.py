@@ -175,6 +175,13 @@ class Workload:
         """The request that continues a final read, if the list ``received`` so far stops short of the end."""
         return None
 
+    def resume(self, request: Request, answer: Any) -> Request | None:
+        """The request that continues a subscription in the final reads; None if it has reached the end.
+
+        If that is the same request, it is repeated for the recovery time, and then once more as ``final-FUNCTION``.
+        """
+        return None
+
     def answered(self, client: int, request: Request, answer: Any) -> None:
         """Called when a request succeeded."""
 

@@ -63,7 +63,7 @@ def accesses(op: Op) -> Iterator[Access]:
     elif op.f == "poll":
         if ok and op.value == 0:
             yield Access(op, op.key, "read", freeze([value for _, value in op.result or ()]))
-    elif ok or op.f != "read":
+    elif op.f not in ("vread", "watch", "final-watch") and (ok or op.f != "read"):
         yield Access(op, op.key, op.f, freeze(op.result if op.f == "read" else op.value))
 
 
