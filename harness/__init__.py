@@ -13,6 +13,7 @@ from harness import _compat
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from harness.api.bundling import bundle as bundle
     from harness.api.checking import check as check
     from harness.api.listener import Interrupted as Interrupted
     from harness.api.reproducing import replay as replay
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from harness.api.running import simulate as simulate
     from harness.checkers.checker import Checker as Checker
     from harness.checkers.checker import Inconclusive as Inconclusive
+    from harness.compose.variables import Variables as Variables
     from harness.errors import HarnessFault as HarnessFault
     from harness.errors import UserError as UserError
     from harness.systems.image import Image as Image
@@ -33,11 +35,13 @@ if TYPE_CHECKING:
     from nemesis.plan import Plan as Plan
 
 _EXPORTS = {
+    "harness.api.bundling": ("bundle",),
     "harness.api.checking": ("check",),
     "harness.api.listener": ("Interrupted",),
     "harness.api.reproducing": ("replay", "shrink"),
     "harness.api.running": ("run", "simulate"),
     "harness.checkers.checker": ("Checker", "Inconclusive"),
+    "harness.compose.variables": ("Variables",),
     "harness.errors": ("HarnessFault", "UserError"),
     "harness.systems.image": ("Image",),
     "harness.systems.settings": ("Between", "OneOf"),

@@ -29,6 +29,7 @@ GROUPS = {
         "simulate": "Run many fault plans in virtual time, on all cores.",
         "replay": "Run a recorded run or a plan again.",
         "shrink": "Find a smaller plan that fails in the same way.",
+        "bundle": "Pack a run into one file that another person can replay.",
         "check": "Check a recorded run again, or a history from another tool.",
         "report": "Write the report of a run or a campaign again.",
     },

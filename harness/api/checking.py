@@ -12,6 +12,7 @@ from harness.record.results import CheckResult
 from harness.record.store import find_run
 from harness.runs.checking import check_run, render
 from harness.runs.result import RunResult
+from harness.runs.stored_code import announce_code_of_run
 
 
 def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
@@ -29,6 +30,7 @@ def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
             raise UserError(str(error)) from error
     refuse_history_options(list(options))
     directory = find_run(path)
+    announce_code_of_run(directory)
     result = RunResult(directory, check_run(directory))
     render(directory)
     return result

@@ -19,6 +19,7 @@ from harness.errors import HarnessFault, UserError
 from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import ensure_writable, find_run, read_environment
 from harness.runs.checking import render
+from harness.runs.plan_file import plan_path
 from harness.search.backend_choice import named_backend, search_backend
 from harness.search.interrupt import interruptible
 from harness.search.recorded_runner import RecordedRunner
@@ -155,7 +156,7 @@ def _resolve(
         raise UserError(f"no such plan file or run directory: {path}")
     run = find_run(path) if path.is_dir() else None
     plan = given_plan(system, given | {"plan": path if run is None else run / "plan.json"}, listener)
-    return plan, None if changed else run, run or path.parent
+    return plan, None if changed else run, run or plan_path(path).parent
 
 
 def _must_be_runnable(plan: Plan, run: Path | None, runner: Runner) -> None:

@@ -15,6 +15,7 @@ import tty
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from harness.masking import Mask
 from harness.record.log_lines import COLOUR, LOAD_BEGINS, LONGEST_LINE, STAMP
 from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
 
@@ -55,6 +56,8 @@ class OutputLog:
         self._path = path
         self.on_lines: Callable[[bytes], None] = lambda _: None
         """Called with all complete lines, without colour codes."""
+        self.mask = Mask({})
+        """Applied before anything else sees a line, so that no secret gets into a site, and from there into a plan."""
         self._unfinished: dict[int, bytes] = {}
         """The last line of each stream, if it has not ended."""
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
@@ -83,7 +86,7 @@ class OutputLog:
             self._unfinished[stream], rest = rest, b""
         if not newline and not rest:
             return []
-        lines = (whole if newline else rest) + b"\n"
+        lines = self.mask.data(whole if newline else rest) + b"\n"
         self._append(lines)
         lines = _COLOUR.sub(b"", lines) if b"\x1b" in lines else lines
         self.on_lines(lines)
@@ -92,7 +95,7 @@ class OutputLog:
     def end(self) -> None:
         """Append the unfinished lines as one line without a newline, which marks it as cut off."""
         if self._unfinished:
-            self._append(b" ".join(self._unfinished.values()))
+            self._append(self.mask.data(b" ".join(self._unfinished.values())))
             self._unfinished.clear()
 
     def note(self, line: str) -> None:

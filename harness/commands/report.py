@@ -20,6 +20,7 @@ def command(run: Path, baseline: Path | None, as_json: bool) -> int:
     from harness.record.results import read_results
     from harness.record.store import find_run
     from harness.runs.checking import check_run, render, render_campaign
+    from harness.runs.stored_code import announce_code_of_run
 
     if run.is_file() and run.suffix == ".json":
         from harness.devtools.kill_matrix.page import write_page
@@ -29,7 +30,11 @@ def command(run: Path, baseline: Path | None, as_json: bool) -> int:
     if (run / "campaign.json").is_file():
         return _finish(as_json, None, run, run / "report.html", render_campaign(run, sorted(run.glob("failure-*"))))
     directory = find_run(run)
-    results = read_results(directory) if (directory / "results.json").is_file() else check_run(directory)
+    if (directory / "results.json").is_file():
+        results = read_results(directory)
+    else:
+        announce_code_of_run(directory)
+        results = check_run(directory)
     warnings = render(directory, None if baseline is None else find_run(baseline))
     return _finish(as_json, results.verdict, directory, directory / "report.html", warnings)
 

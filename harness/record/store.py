@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError, writing_to
+from harness.masking import concealed_arguments
 from harness.record.own_commit import own_commit
 from harness.record.rows import DECIDED_KINDS, AgentEvent, FaultEvent, Operation, RowWriter
 from nemesis.plan import Plan, encode_plan, load_plan
@@ -86,7 +87,7 @@ def environment() -> dict[str, Any]:
         "system": f"{platform.system()} {platform.release()}",
         "machine": platform.machine(),
         "cpus": os.cpu_count(),
-        "command": " ".join(["torture", *sys.argv[1:]]),
+        "command": " ".join(["torture", *concealed_arguments(sys.argv[1:])]),
         **_versions(),
     }
 

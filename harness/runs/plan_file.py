@@ -16,6 +16,8 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.own_files import file_of
+from harness.runs.bundle_file import is_bundle, unpack_bundle
+from harness.runs.stored_code import announce_code
 from harness.runs.system_plan import PlanOptions, base_plan, system_used
 from harness.systems.find import named
 from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan, read_plan_bytes
@@ -38,10 +40,22 @@ FIELDS = {
 
 
 def read_plan(path: Path, asked: PlanOptions | None = None) -> Plan:
-    """Read and complete the plan in a file. Raises UserError or PlanError."""
+    """Read and complete the plan in a file or bundle, with a notice if it has code. Raises UserError or PlanError."""
     if not path.is_file():
         raise UserError(f"no such plan file: {path}")
-    return complete_plan(read_plan_bytes(path), str(path), asked, path.parent)
+    options = asked or PlanOptions("")
+    file = plan_path(path)
+
+    def complete(written: PlanJson) -> PlanJson:
+        announce_code(written, path, own_system=bool(options.system))
+        return _completed(written, asked=options, folder=file.parent, where=str(path))
+
+    return decode_plan(read_plan_bytes(file), str(path), complete)
+
+
+def plan_path(path: Path) -> Path:
+    """For a bundle, unpack it and return its smallest plan. Any other path is returned as it is. Raises UserError."""
+    return unpack_bundle(path) if is_bundle(path) else path
 
 
 def complete_plan(data: bytes, where: str, asked: PlanOptions | None = None, folder: Path = Path()) -> Plan:

@@ -28,13 +28,16 @@ from harness.backends.linux import must_be_linux
 from harness.backends.memory import memory_directory
 from harness.backends.registry import find_backend
 from harness.errors import HarnessFault, UserError, writing_to
+from harness.masking import Mask
 from harness.plugins.registry import plugin_for
 from harness.record.rows import FaultEvent, RowWriter
+from harness.record.scrubbing import scrub_run
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.runs import early_end
 from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.watchdog import Aborted, Watchdog
+from harness.systems.secret_values import secrets_of
 from nemesis.deadline import Deadline
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
@@ -121,6 +124,7 @@ def record_run(
         directory = new_run_directory(store, plan.name, plan.seed)
         link_latest(store, directory)
     facts = environment() | {"world": entry.world, "backend": entry.name}
+    mask = Mask(secrets_of(plan))
     with writing_to(directory):
         directory.mkdir(parents=True, exist_ok=True)
         write_plan(directory, plan)
@@ -129,6 +133,7 @@ def record_run(
     if entry.wraps:
         errors, more = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
         write_environment(directory, facts | more)
+        scrub_run(directory, mask)
         return RunOutcome(directory, False, errors)
     if entry.own_loop:
         entry.own_loop(plan, directory)
@@ -144,11 +149,13 @@ def record_run(
                 run.save_disks(data)
     finally:
         faults.close()
+        scrub_run(directory, mask)
     if more := run.backend.facts():
         write_environment(directory, facts | dict(more))
     if run.refusal is not None:
+        run.refusal.args = tuple(mask.nested(run.refusal.args))
         raise run.refusal
-    return RunOutcome(directory, run.interrupted, tuple(run.errors), run.watchdog.interrupted_s)
+    return RunOutcome(directory, run.interrupted, tuple(map(mask.text, run.errors)), run.watchdog.interrupted_s)
 
 
 def with_time_to_settle(plan: Plan) -> Plan:

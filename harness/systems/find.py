@@ -24,6 +24,7 @@ from types import ModuleType
 import msgspec
 
 from harness.errors import UserError
+from harness.masking import concealed_arguments, reveal
 from harness.systems.declared import invalid_declarations
 from harness.systems.hooks import has_hook, invalid_members
 from harness.systems.pickling import unpickled
@@ -78,7 +79,7 @@ def _named(text: str) -> SystemUsed:
     if name.endswith(".py") or class_name:
         file = Path(path + ".py" if class_name else name)
         directory = "" if file.is_absolute() else str(Path.cwd())
-        return SystemUsed(name, tuple(arguments), _text_of(file), directory=directory)
+        return SystemUsed(name, concealed_arguments(arguments), _text_of(file), directory=directory)
     if name not in BUNDLED:
         here = f"; for your own file, write ./{name}.py" if Path(f"{name}.py").is_file() else ""
         known = (DEFAULT_SYSTEM, *BUNDLED)
@@ -86,7 +87,7 @@ def _named(text: str) -> SystemUsed:
             f"unknown system {name!r}{did_you_mean(name, known)}{here}; the bundled systems are "
             f"{', '.join(known)}. To test your own, start with `torture init my_store.py`"
         )
-    return SystemUsed(name, tuple(arguments))
+    return SystemUsed(name, concealed_arguments(arguments))
 
 
 def load(used: SystemUsed) -> System:
@@ -103,8 +104,9 @@ def load(used: SystemUsed) -> System:
     else:
         file, text = Path(path + ".py" if class_name else used.name), used.text
     class_ = _class_of(_module(file, text, located(file, used)), file, class_name)
+    arguments = tuple(map(reveal, used.arguments))
     try:
-        system = class_(used.arguments)
+        system = class_(arguments)
     except Exception as error:
         raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_summary(error)}") from error
     return _with_settings(system, used)
@@ -227,6 +229,10 @@ def _where(error: BaseException, file: Path) -> str:
 
 
 def _summary(error: BaseException) -> str:
+    if isinstance(error, UserError):
+        return str(error)
+    if isinstance(error, KeyError) and traceback.extract_tb(error.__traceback__)[-1].filename == "<frozen os>":
+        return f"the variable {error.args[0]} is not set; set it in your shell"
     if isinstance(error, SyntaxError):
         return f"{error.msg}: {(error.text or '').strip()}".rstrip(": ")
     return f"{type(error).__name__}: {error}".rstrip(": ")

@@ -67,7 +67,7 @@ def incarnation(
     """Describe the node's next start; set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk`` is true at the first
     start and after a wipe. ``inherited`` is the base environment, which the system and image extend. Raises UserError."""
     with as_system_mistake(system):
-        commands = _commands(system, node, cluster)
+        commands = commands_of(system, node, cluster)
         own = {name: str(value) for name, value in system.environment(node, cluster).items()}
         files = dict(system.files(node, cluster)) if empty_disk else {}
         before = system.prepare(node, cluster) if empty_disk and has_hook(system, "prepare") else []
@@ -97,7 +97,7 @@ def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]
     """Node -> the names of its processes; empty for a system with a single ``command``. Raises SystemMistake."""
     with as_system_mistake(system):
         nodes = cluster.nodes if has_hook(system, "processes") else ()
-        return {node.name: tuple(_commands(system, node, cluster)) for node in nodes}
+        return {node.name: tuple(commands_of(system, node, cluster)) for node in nodes}
 
 
 def client_command(system: System, node: Node, cluster: Cluster) -> tuple[str, ...]:
@@ -111,7 +111,7 @@ def source_name(node: str, process: str) -> str:
     return f"{node}.{process}" if process else node
 
 
-def _commands(system: System, node: Node, cluster: Cluster) -> dict[str, tuple[str, ...]]:
+def commands_of(system: System, node: Node, cluster: Cluster) -> dict[str, tuple[str, ...]]:
     """Map each process name to its command. An empty command means the image's default command."""
     if not has_hook(system, "processes"):
         words = [] if type(system).command is System.command else system.command(node, cluster)

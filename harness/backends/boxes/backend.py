@@ -52,6 +52,7 @@ from harness.systems.container import containers, hostnames
 from harness.systems.hooks import images_of
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of
+from harness.systems.secret_values import secrets_of
 from harness.systems.system import Node, System, replaces_nodes
 from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskSteps
@@ -152,6 +153,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             network=not abilities().network,
             disks=not abilities().disks,
             log_events=dict(self.system.log_events),
+            secrets=secrets_of(self.plan),
             started_ns=self.started_ns,
             paths=tuple(path or os.getcwd() for path in sys.path),  # noqa: PTH109
             shared=(str(self.directory / assertions.FOLDER),),

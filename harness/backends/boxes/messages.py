@@ -46,6 +46,8 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     """Whether sync(2) and syncfs(2) can be forwarded to the simulated disks."""
     shared: tuple[str, ...] = ()
     """Host directories that all nodes write to directly, without an overlay."""
+    secrets: dict[str, str] = {}
+    """The values to mask in logs -> their names."""
 
 
 class Program(msgspec.Struct, frozen=True):

@@ -38,6 +38,7 @@ from harness.backends.output import NodeOutput, open_streams
 from harness.errors import HarnessFault
 from harness.ipc.children import Children, print_to
 from harness.ipc.seq_queue import SeqQueue
+from harness.masking import Mask
 from harness.record import assertions
 from harness.systems import node_exec
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
@@ -282,6 +283,7 @@ class _Server:
             fcntl.fcntl(near[-1], fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
         log_file = NodeOutput(near, path, setup.log_events, setup.started_ns)
+        log_file.mask = Mask(setup.secrets)
         log_file.on_lines = lambda lines: self._report_sites(request.node, lines)
         self.outputs[log_file.fileno()] = _Output(request.node, request.incarnation, program.name, log_file)
         self.poll.register(log_file, select.POLLIN)

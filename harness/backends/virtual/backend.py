@@ -32,6 +32,7 @@ from harness.systems.container import containers, hostnames
 from harness.systems.find import located
 from harness.systems.incarnation import make_cluster
 from harness.systems.resolve import system_of, system_used
+from harness.systems.secret_values import secrets_of
 from nemesis.faults import Parameter
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import AgentView, Evidence, MemberChange, NotSupported
@@ -128,8 +129,9 @@ class VirtualBackend:
         roots = {name: container.root for name, container in in_images.items()}
         names = {node.name: hostnames(self.system, node) for node in self.cluster.nodes}
         paths = str(self.directory), str(working_directory)
+        secrets = secrets_of(self.plan)
         self._tracer.begin(
-            Setup(self.plan.seed, *paths, nodes, events, dict(os.environ), trace, until_load, roots, names)
+            Setup(self.plan.seed, *paths, nodes, events, dict(os.environ), trace, until_load, roots, names, secrets)
         )
         for name, seen in self.restart([node.number for node in self._nodes]).items():
             if "error" in seen:

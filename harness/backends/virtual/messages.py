@@ -59,6 +59,8 @@ class Setup(NamedTuple):
     """Node name -> its root directory, for the nodes that run in an image."""
     hostnames: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
     """Node name -> its other host names."""
+    secrets: dict[str, str] = {}  # noqa: RUF012
+    """The values to mask in logs -> their names."""
 
 
 class Program(NamedTuple):

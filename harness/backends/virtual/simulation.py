@@ -31,6 +31,7 @@ from harness.backends.virtual.programs import fork_program, give_identity
 from harness.backends.virtual.scheduler import Scheduler
 from harness.backends.virtual.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracee import Process
+from harness.masking import Mask
 from harness.record import assertions
 from nemesis.draws import stream
 from nemesis.faults.messages import CLIENTS
@@ -154,6 +155,7 @@ class Simulation:
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
         events = self.setup.log_events if machine.number >= 0 else {}
         log = OutputLog(self.directory / "logs" / log_name, events, started_ns, lambda: self.scheduler.now, decimals=6)
+        log.mask = Mask(self.setup.secrets)
 
         def report_sites(lines: bytes) -> None:
             for site in self.scheduler.sites.log_lines(machine.number, lines) if machine.number >= 0 else ():

@@ -13,9 +13,11 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.checker import Checker, Inconclusive
 from harness.checkers.recording import Recording
 from harness.errors import UserError
+from harness.masking import Mask
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.systems.declared import checker_name
 from harness.systems.resolve import system_of
+from harness.systems.secret_values import secrets_of
 
 
 def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
@@ -34,9 +36,16 @@ def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
         while name in used:
             name = f"{name}-2"
         used.add(name)
-        yield _run(checker, name, case)
+        yield _masked(_run(checker, name, case), Mask(secrets_of(case.plan)))
     for name in sorted(set(names) - set(map(checker_name, checkers))):
         yield CheckResult(name, Verdict.INCONCLUSIVE, f"the checker did not run because {why}")
+
+
+def _masked(result: CheckResult, mask: Mask) -> CheckResult:
+    violations = tuple(
+        replace(one, sentence=mask.text(one.sentence), details=mask.nested(one.details)) for one in result.violations
+    )
+    return replace(result, summary=mask.text(result.summary), violations=violations, stats=mask.nested(result.stats))
 
 
 def _run(checker: Any, name: str, case: Case) -> CheckResult:

@@ -7,7 +7,9 @@ from typing import Any
 
 import harness
 from harness.api.options import Options
+from harness.bundles.writing import Bundle
 from harness.checkers.recording import InjectedFault, Op, Recording
+from harness.compose.variables import Variables
 from harness.devtools.documents.docstrings import field_descriptions
 from harness.devtools.markdown import markdown_table
 from harness.record.log_lines import LogLine
@@ -21,6 +23,7 @@ from harness.systems.system import Node, System
 CLASSES = {
     "System": "How your nodes start and how clients talk to them. See [your system](../your-system.md).",
     "Image": "A container image, with the options that `docker run` would get.",
+    "Variables": "`Variables(__file__)`: values from the shell and `.env`, which [plans do not store](../trust.md).",
     "Between": "`Between(lowest, highest, default=None)`: a setting whose number [varies between runs](../coverage.md).",
     "OneOf": "`OneOf(*values)`: a setting whose choice varies between runs.",
     "Refused": "Raise it in a client if the operation certainly had no effect.",
@@ -33,8 +36,21 @@ CLASSES = {
     "HarnessFault": "Raised if the harness itself fails before there is a verdict.",
     "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C. Its `result` is what was done and saved by then.",
 }
-FUNCTIONS = ("run", "simulate", "replay", "shrink", "check")
-RECORDS = (Node, Image, RunResult, CampaignResult, ReplayResult, ShrinkResult, Recording, Op, InjectedFault, LogLine)
+FUNCTIONS = ("run", "simulate", "replay", "shrink", "check", "bundle")
+RECORDS = (
+    Node,
+    Image,
+    Variables,
+    Bundle,
+    RunResult,
+    CampaignResult,
+    ReplayResult,
+    ShrinkResult,
+    Recording,
+    Op,
+    InjectedFault,
+    LogLine,
+)
 
 
 def reference() -> str:

@@ -1,0 +1,75 @@
+"""The README.md of a bundle: a short text to paste into a bug report."""
+
+import shlex
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from harness.record.results import Results
+from harness.runs.bundle_file import Manifest
+from harness.systems.resolve import system_title
+from nemesis.faults import Fault
+from nemesis.plan import SECOND, Plan, members
+
+FAULTS_SHOWN = 12
+
+
+def describe(name: str, plan: Plan, results: Results, facts: Mapping[str, Any], manifest: Manifest) -> str:
+    """``name``: the bundle's file name. ``plan``: its smallest plan. ``facts``: the run's env.json."""
+    file = shlex.quote(name)
+    sections = {
+        "What happened": [f"{system_title(plan)}, {len(members(plan.cluster))} nodes", results.sentence],
+        "Faults": list(_faults(plan)),
+        "To reproduce it, and to test a fix": [
+            "# These commands run the code in the bundle with your rights. It is a ZIP file: read it first.",
+            f"torture replay {file}",
+            f"torture retest {file}",
+        ],
+        "Not included": list(_needs(plan, manifest)),
+        "Versions": list(_versions(facts)),
+    }
+    lines = [f"# Fault-injection test: {results.verdict}"]
+    for heading, texts in sections.items():
+        if texts:
+            # In an indented block, no text from the system under test can become markup.
+            lines += ["", f"## {heading}", "", *(f"    {line}" for text in texts for line in text.splitlines())]
+    return "\n".join(lines) + "\n"
+
+
+def _faults(plan: Plan) -> Iterator[str]:
+    yield from map(_fault, plan.faults[:FAULTS_SHOWN])
+    if len(plan.faults) > FAULTS_SHOWN:
+        yield f"and {len(plan.faults) - FAULTS_SHOWN} more; `torture shrink` finds the ones that matter"
+    if plan.final_power_cut:
+        yield "a power cut of all nodes at the end"
+
+
+def _fault(fault: Fault) -> str:
+    words = [fault.kind, fault.target, *(f"{name}={value}" for name, value in fault.params.items())]
+    if fault.at_ns is not None:
+        words.append(f"at {fault.at_ns / SECOND:.4g} s")
+    if fault.trigger:
+        words.append(f"on {fault.trigger}")
+    if fault.duration_ns:
+        words.append(f"for {fault.duration_ns / SECOND:.3g} s")
+    return " ".join(filter(None, words))
+
+
+def _needs(plan: Plan, manifest: Manifest) -> Iterator[str]:
+    if manifest.variables:
+        yield f"the values of the variables {', '.join(manifest.variables)}; set them in your shell"
+    for name, reason in manifest.left_out.items():
+        yield f"{name}, because {reason}"
+    images = plan.system.images if plan.system else {}
+    for name, digest in images.items():
+        if name not in manifest.images:
+            yield f"the image {name} ({digest})"
+
+
+def _versions(facts: Mapping[str, Any]) -> Iterator[str]:
+    yield f"paxos-torture {facts.get('version', '')} {facts.get('commit') or ''}"
+    for key in ("backend", "python", "system", "machine"):
+        if key in facts:
+            yield f"{key}: {facts[key]}"
+    for program, digest in facts.get("programs", {}).items():
+        yield f"{Path(program).name}: hash {digest}"

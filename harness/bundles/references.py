@@ -1,0 +1,79 @@
+"""Finds the files that a system refers to: its modules, its workload, its mounts, and files that its code names."""
+
+import os
+import re
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from harness.backends.boxes.network import node_address
+from harness.errors import UserError
+from harness.images.cache import local_image
+from harness.own_files import file_of, is_own_file
+from harness.systems.find import folder_of, located
+from harness.systems.hooks import has_hook, images_of
+from harness.systems.incarnation import client_command, commands_of, make_cluster
+from harness.systems.resolve import system_of
+from harness.systems.sources import imported_files, string_literals
+from harness.systems.system import System
+from nemesis.plan import Plan, SystemUsed, members
+
+
+def absolute(path: Path) -> Path:
+    """Remove ``..`` but keep links, so that a file stays under the name by which the system opens it."""
+    return Path(os.path.abspath(path))  # noqa: PTH100
+
+
+def own_file(name: str, used: SystemUsed) -> Path | None:
+    """The file that a plan's system or workload names, or None if it names a built-in one."""
+    name = name.partition("@")[0]
+    return absolute(located(file_of(name), used)) if is_own_file(name) else None
+
+
+def referenced_files(plan: Plan, used: SystemUsed, programs: Iterable[str]) -> set[Path]:
+    """Files and mounted directories. ``programs`` are those that the run executed. Installed software is left out."""
+    system = system_of(plan)
+    working_directory = Path(used.directory).absolute()
+    folder = folder_of(system) if used.text else working_directory
+    sources = imported_files(used.text or "", folder)
+    workload = own_file(used.workload, used)
+    if workload is not None:
+        sources[workload] = workload.read_text("utf-8-sig")
+    strings = [*programs, *used.arguments, *_command_words(plan, system)]
+    for text in [used.text or "", *sources.values()]:
+        strings += string_literals(text)
+    found = {*sources, *_named_files(strings, folder), *_named_files(strings, working_directory)}
+    for script in [file for file in found - sources.keys() if file.suffix == ".py"]:
+        found.update(imported_files(script.read_text("utf-8-sig", errors="replace"), script.parent))
+    found.update(folder / source for source in _mount_sources(system) if not source.startswith(("/", "~")))
+    archives = [local_image(image.name, folder) for image in images_of(system).values()]
+    return set(map(absolute, found)) - {absolute(path) for path, _ in filter(None, archives)}
+
+
+def _mount_sources(system: System) -> list[str]:
+    return [source for image in images_of(system).values() for source in image.mounts.values()]
+
+
+def _command_words(plan: Plan, system: System) -> Iterator[str]:
+    names = [name for name, _ in members(plan.cluster)]
+    cluster = make_cluster(system, names, node_address, Path("/nonexistent"))
+    for node in cluster.nodes:
+        with suppress(UserError):  # a hook may need what setup() stores
+            for command in commands_of(system, node, cluster).values():
+                yield from command
+            if has_hook(system, "client_command"):
+                yield from client_command(system, node, cluster)
+
+
+def _named_files(strings: Iterable[str], folder: Path) -> Iterator[Path]:
+    """An absolute path counts only below ``folder``."""
+    names = {name for string in strings for name in (string, *re.split(r"[\s=:,]", string))}
+    for name in names:
+        file = absolute(folder / name)
+        is_in_project = file.is_relative_to(folder) and folder != Path("/")
+        if (is_in_project or name.startswith("../")) and os.path.isfile(file) and not _is_installed(file):  # noqa: PTH113
+            yield file
+
+
+def _is_installed(file: Path) -> bool:
+    return any((parent / "pyvenv.cfg").exists() for parent in file.parents)

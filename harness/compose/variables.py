@@ -1,0 +1,114 @@
+"""``Variables``: values from the shell and from ``.env``, which a system file reads instead of containing them."""
+
+import os
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+from harness.compose.env_file import read_env_file, read_raw_env_file
+from harness.compose.interpolation import interpolate
+from harness.compose.text_file import read_text
+from harness.compose.words import split_command
+from harness.errors import UserError
+
+
+class Usage(NamedTuple):
+    """What a ``Variables`` object has read, and artifacts must therefore not contain."""
+
+    values: set[tuple[str, str]]
+    """The name and value of each variable."""
+    env_files: dict[Path, list[str]]
+    """File -> the names that it defines."""
+    secret_files: dict[Path, str]
+    """File -> its text, or "" if it is not text."""
+
+
+@cache
+def _warn_unset(name: str) -> None:
+    print(f"note: the variable {name} is not set in your shell or in .env, so it is empty", file=sys.stderr)
+
+
+class Variables:
+    """Values from the shell and from ``.env``, in Compose's syntax. Plans store the system file, but not these values.
+
+    Write ``variables = Variables(__file__)`` at the top level of the file, and then ``variables("${PASSWORD}")``.
+    Paths are relative to the system file. The shell takes precedence over ``env_files``, and these over ``defaults``.
+    """
+
+    def __init__(
+        self,
+        system_file: str | Path,
+        env_files: Sequence[str] = (".env",),
+        defaults: Mapping[str, str] | None = None,
+        on_unset: Callable[[str], None] = _warn_unset,
+    ) -> None:
+        self._folder = Path(system_file).absolute().parent
+        self._on_unset = on_unset
+        self._usage = Usage(set(), {}, {})
+        self._defaults = defaults or {}
+        self._from_files: dict[str, str] = {}
+        for name in env_files:
+            file = self._folder / name
+            if file.is_file():
+                values = read_env_file(file, self.get, on_unset)
+                self._usage.env_files[file] = list(values)
+                self._from_files |= values
+
+    def __call__(self, template: str) -> str:
+        try:
+            return interpolate(template, self.get, self._on_unset)
+        except ValueError as error:
+            raise UserError(str(error)) from None
+
+    def get(self, name: str) -> str | None:
+        """The value of a variable, or None if it is not set."""
+        value = os.environ.get(name, self._from_files.get(name))
+        if value is None:
+            return self._defaults.get(name)
+        self._usage.values.add((name, value))
+        return value
+
+    def split(self, template: str) -> list[str]:
+        """Expand a command line, and then split it into words."""
+        return split_command(self(template)).words
+
+    def environment(
+        self, values: Mapping[str, str | None], env_file: Sequence[str | Mapping[str, object]] = ()
+    ) -> dict[str, str]:
+        """The variables of the files in ``env_file``, overridden by ``values``, in which None passes a variable on if it
+        is set. A file is a path, or a dict with ``path`` and optionally ``required`` and ``format``."""
+        own = {name: self.get(name) if value is None else value for name, value in values.items()}
+        from_files: dict[str, str] = {}
+
+        def lookup(name: str) -> str | None:
+            candidates = (self.get(name), own.get(name), from_files.get(name))
+            return next((value for value in candidates if value is not None), None)
+
+        for entry in env_file:
+            options = {"path": entry} if isinstance(entry, str) else entry
+            file = self._folder / Path(str(options["path"])).expanduser()
+            if not options.get("required", True) and not file.exists():
+                continue
+            if options.get("format") == "raw":
+                found = read_raw_env_file(file, lookup)
+            else:
+                found = read_env_file(file, lookup, self._on_unset)
+            self._usage.env_files[file] = list(found)
+            self._usage.values.update(found.items())
+            from_files.update(found)
+        return {name: value for name, value in (from_files | own).items() if value is not None}
+
+    def secret_file(self, path: str) -> str:
+        """Return ``path``, and mark the file as secret: its text is masked in logs, and bundles leave it out."""
+        file = self._folder / Path(path).expanduser()
+        self._usage.secret_files[file] = ""
+        with suppress(UserError):  # it may be binary; if it is missing, mounting it reports that
+            self._usage.secret_files[file] = read_text(file)
+        return path
+
+
+def usage_of(variables: Variables) -> Usage:
+    return variables._usage

@@ -1,0 +1,172 @@
+"""The format of a bundle, and how one is unpacked. ``harness/bundles`` writes it.
+
+A bundle is a ZIP file::
+
+    README.md                 the description for a bug report
+    bundle.json               the ``Manifest``
+    plan.json  shrunk.json    the run's plan, and the shrunk one if there is one
+    env.json  results.json    versions, and the verdict
+    files/                    the system file and the files that it refers to; paths in the plans are relative to it
+    images/                   on request, an archive of each container image
+
+Unpacking runs no code, and creates only regular files and directories, in a new directory of the user's cache.
+"""
+
+import hashlib
+import os
+import shutil
+import stat
+import sys
+import tempfile
+import zipfile
+import zlib
+from functools import cache
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+import msgspec
+
+from harness.errors import UserError
+from harness.files import cache_directory
+from harness.images.cache import obtain
+from harness.own_files import is_own_file
+
+SUFFIX = ".bundle.zip"
+MANIFEST = "bundle.json"
+FILES = "files"
+PLANS = ("shrunk.json", "plan.json")
+"""The preferred plan comes first."""
+VERSION = 1
+ENTRIES_MAX = 20_000
+BYTES_MAX = 16 << 30
+SMALL_BYTES = 256 << 20
+RATIO_MAX = 200
+"""Above ``SMALL_BYTES``, a bundle may unpack to at most this multiple of its size."""
+
+
+class Manifest(msgspec.Struct, frozen=True):
+    version: int
+    variables: list[str] = []
+    """The names of the variables that the system used."""
+    left_out: dict[str, str] = {}
+    """A file that the system refers to -> why it is not included."""
+    images: dict[str, str] = {}
+    """The name of an image -> its archive in the bundle, as ``PATH`` or ``PATH:TAG``."""
+
+
+def is_bundle(path: Path) -> bool:
+    """The content decides, because browsers and bug trackers rename files."""
+    if not path.is_file():
+        return False
+    with path.open("rb") as file:
+        return file.read(4) == b"PK\x03\x04"
+
+
+def unpack_bundle(path: Path) -> Path:
+    """Unpack the bundle unless the cache has it, and return its preferred plan. Raises UserError."""
+    with path.open("rb") as file:
+        digest = hashlib.file_digest(file, "sha256").hexdigest()
+    home = cache_directory("bundles").absolute() / digest[:32]
+    try:
+        if not home.is_dir():
+            _install(path, home)
+        _load_images(home)  # the image cache may have evicted them
+    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError, msgspec.DecodeError) as error:
+        raise UserError(f"{path} is not a usable bundle: {error}; ask for a new one from `torture bundle`") from None
+    except OSError as error:
+        raise UserError(f"{path} cannot be unpacked into {home}: {error}; XDG_CACHE_HOME moves it") from None
+    _note_missing(home)
+    return _plans(home)[0]
+
+
+def _install(path: Path, home: Path) -> None:
+    home.parent.mkdir(0o700, parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=home.parent) as scratch, zipfile.ZipFile(path) as archive:
+        incoming = Path(scratch, "bundle")
+        _check_contents(archive, path.stat().st_size)
+        for entry in archive.infolist():
+            _extract(archive, entry, incoming)
+        digests = _load_images(incoming)
+        for plan in _plans(incoming):
+            _relocate(plan, home / FILES, digests)
+        try:
+            incoming.rename(home)
+        except OSError:
+            if not home.is_dir():  # otherwise another process was faster
+                raise
+
+
+def _check_contents(archive: zipfile.ZipFile, packed_bytes: int) -> None:
+    entries = archive.infolist()
+    if not {MANIFEST, "plan.json"} <= set(archive.namelist()):
+        raise ValueError(f"it lacks {MANIFEST} or plan.json")
+    if len(entries) > ENTRIES_MAX:
+        raise ValueError(f"it has more than the limit of {ENTRIES_MAX:,} files")
+    limit = min(BYTES_MAX, max(SMALL_BYTES, RATIO_MAX * packed_bytes))
+    if sum(entry.file_size for entry in entries) > limit:
+        raise ValueError(f"it unpacks to more than the limit of {limit >> 20} MB")
+
+
+def _extract(archive: zipfile.ZipFile, entry: zipfile.ZipInfo, root: Path) -> None:
+    target = _inside(root, entry.filename)
+    mode = entry.external_attr >> 16
+    if stat.S_IFMT(mode) not in (0, stat.S_IFREG, stat.S_IFDIR):
+        raise ValueError(f"{entry.filename!r} is a link or a special file")
+    if entry.is_dir():
+        target.mkdir(parents=True, exist_ok=True)
+        return
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with archive.open(entry) as source, target.open("xb") as copy:
+        shutil.copyfileobj(source, copy)
+    target.chmod(0o755 if mode & stat.S_IXUSR else 0o644)
+
+
+def _inside(root: Path, name: object) -> Path:
+    relative = PurePosixPath(str(name))
+    if relative.is_absolute() or ".." in relative.parts:
+        raise ValueError(f"the path {name!r} leads out of the bundle")
+    return root / relative
+
+
+def _plans(root: Path) -> list[Path]:
+    return [root / name for name in PLANS if (root / name).is_file()]
+
+
+def _manifest(root: Path) -> Manifest:
+    manifest = msgspec.json.decode((root / MANIFEST).read_bytes(), type=Manifest)
+    if manifest.version != VERSION:
+        raise ValueError(f"it has version {manifest.version}, but this harness reads version {VERSION}")
+    return manifest
+
+
+def _load_images(root: Path) -> dict[str, str]:
+    """Load the bundle's images into the image cache, and return their digests by name."""
+    archives = _manifest(root).images
+    return {name: obtain(str(_inside(root, archive)), root).digest for name, archive in archives.items()}
+
+
+def _relocate(plan: Path, files: Path, digests: dict[str, str]) -> None:
+    """Make the plan's paths absolute, so that a file of the same name in the working directory is never used."""
+    written = msgspec.json.decode(plan.read_bytes(), type=dict[str, Any])
+    if not written.get("system"):
+        return
+    system = msgspec.convert(written["system"], dict[str, Any])
+    for key in ("name", "workload"):
+        if is_own_file(str(system.get(key)).partition("@")[0]):
+            system[key] = str(_inside(files, system[key]))
+    if digests:
+        system["images"] = digests
+    system["directory"] = str(_inside(files, system.get("directory", "")))
+    plan.write_bytes(msgspec.json.format(msgspec.json.encode(written | {"system": system})))
+
+
+@cache
+def _note_missing(home: Path) -> None:
+    manifest = _manifest(home)
+    unset = [name for name in manifest.variables if name not in os.environ]
+    if unset:
+        print(f"note: the bundle's run used variables that your shell lacks: {', '.join(unset)}", file=sys.stderr)
+    for name, reason in manifest.left_out.items():
+        file = home / FILES / name
+        if not file.exists():
+            print(f"note: the bundle lacks {file}, because {reason}; put your own there", file=sys.stderr)
