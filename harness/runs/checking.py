@@ -29,7 +29,8 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
     rows = [row for row in RecordedRun(directory).faults() if row.fault == HARNESS]
     backend = recorded_backend(plan, environment)
     plan_path = shlex.quote(str(directory / "plan.json"))
-    reproduce = f"torture {f'replay --backend {backend.name}' if backend.deterministic else 'run --plan'} {plan_path}"
+    command = f"replay --backend {backend.name}" if backend.deterministic else "run --plan"
+    reproduce = f"torture {command} {plan_path}"
     results = assemble(
         directory,
         plan,

@@ -129,7 +129,14 @@ def _key_value(history: History) -> MaelstromVerdict:
 
 def _is_refusal(op: Op) -> bool:
     """Whether the node replied with error 20 (no such key) or 22 (precondition failed)."""
-    return not op.pending and (op.result is None if op.f == "read" else op.f == "cas" and not op.result[0])
+    if op.pending:
+        return False
+    if op.f == "read":
+        return op.result is None
+    if op.f == "cas":
+        applied, *_ = op.result
+        return not applied
+    return False
 
 
 def _counter(case: Case, read_once: bool) -> MaelstromVerdict:

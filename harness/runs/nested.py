@@ -37,7 +37,8 @@ def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tup
         with TemporaryDirectory(dir=directory) as trial:
             write_plan(Path(trial), plan)
             _run_once(plan, backend, Path(trial), adaptive=True)
-            write_plan(directory, plan := load_plan(Path(trial, "plan.json")))
+            plan = load_plan(Path(trial, "plan.json"))
+        write_plan(directory, plan)
     return _run_once(plan, backend, directory, adaptive=False)
 
 
@@ -49,7 +50,10 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tupl
     near, far = SeqQueue.pair()
     tracer = Tracer((*PRELOADED, BACKENDS[backend].load().__module__))
     try:
-        tracer.begin(Setup(plan.seed, str(directory), str(Path.cwd()), (), {}, environment, ()))
+        setup = Setup(
+            plan.seed, str(directory), str(Path.cwd()), nodes=(), log_events={}, environment=environment, trace=()
+        )
+        tracer.begin(setup)
         call = pickle.dumps((_run_traced, (encode_plan(plan), backend, str(directory), adaptive)))
         tracer.simulation.start_helper("harness", call, Descriptor(far.fileno()))
         while not any(ended.first for ended in tracer.reply.ended):

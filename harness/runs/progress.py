@@ -45,7 +45,9 @@ class ServedDuringFaults:
             return
         self._active &= frozenset(active)
         if not self._active:
-            self._active, self._since_ns, self._ok_before = frozenset(active), now_ns, None
+            self._active = frozenset(active)
+            self._since_ns = now_ns
+            self._ok_before = None
         if totals is None or now_ns - self._since_ns < REPORT_DELAY_NS:
             return
         if self._ok_before is None:

@@ -70,11 +70,18 @@ class RunResult:
         names = dict(enumerate(name for name, _ in members(self.plan.cluster)))
         zero_ns = self.results.started_ns
         rows = [
-            (
-                *(client_name(call.process), names.get(call.node), call.f, call.key, call.value),
-                *(call.type, call.result, call.error, (call.call_ns - zero_ns) / 1e9),
-                float("nan") if call.ret_ns is None else (call.ret_ns - zero_ns) / 1e9,
-            )
+            {
+                "client": client_name(call.process),
+                "node": names.get(call.node),
+                "f": call.f,
+                "key": call.key,
+                "value": call.value,
+                "type": call.type,
+                "result": call.result,
+                "error": call.error,
+                "start_s": (call.call_ns - zero_ns) / 1e9,
+                "end_s": float("nan") if call.ret_ns is None else (call.ret_ns - zero_ns) / 1e9,
+            }
             for call in Case(RecordedRun(self.directory), self.plan).calls
         ]
         frame = pd.DataFrame(rows, columns=list(COLUMNS), dtype=object)  # or integer values would become floats
