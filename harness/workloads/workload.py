@@ -107,6 +107,8 @@ class Workload:
     """Whether the model accepts stale reads. The final reads are then repeated until all nodes agree."""
     has_consumers: ClassVar[bool] = False
     """Whether each client must catch up after the faults; see ``backlog``."""
+    contended: ClassVar[bool] = False
+    """Whether clients compete for something, such as a lock. A refusal then counts as an answer."""
     generation = 1
     """The plan's ``workload.generation``."""
     mix: ClassVar[dict[str, float]] = {}

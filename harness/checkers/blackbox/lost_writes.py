@@ -21,6 +21,7 @@ from harness.checkers.anomalies.missed_writes import APPENDING_FUNCTIONS
 from harness.checkers.blackbox import lost_from_queues, lost_transactions, lost_transfers
 from harness.checkers.blackbox.facts import final_fault, last_reads, note, notes
 from harness.checkers.case import Call, Case, conclude
+from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.models.fields import number
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.record.availability import READS
@@ -71,7 +72,8 @@ def _result(case: Case, violations: list[Violation], summary: str, coverage: Cov
         stats["lost_share"] = len(violations) / coverage.total
     if final_fault(case) is None:
         summary += " (no final power cut)"
-    return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage)
+    result = conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage)
+    return derive_verdict(result) if coverage.total else result
 
 
 def _left_to_model(case: Case, final_ops: list[Call]) -> CheckResult:
