@@ -1,6 +1,5 @@
 """Build the line table of an ELF file, and cache it on disk by the file's hash."""
 
-import hashlib
 import io
 import os
 import re
@@ -11,13 +10,12 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-import msgspec
 from elftools.common.exceptions import ELFError
 from elftools.elf.elffile import ELFFile
 from elftools.elf.sections import Section
 
-from harness.files import cache_directory, write_atomically
 from harness.lines import dwarf
+from harness.lines.cache import load_cached, store_cached, table_key
 from harness.lines.go import go_routines
 from harness.lines.own_code import GENERIC_NAME, OwnCode
 from harness.lines.symbols import Routine, function_symbols, routines
@@ -25,7 +23,6 @@ from harness.lines.table import EMPTY, Function, Line, LineTable, Outline
 
 UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf3][\x40-\x4f]?[\xa4-\xaf]")
 """Instructions that cannot be single-stepped: traps, pushf, system calls, REP-prefixed ones and those the tracer emulates."""
-MIN_CACHED_LINES, MAX_CACHED_TABLES = 1000, 100
 DEBUG_FILES = "usr/lib/debug"
 
 
@@ -53,17 +50,15 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
         debug = _debug_file(elf, path, root)
         if elf.elfclass != 64 or (needs_debug and debug is None):
             return EMPTY
-        settings = repr((_code_version(), name, own, debug is None)).encode()
-        key = hashlib.sha256(hashlib.sha256(image).digest() + settings).hexdigest()[:32]
-        cached = cache_directory("lines") / key
-        with suppress(OSError, msgspec.DecodeError):
-            return msgspec.msgpack.decode(cached.read_bytes(), type=LineTable)
+        key = table_key(image, name, own, debug is None)
+        cached = load_cached(key, LineTable)
+        if cached is not None:
+            return cached
         found = go_routines(elf, image, own)
         table = _assemble(key, name, _native_routines(elf, debug, name, own) if found is None else found, elf, image)
     except Exception:  # a damaged or unusual binary must still run
         return EMPTY
-    if len(table.outline.lines) >= MIN_CACHED_LINES:
-        _store(cached, msgspec.msgpack.encode(table))
+    store_cached(key, table, len(table.outline.lines))
     return table
 
 
@@ -160,18 +155,3 @@ def _enclosing_functions(found: list[Routine]) -> dict[tuple[str, int], str]:
         inliners = {routine.name}.union(*(containers[line] for line in body[:2]))
         enclosing |= {line: routine.name for line in body if containers[line] <= inliners}
     return enclosing
-
-
-@cache
-def _code_version() -> int:
-    """A change to this package invalidates the cache."""
-    return zlib.crc32(b"".join(path.read_bytes() for path in sorted(Path(__file__).parent.glob("*.py"))))
-
-
-def _store(path: Path, data: bytes) -> None:
-    """The cache is optional, and shared with other processes."""
-    with suppress(OSError):
-        path.parent.mkdir(parents=True, exist_ok=True)
-        for old in sorted(path.parent.iterdir(), key=lambda one: -one.stat().st_mtime)[MAX_CACHED_TABLES:]:
-            old.unlink()
-        write_atomically(path, data)

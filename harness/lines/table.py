@@ -75,7 +75,7 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
         if kind in self.line_of_site:
             return self._offsets_of_line[self.line_of_site[kind]]
         if kind.startswith(FUNCTION):
-            pattern = re.compile(rf"(^|[/.:]){re.escape(kind.removeprefix(FUNCTION))}$")
+            pattern = re.compile(rf"(^|[/.:$]){re.escape(kind.removeprefix(FUNCTION))}$")
             return [
                 at for at, function in self.entries.items() if pattern.search(self.outline.functions[function].name)
             ]

@@ -94,6 +94,8 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         return written  # the type check reports it, with its place in the file
     base: PlanJson = msgspec.to_builtins(base_plan(replace(asked, system=used, settings=())))
     base |= {"seed": asked.seed or 0, "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"))}
+    if isinstance(stored, dict) and {"seed", "timing"} <= written.keys():
+        del base["virtual"]["java_lines"]  # a recorded plan without this field must replay without probes
     if used.name == "maelstrom":
         base["cluster"]["deployment"] = "maelstrom"
     merged = {

@@ -95,6 +95,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             start_date=_start_date(system, used),
             memory_mb=_size(system, used, "memory_mb"),
             disk_mb=_size(system, used, "disk_mb"),
+            java_lines=True,
         ),
     )
 

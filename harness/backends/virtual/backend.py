@@ -120,6 +120,7 @@ class VirtualBackend:
             node.container = in_images.get(node.name)
         self._tracer = Tracer(tuple(self.system.packages))
         self._tracer.answer = self._code.offsets_for
+        self._tracer.answer_java = self._code.probes_for
         nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
         events, trace = dict(self.system.log_events), self._inspection.trace
         used = system_used(self.plan)  # a replay from another directory keeps the clients' original directory

@@ -1,6 +1,7 @@
 """The harness's side of breakpoints on source lines, used for triggers, coverage and *surveys* (finding candidate triggers).
 
-The tracer (``breakpoints.py``) knows only offsets in binaries. It asks about each binary when a node first maps it.
+The tracer (``breakpoints.py``) knows only offsets in binaries. It asks about each binary when a node first maps it,
+and about each Java class when a JVM first loads it.
 """
 
 from __future__ import annotations
@@ -17,10 +18,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from harness.backends.virtual.messages import Binary, BreakpointOffsets
+from harness.backends.virtual.messages import Binary, BreakpointOffsets, ClassProbes, JavaClass
 from harness.errors import UserError
 from harness.lines import coverage
 from harness.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
+from harness.lines.java.libraries import LibraryFinder, fingerprint
 from harness.lines.own_code import OwnCode
 from harness.lines.table import EMPTY, LineTable, site_error
 from nemesis.plan import Plan
@@ -51,7 +53,10 @@ class CodeSites:
     """``breakpoints`` is a proxy (``remote.py``) for the ``Breakpoints`` object in the tracer process."""
 
     def __init__(self, own: OwnCode, breakpoints: RemoteBreakpoints) -> None:
-        self._own, self._breakpoints, self._known = own, breakpoints, _KNOWN.get()
+        self._own = own
+        self._breakpoints = breakpoints
+        self._known = _KNOWN.get()
+        self._java_libraries = LibraryFinder(own)
         self.reading = False
         """Whether a line table is being read, which can take a long time."""
         self._tables: dict[str, LineTable] = {}
@@ -67,8 +72,21 @@ class CodeSites:
             self.reading = True
             _tables[key] = _read(binary, tracer_root, self._own)
             self.reading = False
-        if (table := _tables[key]) is None:
+        table = _tables[key]
+        return None if table is None else self._add_table(table)
+
+    def probes_for(self, loaded: JavaClass, tracer_root: Path) -> ClassProbes | None:
+        wanted = fingerprint(loaded.size, loaded.crc32)
+        jars = (f"{tracer_root}{jar}" for jar in loaded.jars)
+        self.reading = True
+        library = self._java_libraries.find(loaded.name, wanted, jars, f"{tracer_root}{loaded.class_file}")
+        self.reading = False
+        if library is None:
             return None
+        offsets = None if library.table.key in self._tables else self._add_table(library.table)
+        return ClassProbes(library.table.key, library.classes[wanted], offsets)
+
+    def _add_table(self, table: LineTable) -> BreakpointOffsets:
         self._tables[table.key] = table
         wanted = self._to_cover(table), self._to_survey(table), self._to_watch(table)
         return BreakpointOffsets(table.key, table.original, table.loader, *wanted)
@@ -92,10 +110,11 @@ class CodeSites:
         if any(fault.kind == "upgrade" for fault in plan.faults):
             return  # the line may be in the upgraded program, which has not started yet
         tables = list(self._tables.values())
+        hint = "" if plan.virtual.java_lines else ". For a JVM, set virtual.java_lines to true in the plan"
         for index, fault in enumerate(plan.faults):
             for field, kind in (("trigger", event_of(fault.trigger)), ("until", event_of(fault.until))):
                 if not fault.scenario and kind.startswith(CODE) and (why := site_error(kind, tables)):
-                    raise UserError(f"faults[{index}].{field}: {why}")
+                    raise UserError(f"faults[{index}].{field}: {why}{hint}")
 
     # -- survey
 

@@ -24,7 +24,9 @@ from harness.backends.virtual.messages import (
     BOOT_NS,
     Binary,
     BreakpointOffsets,
+    ClassProbes,
     Descriptor,
+    JavaClass,
     LimitExceeded,
     Reply,
     Request,
@@ -105,6 +107,7 @@ class Tracer:
         self.reply = Reply(None, BOOT_NS, [], [])
         """The reply to the latest call."""
         self.answer: Callable[[Binary, Path], BreakpointOffsets | None] = lambda binary, tracer_root: None
+        self.answer_java: Callable[[JavaClass, Path], ClassProbes | None] = lambda loaded, tracer_root: None
         self.heartbeats = 0
         """Increases while the tracer makes progress in a long call."""
         try:
@@ -134,8 +137,12 @@ class Tracer:
         return self.reply.result
 
     def _receive(self) -> Reply:
-        while isinstance(reply := self._next_message(), Binary):
-            self._connection.send(self.answer(reply, Path(f"/proc/{self.pid}/root")))
+        while isinstance(reply := self._next_message(), Binary | JavaClass):
+            tracer_root = Path(f"/proc/{self.pid}/root")
+            if isinstance(reply, Binary):
+                self._connection.send(self.answer(reply, tracer_root))
+            else:
+                self._connection.send(self.answer_java(reply, tracer_root))
         if isinstance(reply, Reply):
             return reply
         if isinstance(reply, LimitExceeded):

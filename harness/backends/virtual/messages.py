@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from harness.images.root import Root
+from harness.lines.java.probes import ProbedClass
 from nemesis.plan_data import Virtual
 
 BOOT_NS = 1000 * 10**9
@@ -116,6 +117,24 @@ class BreakpointOffsets(NamedTuple):
     cover: list[int]
     survey: list[int]
     watch: dict[int, tuple[str, ...]]
+
+
+class JavaClass(NamedTuple):
+    """Sent by the tracer when a JVM loads a new class. The harness answers with ``ClassProbes | None``."""
+
+    name: str
+    size: int
+    crc32: int
+    jars: tuple[str, ...]
+    class_file: str
+    """``jars`` and ``class_file`` are where it may have come from, as the tracer sees them."""
+
+
+class ClassProbes(NamedTuple):
+    table: str
+    probed: ProbedClass
+    offsets: BreakpointOffsets | None
+    """Sent only with the first class of each library."""
 
 
 class Unsupported(Exception):

@@ -19,14 +19,14 @@ from functools import partial
 from multiprocessing.connection import Connection
 from pathlib import Path
 from types import ModuleType
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from harness.backends.boxes.namespaces import die_with_parent, set_process_name, unshare_all
 from harness.backends.virtual.client_starter import ClientStarter
 from harness.backends.virtual.messages import (
     Binary,
-    BreakpointOffsets,
     Descriptor,
+    JavaClass,
     LimitExceeded,
     Reply,
     Request,
@@ -127,7 +127,8 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     simulation = Simulation(setup, starter)
     scheduler = simulation.scheduler
     simulation.supervisor.watchdog.start(heartbeats, lambda: scheduler.now)
-    simulation.breakpoints.request_offsets = partial(_request_breakpoints, connection)
+    simulation.breakpoints.request_offsets = partial(_ask_harness, connection)
+    simulation.breakpoints.java.request_probes = partial(_ask_harness, connection)
     gc.enable()
     while True:
         request: Request = pickle.loads(connection.recv_bytes())
@@ -139,7 +140,6 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
         simulation.ended.clear()
 
 
-def _request_breakpoints(connection: Connection, binary: Binary) -> BreakpointOffsets | None:
-    connection.send(binary)
-    points: BreakpointOffsets | None = connection.recv()
-    return points
+def _ask_harness(connection: Connection, question: Binary | JavaClass) -> Any:
+    connection.send(question)
+    return connection.recv()

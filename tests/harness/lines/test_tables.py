@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from elftools.elf.elffile import ELFFile
 
-from harness.lines import binaries, dwarf
+from harness.lines import binaries, cache, dwarf
 from harness.lines.own_code import OwnCode, own_go_packages
 from harness.lines.table import EMPTY, site_error
 
@@ -196,7 +196,7 @@ def test_optimized_rust_line_of_inlined_calls_maps_near_the_function_entry(build
 
 
 def test_line_table_is_cached_by_binary_content(build, tmp_path, monkeypatch):
-    monkeypatch.setattr(binaries, "MIN_CACHED_LINES", 1)
+    monkeypatch.setattr(cache, "MIN_CACHED_LINES", 1)
     program = build(C_FILES, gcc("-g"))
     first = table_of(program)
     with monkeypatch.context() as patch:

@@ -169,6 +169,8 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
 
 
 def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes) -> None:
+    if path.endswith((b".jar", b".war", b".class")):
+        thread.machine.supervisor.breakpoints.java.opens(thread, resolved_path(thread, directory, path))
     if disk.failed:
         disk.evict_closed_files()
     if disk.volume.risks.inherited:

@@ -1,0 +1,115 @@
+"""Put a probe, ``TortureProbe.hit(id)``, before each source line of a class and at the entry of each method.
+
+A probe has no branch and adds no member, so stack traces, reflection and serialization stay the same.
+"""
+
+import struct
+from contextlib import suppress
+from itertools import pairwise
+from typing import NamedTuple
+
+from harness.lines.java.bytecode import Code
+from harness.lines.java.class_file import (
+    CLASS,
+    INTEGER,
+    MALFORMED,
+    METHOD,
+    NAME_AND_TYPE,
+    ClassFile,
+    find_attribute,
+    pack_numbers,
+)
+
+_LDC_W, _INVOKESTATIC = 0x13, 0xB8
+_PROBE = struct.Struct(">BHBH2x")
+"""ldc_w ID; invokestatic hit; nop; nop"""
+_ID = struct.Struct(">BI")
+_ASTORE = (0x3A, 0x4B, 0x4C, 0x4D, 0x4E)
+_BRIDGE = 0x40
+
+
+class ProbedMethod(NamedTuple):
+    path: str
+    name: str
+    size: int
+    entry: int
+    """The probe that runs once in each call."""
+    lines: dict[int, int]
+    """Probe -> line number. A method without line numbers has line 0 at its entry."""
+
+
+class ProbedClass(NamedTuple):
+    """A class file with a gap for the ids of its probes. Probes are numbered within their jar or directory."""
+
+    head: bytes
+    tail: bytes
+    first_probe: int
+    end_probe: int
+
+    def link(self, base: int) -> bytes:
+        """Return the class file in which probe N has the id ``base`` + N."""
+        ids = (_ID.pack(INTEGER, base + probe) for probe in range(self.first_probe, self.end_probe))
+        return self.head + b"".join(ids) + self.tail
+
+
+def add_probes(owner: ClassFile, first_probe: int) -> tuple[ProbedClass, list[ProbedMethod]]:
+    """A method that would become too long stays as it is, and has no lines. Raises one of ``MALFORMED``."""
+    hit = _add_hit_method(owner)
+
+    def call(probe: int) -> bytes:
+        id_index = len(owner.constants) + probe - first_probe
+        return _PROBE.pack(_LDC_W, id_index, _INVOKESTATIC, hit)
+
+    probed = []
+    next_probe = first_probe
+    for method in owner.methods:
+        name = owner.text(method.name_index)
+        attribute = find_attribute(method.attributes, "Code")
+        if attribute is None or method.flags & _BRIDGE or name.startswith("access$"):
+            continue
+        with suppress(*MALFORMED):
+            code = Code(owner, attribute.data)
+            places = _places(code)
+            entry = next_probe
+            first_line_is_entry = 0 in places and 0 not in code.targets()
+            prologue = b"" if first_line_is_entry else call(entry)
+            probes = dict(enumerate(places, entry + bool(prologue)))
+            attribute.data = code.with_insertions(prologue, {offset: call(probe) for probe, offset in probes.items()})
+            lines = {probe: places[offset] for probe, offset in probes.items()} or {entry: 0}
+            qualified = f"{owner.name.replace('/', '.')}.{'_'.join(name.split())}"
+            probed.append(ProbedMethod(owner.source_path, qualified, len(code.body), entry, lines))
+            next_probe = max(lines) + 1
+    head = owner.pack_head(more_constants=next_probe - first_probe)
+    return ProbedClass(head, owner.pack_tail(), first_probe, next_probe), probed
+
+
+def _add_hit_method(owner: ClassFile) -> int:
+    """Add a reference to the method that ``java_agent.s`` defines, and return its index."""
+    probe_class = owner.add_constant(CLASS, pack_numbers(owner.add_text(b"java/lang/TortureProbe")))
+    signature = owner.add_constant(NAME_AND_TYPE, pack_numbers(owner.add_text(b"hit"), owner.add_text(b"(I)V")))
+    return owner.add_constant(METHOD, pack_numbers(probe_class, signature))
+
+
+def _places(code: Code) -> dict[int, int]:
+    """Offset -> line number for each probe, in order.
+
+    A statement of several lines often returns to its first one. That needs no second probe, unless a jump leads there."""
+    starts = code.line_starts()
+    targets = code.targets()
+    handlers = {handler.target for handler in code.handlers}
+    places = {}
+    passed: set[int] = set()
+    for offset, following in pairwise(code.offsets):
+        if offset in targets:
+            passed.clear()
+        number = starts.get(offset)
+        if not number or number in passed:
+            continue
+        passed.add(number)
+        # A `finally` handler covers its own first instruction, and HotSpot may not compile one with a call there.
+        stores_exception = offset in handlers and code.body[offset] in _ASTORE
+        if stores_exception and following not in starts and following not in targets:
+            places[following] = number
+        else:
+            places[offset] = number
+    return places

@@ -1,0 +1,21 @@
+"""The stored machine code matches its source. If not, run ``python -m harness.devtools.assemble``."""
+
+import platform
+import shutil
+import sys
+
+import pytest
+
+if (sys.platform, platform.machine()) != ("linux", "x86_64") or not (shutil.which("as") and shutil.which("ld")):
+    pytest.skip("needs binutils for x86-64", allow_module_level=True)
+
+from harness.backends.virtual import injected_code, java_agent
+from harness.devtools.assemble import build_injected_code, build_java_agent, code_of
+
+
+def test_injected_code_matches_its_source():
+    assert injected_code.ASSEMBLED.read_text() == build_injected_code()
+
+
+def test_java_agent_matches_its_source():
+    assert code_of(java_agent.LIBRARY.read_bytes()) == code_of(build_java_agent())
