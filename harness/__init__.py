@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from harness.errors import HarnessFault as HarnessFault
     from harness.errors import UserError as UserError
     from harness.systems.image import Image as Image
+    from harness.systems.service import Service as Service
     from harness.systems.settings import Between as Between
     from harness.systems.settings import OneOf as OneOf
     from harness.systems.system import Refused as Refused
@@ -44,6 +45,7 @@ _EXPORTS = {
     "harness.compose.variables": ("Variables",),
     "harness.errors": ("HarnessFault", "UserError"),
     "harness.systems.image": ("Image",),
+    "harness.systems.service": ("Service",),
     "harness.systems.settings": ("Between", "OneOf"),
     "harness.systems.system": ("Refused", "System"),
     "harness.workloads.workload": ("Workload",),

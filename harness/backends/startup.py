@@ -151,6 +151,11 @@ class SetUp:
         if error and error not in last:
             last += f"\n  its last error: {error}"
         who = f"process {process} of {node}" if process else node
+        service = next((one.service for one in self.backend.cluster.nodes if one.name == node), "")
+        if service:
+            who += f" ({service})"
+        if service and how.get("code") == 0:
+            last += "\n  if this service should run only once, give it once=True"
         return f"{who} exited with code {how.get('code')} before it was ready{last}{self._advice(last)}"
 
     def _advice(self, output: str) -> str:

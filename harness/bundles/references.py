@@ -11,7 +11,7 @@ from harness.errors import UserError
 from harness.images.cache import local_image
 from harness.own_files import file_of, is_own_file
 from harness.systems.find import folder_of, located
-from harness.systems.hooks import has_hook, images_of
+from harness.systems.hooks import has_hook, images_of, services_of
 from harness.systems.incarnation import client_command, commands_of, make_cluster
 from harness.systems.resolve import system_of
 from harness.systems.sources import imported_files, string_literals
@@ -51,7 +51,9 @@ def referenced_files(plan: Plan, used: SystemUsed, programs: Iterable[str]) -> s
 
 
 def _mount_sources(system: System) -> list[str]:
-    return [source for image in images_of(system).values() for source in image.mounts.values()]
+    mounts = [image.mounts for image in images_of(system).values()]
+    mounts += [service.mounts for service in services_of(system)]
+    return [source for sources in mounts for source in sources.values()]
 
 
 def _command_words(plan: Plan, system: System) -> Iterator[str]:

@@ -113,9 +113,11 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
     from harness.histories.export import export_run
     from harness.record.store import find_run
     from harness.runs.checking import check_run, render
+    from harness.runs.stored_code import announce_code_of_run
 
     directory = find_run(path)
     refuse_history_options(given_flags(*(name for name, value in options.items() if value != "auto")))
+    announce_code_of_run(directory)
     if export is not None:
         export_run(directory, export)
     warnings: list[str] = []

@@ -5,19 +5,17 @@ from __future__ import annotations
 import shlex
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Sequence
 from importlib import resources
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
-import msgspec
 
 from harness.commands.control_characters import one_line
-from harness.commands.options import FILE, json_option
+from harness.commands.options import FILE, PATH, json_option
 from harness.commands.output import emit_result
 from harness.errors import UserError
-from harness.systems.image import Image
 
 if TYPE_CHECKING:
     from harness.systems.compose import Compose
@@ -51,53 +49,81 @@ class Client:
 @click.argument("file", type=FILE, default=TEMPLATE)
 @click.option(
     "--compose",
-    type=FILE,
-    help="Take the nodes from the services of this Compose file, and list what cannot be translated.",
+    type=PATH,
+    multiple=True,
+    help="Take the nodes from this Compose file or its directory. Repeat it to merge files.",
 )
+@click.option("--profile", multiple=True, metavar="NAME", help="Include the services of this Compose profile.")
+@click.option("--env-file", type=FILE, multiple=True, help="Read Compose's variables from this file instead of .env.")
+@click.option("--once", multiple=True, metavar="SERVICE", help="This service runs once and exits.")
+@click.option("--node", multiple=True, metavar="SERVICE", help="This service keeps running.")
 @click.option(
     "--client", type=click.Choice(list(SUFFIXES)), help="Write the client in this language instead of Python."
 )
 @json_option
-def command(file: Path, compose: Path | None, client: str | None, as_json: bool) -> int:
+def command(file: Path, client: str | None, as_json: bool, **compose_options: Any) -> int:
     """Write a system file, which says how to start your nodes and connect to them. As written, it runs a small replicated
     store in Python; put your own program in its place."""
     if file.suffix != ".py":
         file = file.with_name(f"{file.name}.py")
-    nodes, _, rest = _example(TEMPLATE).replace(TEMPLATE, file.name).partition("    def connect(")
-    clients, notes = f"    def connect({rest}", []
-    if compose is not None:
-        from harness.systems.compose import Compose
-
-        translated = Compose(compose, file.parent)
-        notes = [one_line(f"{', '.join(who)}: {text}" if who else text) for text, who in translated.notes.items()]
-        nodes, clients = "\n".join(_from_compose(translated, notes)), PYTHON_CLIENT
-    source, texts = file, {}
-    if client is not None:
-        source = file.with_name(f"{file.stem}_client{SUFFIXES[client]}")
-        words = repr(f"./{source.stem}") if client == "go" else f"'node', {f'./{source.name}'!r}"
-        nodes = nodes.replace("import json\nimport socket\n", "")
-        nodes = nodes.replace(
-            "(System):\n", '(System):\n    workload = "plain-register"  # `torture list workloads`\n', 1
-        )
-        clients, texts = CLIENT_COMMAND.format(words=words), {source: _example(f"client{source.suffix}")}
-    _write({file: nodes + clients} | texts)
-    build = _build(source) if client == "go" else ""
+    compose = _translate(file.parent, **compose_options)
+    client_file = file if client is None else file.with_name(f"{file.stem}_client{SUFFIXES[client]}")
+    texts = _texts(file, client_file, compose)
+    _write(texts)
+    build = _build(client_file) if client == "go" else ""
     run = f"torture run --system {shlex.quote(str(file))}"
     if as_json:
-        facts = {"file": str(file), "client": str(source), "not_translated": notes, "next": f"{run} --faults none"}
-        return emit_result(0, facts, verdict=None)
-    if notes:
-        click.echo("\n  ".join(["Not translated:", *notes]))
-    written = " and ".join(map(str, [file, *texts]))
-    advice = (
-        f". Make the client in {source} talk to your system, then try it" if compose else ", a working example. Try it"
-    )
-    click.echo(f"Wrote {written}{advice}:")
+        facts = {"file": str(file), "client": str(client_file), "not_translated": [], "next": f"{run} --faults none"}
+        return emit_result(0, facts | (_facts(compose) if compose else {}), verdict=None)
+    written = " and ".join(map(str, texts))
+    if compose:
+        _print_translation(compose, file)
+        click.echo(f"Wrote {written}. Make the client in {client_file} talk to your system, then try it:")
+    else:
+        click.echo(f"Wrote {written}, a working example. Try it:")
     if build:
         click.echo(f"  {build}")
     click.echo(f"  {run} --faults none     check the setup")
     click.echo(f"  {run}                   test it with faults for 30 s")
     return 0
+
+
+def _translate(
+    target: Path,
+    compose: Sequence[Path],
+    profile: Sequence[str],
+    env_file: Sequence[Path],
+    once: Sequence[str],
+    node: Sequence[str],
+) -> Compose | None:
+    if not compose:
+        if profile or env_file or once or node:
+            raise UserError("--profile, --env-file, --once and --node describe a Compose file; add --compose FILE")
+        return None
+    from harness.systems.compose import Compose
+
+    for file in env_file:
+        if not file.is_file():
+            raise UserError(f"--env-file {file}: no such file")
+    runs_once = dict.fromkeys(once, True) | dict.fromkeys(node, False)
+    return Compose(compose[0], target, compose[1:], profile, env_file, runs_once)
+
+
+def _texts(file: Path, client_file: Path, compose: Compose | None) -> dict[Path, str]:
+    """The files to write."""
+    if compose:
+        nodes = _header(compose) + compose.source()
+        client = PYTHON_CLIENT
+    else:
+        nodes, connect, rest = _example(TEMPLATE).replace(TEMPLATE, file.name).partition("    def connect(")
+        client = connect + rest
+    if client_file == file:
+        return {file: nodes + client}
+    words = [f"./{client_file.stem}"] if client_file.suffix == ".go" else ["node", f"./{client_file.name}"]
+    nodes = nodes.replace("import json\nimport socket\n", "")
+    nodes = nodes.replace("(System):\n", '(System):\n    workload = "plain-register"  # `torture list workloads`\n', 1)
+    client = CLIENT_COMMAND.format(words=", ".join(map(repr, words)))
+    return {file: nodes + client, client_file: _example(f"client{client_file.suffix}")}
 
 
 def _example(name: str) -> str:
@@ -123,28 +149,33 @@ def _build(source: Path) -> str:
     return f"{shlex.join(words)}     {'done; repeat it after each change' if built else 'build the client first'}"
 
 
-def _from_compose(compose: Compose, notes: list[str]) -> Iterator[str]:
-    """Yield the first part of the generated system file: everything before the client code."""
-    yield '"""A system for `torture run --system`, translated from a Compose file. Each service is a role."""\n'
-    if notes:
-        yield "\n#   ".join(["# Not translated:", *notes]) + "\n"
-    yield "from harness import Image, System\n\n\nclass MyStore(System):"
-    yield f"    roles = {compose.roles!r}"
-    if len(compose.client_roles) < len(compose.roles):
-        yield f"    client_roles = {tuple(compose.client_roles)!r}  # clients connect only to these"
-    yield "    image = {"
-    for role, image in compose.images.items():
-        yield f"        {role!r}: Image(\n            {image.name!r},"
-        for field, value in msgspec.structs.asdict(image).items():
-            if value != getattr(Image(image.name), field):
-                yield f"            {field}={_literal(value)},"
-        yield "        ),"
-    yield "    }\n\n"
+def _notes(compose: Compose) -> list[str]:
+    return [one_line(f"{', '.join(who)}: {text}" if who else text) for text, who in compose.notes.items()]
 
 
-def _literal(value: object) -> str:
-    """Format a value as Python source. A long list or dict gets a line for each item."""
-    if len(text := repr(value)) < 80 or not isinstance(value, dict | list):
-        return text
-    items = [f"{key!r}: {one!r}" for key, one in value.items()] if isinstance(value, dict) else map(repr, value)
-    return text[0] + "".join(f"\n                {item}," for item in items) + f"\n            {text[-1]}"
+def _header(compose: Compose) -> str:
+    header = '"""A system for `torture run --system`, translated from a Compose file."""\n\n'
+    if compose.notes:
+        header += "\n#   ".join(["# Not translated:", *_notes(compose)]) + "\n\n"
+    return header
+
+
+def _facts(compose: Compose) -> dict[str, Any]:
+    return {
+        "not_translated": _notes(compose),
+        "compose_files": list(map(str, compose.files)),
+        "roles": compose.roles,
+        "once": compose.jobs,
+        "client_services": compose.client_services,
+    }
+
+
+def _print_translation(compose: Compose, file: Path) -> None:
+    click.echo(f"Read {' and '.join(map(str, compose.files))}.")
+    roles = ", ".join(f"{count} × {role}" for role, count in compose.roles.items())
+    click.echo(f"Nodes: {roles}")
+    click.echo(f"Runs once: {', '.join(compose.jobs) or 'none'} (a guess; correct it with --once or --node)")
+    clients = ", ".join(compose.client_services)
+    click.echo(f"Clients connect to: {clients} (a guess; correct it with client_roles in {file})")
+    if compose.notes:
+        click.echo("\n  ".join(["Not translated:", *_notes(compose)]))

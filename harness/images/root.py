@@ -20,6 +20,8 @@ class Root(msgspec.Struct, frozen=True):
     working_directory: str
     hostname: str
     stop_signal: int = signal.SIGTERM.value
+    texts: dict[str, str] = {}
+    """Maps a path in the image to the text of a read-only file that is mounted there."""
 
     def fill(self, folder: Path) -> None:
         """Initialize the volumes in the node's empty ``folder`` with the image's files at those paths, as Docker does."""

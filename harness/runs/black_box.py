@@ -17,9 +17,10 @@ from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
 from harness.runs.run import Run
 from harness.runs.scheduling import check_targets, unavailable_kinds
+from harness.runs.start_order import ServiceHost, StartOrder
 from harness.systems import declared
 from harness.systems.container import image_digests
-from harness.systems.hooks import has_hook, undoing_actions
+from harness.systems.hooks import has_hook, images_of, undoing_actions
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from nemesis.chained_scheduler import GRID_NS
@@ -62,6 +63,9 @@ class BlackBoxProcedure:
         self._backend = cast(BlackBoxBackend, run.backend)
         self._system = self._backend.system
         self._set_up = SetUp(self._system, self._backend, run.directory)
+        self._start_order: StartOrder | None = None
+        if images_of(self._system):
+            self._start_order = StartOrder(run, cast(ServiceHost, run.backend), self._set_up)
         self._silence = Silence()
         self._final_fault = ""
         self._quiet_s = self._system.quiet_s
@@ -83,6 +87,8 @@ class BlackBoxProcedure:
 
     def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         if self._run.phase == "start" and kind in ("exit", "background"):
+            if self._start_order and self._start_order.take_exit(names[0], evidence):
+                return False
             self._set_up.record_exit(kind, names[0], evidence)
         return kind != "background" or self._run.phase != "stop"  # at shutdown, a node's processes exit in any order
 
@@ -97,12 +103,16 @@ class BlackBoxProcedure:
             self._backend.start()
         except BackendError as error:
             raise self._set_up.not_started(error) from error
+        if self._start_order:
+            self._start_order.start_the_rest()
         hooks = (has_hook(self._system, name) for name in ("setup", "client_command"))
         if any(hooks) and self._backend.nodes_listen:  # so that the first call is likely to work
             self._run.wait_until(self._set_up.all_listen, LISTEN_NS)
         self._backend.start_probe()
         self._run.wait_until(self._set_up.settled, int(self._system.start_timeout_s * SECOND))
         self._set_up.must_be_ready()
+        if self._start_order:
+            self._start_order.await_health()
         self._backend.start_clients(self._workload())
         if not self._run.wait_until(self._backend.clients.has_reported, CLIENTS_START_NS):
             raise BackendError(

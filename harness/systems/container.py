@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import posixpath
 import sys
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
@@ -17,6 +18,8 @@ from harness.images.root import Root
 from harness.images.signals import signal_number
 from harness.systems.find import folder_of
 from harness.systems.hooks import images_of
+from harness.systems.image import Image
+from harness.systems.placement import image_of
 from harness.systems.system import Cluster, Node, System
 from nemesis.plan import Plan, SystemUsed
 
@@ -55,44 +58,61 @@ def _unpacked(name: str, digests: dict[str, str], system: System) -> Unpacked:
 
 def hostnames(system: System, node: Node) -> tuple[str, ...]:
     """The names of a node in addition to ``node.name``."""
-    return tuple(image.hostnames) if (image := images_of(system).get(node.role)) else ()
+    image = image_of(system, node)
+    return () if image is None else tuple(image.hostnames)
 
 
 def containers(plan: Plan, system: System, cluster: Cluster) -> dict[str, Container]:
     """Return a Container for each node that runs in an image, keyed by node name. Raises ImageError."""
-    digests, roles = plan.system.images if plan.system else {}, images_of(system)
-    return {node.name: Container(digests, system, node, cluster) for node in cluster.nodes if node.role in roles}
+    digests = plan.system.images if plan.system else {}
+    claims = Counter(name for node in cluster.nodes for name in set(hostnames(system, node)))
+    found = {}
+    for node in cluster.nodes:
+        image = image_of(system, node)
+        if image is not None:
+            has_own_name = image.hostnames and claims[image.hostnames[0]] == 1
+            hostname = image.hostnames[0] if has_own_name else node.name
+            found[node.name] = Container(image, _unpacked(image.name, digests, system), system, node, hostname)
+    return found
 
 
 class Container:
-    def __init__(self, digests: dict[str, str], system: System, node: Node, cluster: Cluster) -> None:
-        image = images_of(system)[node.role]
-        _, self._files, config = _unpacked(image.name, digests, system)
-        self._name, self._folder = image.name, str(node.folder)
-        own_entrypoint = image.entrypoint is not None
-        self._entrypoint = tuple(filter(None, (image.entrypoint if own_entrypoint else config.entrypoint) or ()))
-        self._cmd = tuple((image.cmd if image.cmd is not None or own_entrypoint else config.cmd) or ())
+    def __init__(self, image: Image, unpacked: Unpacked, system: System, node: Node, hostname: str) -> None:
+        config = unpacked.config
+        self._files = unpacked.root
+        self._name = image.name
+        self._folder = str(node.folder)
+        if image.entrypoint is None:
+            entrypoint = config.entrypoint or ()
+            default_cmd = config.cmd or ()
+        else:
+            entrypoint = list(image.entrypoint)
+            default_cmd = ()
+        self._entrypoint = tuple(filter(None, entrypoint))
+        self._cmd = tuple(default_cmd if image.cmd is None else image.cmd)
         try:
             self.user, self.group, home = find_account(self._files, image.user or config.user or "0")
             stop_signal = signal_number(image.stop_signal or config.stop_signal or "SIGTERM")
         except LookupError as error:
             raise ImageError(f"image {self._name}: {error}") from None
-        shared = {name for other in cluster.nodes if other != node for name in hostnames(system, other)}
-        if taken := shared & {node.name}:
-            raise ImageError(f"the host name {taken.pop()} belongs to another node; reorder `roles`, or rename it")
-        hostname = next((name for name in image.hostnames[:1] if name not in shared), node.name)
         self.environment = {"PATH": DEFAULT_PATH, "HOME": home, "HOSTNAME": hostname}
-        self.environment |= dict(one.partition("=")[::2] for one in config.env or () if one.find("=") > 0) | image.env
+        for assignment in config.env or ():
+            name, equals, value = assignment.partition("=")
+            if name and equals:
+                self.environment[name] = value
+        self.environment |= image.env
         declared = [path for path in config.volumes or () if _absolute(path) not in SCRATCH_VOLUMES]
         volumes = self._volumes([*(declared if image.volumes is None else image.volumes), *image.more_volumes])
-        folder = folder_of(system)
-        mounts = {
-            _absolute(path): str((folder / source).expanduser().resolve()) for path, source in image.mounts.items()
-        }
-        if missing := [source for source in mounts.values() if not Path(source).exists()]:
-            raise ImageError(f"image {self._name}: its mounts name {missing[0]}, which does not exist")
+        mounts = {_absolute(path): self._host_path(system, source) for path, source in image.mounts.items()}
+        texts = {_absolute(path): text for path, text in image.files.items()}
         directory = _absolute(image.working_dir or config.working_dir or "/")
-        self.root = Root(str(self._files), volumes, mounts, directory, hostname, stop_signal)
+        self.root = Root(str(self._files), volumes, mounts, directory, hostname, stop_signal, texts)
+
+    def _host_path(self, system: System, source: str) -> str:
+        path = (folder_of(system) / os.path.expanduser(source)).resolve()  # noqa: PTH111
+        if not path.exists():
+            raise ImageError(f"image {self._name}: its mounts name {path}, which does not exist")
+        return str(path)
 
     def _volumes(self, paths: Sequence[str]) -> dict[str, str]:
         """Map each volume to a path in the node's folder: the folder itself for a single volume, else a subdirectory."""
@@ -108,9 +128,11 @@ class Container:
         a program, it replaces the image's ``Cmd`` and is passed to the entrypoint as arguments."""
         if not words or not self._has_program(words[0], search_path):
             names_entrypoint = words and self._entrypoint and words[0] == posixpath.basename(self._entrypoint[0])
-            words = (
-                (self._entrypoint[0], *words[1:]) if names_entrypoint else (*self._entrypoint, *(words or self._cmd))
-            )
+            if names_entrypoint:
+                words = (self._entrypoint[0], *words[1:])
+            else:
+                arguments = words or self._cmd
+                words = (*self._entrypoint, *arguments)
         if not words:
             raise ImageError(
                 f"image {self._name}: it has no Entrypoint or Cmd; add the method command(self, node, cluster)"
@@ -123,6 +145,8 @@ class Container:
     def _has_program(self, name: str, search_path: str) -> bool:
         for directory in [""] if "/" in name else search_path.split(":"):
             path = PurePosixPath(posixpath.normpath(posixpath.join(self.root.working_directory, directory, name)))
+            if str(path) in self.root.texts:
+                return True
             mounted = [Path(to, path.relative_to(at)) for at, to in self.root.mounts.items() if path.is_relative_to(at)]
             with suppress(OSError, ValueError):
                 file = mounted[-1] if mounted else resolve_in(self._files, str(path))

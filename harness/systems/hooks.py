@@ -16,6 +16,7 @@ import msgspec
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 from harness.systems.image import Image
+from harness.systems.service import Service, invalid_services, role_of
 from harness.systems.system import Cluster, Node, System
 
 CALLED_ONCE = ("setup", "prepare")
@@ -78,6 +79,12 @@ def images_of(system: System) -> dict[str, Image]:
     return images
 
 
+def services_of(system: System) -> list[Service]:
+    """The system's services. An older system file may use the name ``services`` for something else."""
+    listed: Any = system.services
+    return [one for one in listed if isinstance(one, Service)] if isinstance(listed, list | tuple) else []
+
+
 def default_workload(system: System) -> str:
     """The system's default workload, or "" if the workload should be chosen from the methods that its clients offer."""
     named: Any = system.workload
@@ -126,8 +133,10 @@ def invalid_members(system: System) -> Iterator[str]:
             yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
     if "image" in unused and system.image and not images_of(system):
         yield 'image must be a name such as "my-store.tar", an Image, or a dict from roles to these'
+    yield from invalid_services(services_of(system), roles_of(system), images_of(system))
+    known_roles = [*(roles_of(system) or [""]), *map(role_of, services_of(system))]
     for role, image in images_of(system).items():
-        if role not in (roles_of(system) or [""]):
+        if role not in known_roles:
             yield f"image names the role {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
         try:
             msgspec.convert(msgspec.structs.asdict(image), Image)

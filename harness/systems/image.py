@@ -33,3 +33,7 @@ class Image(msgspec.Struct, frozen=True):
     """Directories that are on the simulated disk in addition to the image's ``Volumes``."""
     stop_signal: str | None = None
     """Overrides the image's ``StopSignal``: the signal for a graceful stop, such as ``SIGINT``."""
+    files: dict[str, str] = {}
+    """Path in the image -> the text of a read-only file that appears there."""
+    healthcheck: str | Sequence[str] | None = None
+    """A command that must succeed on the node before the load begins. A string runs in ``/bin/sh``."""

@@ -12,6 +12,7 @@ from harness.images.root import Root
 from harness.systems.container import Container
 from harness.systems.find import SystemMistake, as_system_mistake
 from harness.systems.hooks import has_hook, images_of, node_roles
+from harness.systems.placement import service_of, with_services
 from harness.systems.programs import search_path
 from harness.systems.system import Cluster, Node, System
 from nemesis.validation import is_name
@@ -50,9 +51,8 @@ class Incarnation(msgspec.Struct, frozen=True):
 def make_cluster(system: System, names: Sequence[str], address: Callable[[int], str], data: Path) -> Cluster:
     """Return the nodes of a run, with their folders below ``data``. ``address`` maps a node's number to its address."""
     roles = node_roles(system, len(names))
-    return Cluster(
-        tuple(Node(name, number, address(number), data / name, role=roles[number]) for number, name in enumerate(names))
-    )
+    nodes = [Node(name, number, address(number), data / name, role=roles[number]) for number, name in enumerate(names)]
+    return with_services(system, Cluster(tuple(nodes)))
 
 
 def incarnation(
@@ -66,6 +66,8 @@ def incarnation(
 ) -> Incarnation:
     """Describe the node's next start; set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk`` is true at the first
     start and after a wipe. ``inherited`` is the base environment, which the system and image extend. Raises UserError."""
+    if container is not None and service_of(system, node).once:
+        return _job(container, inherited)
     with as_system_mistake(system):
         commands = commands_of(system, node, cluster)
         own = {name: str(value) for name, value in system.environment(node, cluster).items()}
@@ -91,6 +93,13 @@ def incarnation(
         return Incarnation(processes, files, user, group, system.isolated is True)
     user, group = (NOBODY, NOBODY) if system.refuses_root and not container.user else (container.user, container.group)
     return Incarnation(processes, files, user, group, True, container.root)
+
+
+def _job(container: Container, inherited: Mapping[str, str]) -> Incarnation:
+    """A job runs its image's command. The system's hooks and arguments are meant for nodes."""
+    environment = {**inherited, **ON_PIPE, **container.environment}
+    process = Process("", container.command((), environment["PATH"]), environment, terminal=False)
+    return Incarnation((process,), {}, container.user, container.group, True, container.root)
 
 
 def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]]:

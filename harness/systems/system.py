@@ -29,6 +29,7 @@ import msgspec
 from harness.systems import node_exec
 from harness.systems.awaiting import awaited
 from harness.systems.image import Image
+from harness.systems.service import Service
 
 
 class Node(msgspec.Struct, frozen=True, eq=False):
@@ -51,6 +52,8 @@ class Node(msgspec.Struct, frozen=True, eq=False):
     upgrades: int = 0
     """How often the fault ``upgrade`` has restarted this node; use it in ``command`` to choose the version. Set only in the
     methods that start a node."""
+    service: str = ""
+    """The name of its entry in the system's ``services``, if it has one."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Node) and (self.name, self.address) == (other.name, other.address)
@@ -119,6 +122,8 @@ class System:
     """The container image that the nodes run in, or role -> image: a ``docker save`` archive, an OCI layout or a root
     directory, relative to the system file; or a name for docker, podman or skopeo to fetch.
     """
+    services: Sequence[Service] = ()
+    """For nodes in images: their names, addresses and start order, and jobs that run once. See ``Service``."""
     workload: ClassVar[str] = ""
     """The workload, unless ``--workload`` is given. By default it is the first one that the clients' methods support, or
     ``plain-register`` with ``client_command``.

@@ -51,9 +51,10 @@ from harness.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.hooks import images_of
 from harness.systems.incarnation import make_cluster
+from harness.systems.placement import first_to_start, machines_of
 from harness.systems.resolve import system_of
 from harness.systems.secret_values import secrets_of
-from harness.systems.system import Node, System, replaces_nodes
+from harness.systems.system import Cluster, Node, System, replaces_nodes
 from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskSteps
 from nemesis.faults.interference import NEEDS_VIRTUAL_TIME
@@ -88,9 +89,11 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             raise BackendError(f"{len(names)} nodes are too many: boxes support at most {NODES_MAX}")
         self._folders = Folders(self.data, own_disks=not abilities().disks, images=bool(images_of(system)))
         self.cluster = make_cluster(system, [name for name, _ in names], node_address, self._folders.visible)
+        self.machines = machines_of(system, self.cluster, node_address)
+        roles = dict(names)
         nodes = [
-            BoxedNode(role, node, system, self.cluster, directory.resolve())
-            for (_, role), node in zip(names, self.cluster.nodes, strict=True)
+            BoxedNode(roles.get(node.name, ""), node, system, self.cluster, directory.resolve())
+            for node in self.machines
         ]
         super().__init__(directory.resolve(), nodes, note)
         self.clients = ClientProcesses(system, self.cluster, self.directory, self._wait)
@@ -109,13 +112,13 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     # -- lifecycle ----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Create the boxes and disks, and start every node's program. Raises BackendError."""
+        """Create the boxes and disks, and start the nodes that wait for no other. Raises BackendError."""
         require_isolation(self.system)
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
         self._folders.make([member.name for member in self._members])
-        in_images = containers(self.plan, self.system, self.cluster)
+        in_images = containers(self.plan, self.system, Cluster(tuple(self.machines)))
         for member in self._members:
             member.container = in_images.get(member.name)
             if member.container:
@@ -132,7 +135,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             end.close()
         if not self._wait(lambda: host.ready, START_S):
             raise BackendError(f"the boxes were not ready within {START_S:g} s; see {logs}")
-        self.restart([member.id for member in self._members])
+        self.restart(first_to_start(self.system, self.cluster))
 
     def _setup(self) -> Setup:
         return Setup(
@@ -242,7 +245,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return next((number for number in self.clients.leaders if self._members[number].up), None)
 
     def agents(self) -> list[AgentView]:
-        return self.clients.describe(super().agents())
+        return self.clients.describe(super().agents()[: len(self.cluster.nodes)])
 
     # -- triggers -----------------------------------------------------------------------------------------------------
 
@@ -293,6 +296,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             member.stop_if_empty()
         return self.clients.after_restart(evidence)
 
+    def _may_restart(self, member: BoxedNode) -> bool:
+        return member.node in self.cluster.nodes  # otherwise it is a job
+
     def _down(self) -> list[int]:
         incomplete = [one.id for one in self._members if not all(part.alive for part in one.processes.values())]
         return sorted({*super()._down(), *incomplete})
@@ -300,7 +306,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def _replace_wiped(self, members: list[BoxedNode]) -> dict[str, Evidence]:
         """Add the nodes whose disk is empty to the cluster as new members, unless all disks are empty."""
         wiped = [member for member in members if member.wiped]
-        cluster_survives = not all(member.wiped for member in self._members)
+        cluster_survives = not all(self._members[node.number].wiped for node in self.cluster.nodes)
         for member in wiped:
             member.node = replace(member.node, replaces=cluster_survives)
         if not wiped or not cluster_survives or not replaces_nodes(self.system):

@@ -61,13 +61,24 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
     os.chdir(top)
     mount(".", Path("/"), flags=_MOVE)
     os.chroot(".")
+    _write_texts(root)
+
+
+def _write_texts(root: Root) -> None:
+    """They may be secrets, so they exist only in the node's own /dev, which is in memory."""
+    for number, text in enumerate(root.texts.values(), len(root.mounts)):
+        file = Path(f"/dev/.mount-{number}")
+        file.unlink(missing_ok=True)
+        file.write_bytes(os.fsencode(text))
+        file.chmod(0o555 if text.startswith("#!") else 0o444)
+        private_files.bind_read_only(file, file)
 
 
 def mount_volumes(root: Root, folder: Path) -> None:
     """Call this after ``enter_image`` at each start, because a power cut replaces the disk's directories. Raises OSError."""
     for volume, place in root.volumes.items():
         bind(folder / place, Path(volume))
-    for number, path in sorted(enumerate(root.mounts), key=lambda mount: mount[1]):
+    for number, path in sorted(enumerate([*root.mounts, *root.texts]), key=lambda mount: mount[1]):
         source = Path(f"/dev/.mount-{number}")
         bind(source, _mount_point(Path(path), source))
     Path(root.working_directory).mkdir(parents=True, exist_ok=True)

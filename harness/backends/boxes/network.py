@@ -14,6 +14,7 @@ import fcntl
 import os
 import socket
 import struct
+from collections.abc import Collection
 from pathlib import Path
 
 from harness.backends.boxes import netlink
@@ -44,7 +45,16 @@ def mac_address(address: str) -> bytes:
     return b"\x02\x00" + socket.inet_aton(address)
 
 
-def make_hub() -> int:
+def _networks(addresses: Collection[str]) -> list[str]:
+    """The networks of the clients and of these addresses. A service with a static address may be in any network."""
+    return sorted({_network_of(address) for address in (CLIENTS_ADDRESS, *addresses)})
+
+
+def _network_of(address: str) -> str:
+    return address.rpartition(".")[0] + ".0"
+
+
+def make_hub(addresses: Collection[str] = ()) -> int:
     """Turn this process's network namespace, which must be new, into the hub. Returns the TUN descriptor. Raises OSError."""
     settings = Path("/proc/sys/net/ipv4")
     (settings / "ip_forward").write_text("1")
@@ -56,7 +66,8 @@ def make_hub() -> int:
     _set(_SET_MTU, DETOUR, struct.pack("i", MTU_BYTES))
     netlink.set_queue_length(DETOUR, QUEUE_PACKETS)
     _set_up(DETOUR)
-    netlink.add_route(NETWORK + ".0", NETWORK_BITS, device="")  # blackhole: a powered-off machine causes no ICMP error
+    for network in _networks(addresses):
+        netlink.add_route(network, NETWORK_BITS, device="")  # blackhole: a powered-off machine causes no ICMP error
     netlink.add_route("0.0.0.0", 0, DETOUR, _DETOUR_TABLE)
     netlink.add_rule(_BACK_PRIORITY, netlink.MAIN_TABLE, from_device=DETOUR)
     return detour
@@ -70,7 +81,7 @@ def take_detour(on: bool) -> None:
         netlink.remove_rule(_DETOUR_PRIORITY, _DETOUR_TABLE)
 
 
-def make_box(address: str) -> int:
+def make_box(address: str, peers: Collection[str] = ()) -> int:
     """Create a box and connect it to the hub, this process's network namespace. Returns the box's namespace. Raises OSError."""
     hub = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
@@ -85,6 +96,9 @@ def make_box(address: str) -> int:
         enter(box, Space.NETWORK)
         _set_address(DEVICE, address)
         _set_up(DEVICE, _NO_ARP)
+        for network in _networks(peers):
+            if network != _network_of(address):
+                netlink.add_route(network, NETWORK_BITS, DEVICE)
         return box
     finally:
         enter(hub, Space.NETWORK)
@@ -120,11 +134,13 @@ def make_shared_network(addresses: list[str]) -> int:
 
 
 def _veth_name(address: str) -> str:
-    return "to-" + address.rpartition(".")[2]
+    return "to-" + socket.inet_aton(address).hex()
 
 
 def _veth_index(address: str) -> int:
     """An index that no device in a box has. If both ends have the same index, the link takes up to a second to come up."""
+    if not address.startswith(f"{NETWORK}."):  # a static address, whose last number may be that of another node
+        return int.from_bytes(socket.inet_aton(address)) % (1 << 30) + (1 << 30)
     return 1000 + int(address.rpartition(".")[2])
 
 

@@ -33,6 +33,7 @@ from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.node_exec import run_in_node
 from harness.backends.boxes.private_files import mount_scratch
 from harness.backends.boxes.subordinate_ids import reclaim
+from harness.backends.host_names import hosts_lines
 from harness.backends.launcher import LauncherHandle, receive_request, send_notice, send_request
 from harness.backends.output import NodeOutput, open_streams
 from harness.errors import HarnessFault
@@ -160,7 +161,7 @@ class _Server:
                 namespaces.mount(node_setup.backing, Path(node_setup.folder), flags=Mount.BIND)
                 self.plain_folders.append(Path(node_setup.backing))
         if setup.network:
-            detour = network.make_hub()
+            detour = network.make_hub([one.address for one in setup.nodes])
             self._fork("switch", 0, 1, {fds[0], detour}, lambda: self._run_switch(fds[0], detour))
             os.close(detour)
         else:
@@ -183,8 +184,9 @@ class _Server:
             os.close(device)
 
     def _write_hosts(self, setup: Setup) -> None:
-        lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback", f"{CLIENTS_ADDRESS} {CLIENTS}"]
-        lines += [" ".join((node_setup.address, node_setup.name, *node_setup.hostnames)) for node_setup in setup.nodes]
+        lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback"]
+        nodes = [(one.address, one.name, one.hostnames) for one in setup.nodes]
+        lines += hosts_lines([(CLIENTS_ADDRESS, CLIENTS, ()), *nodes])
         path = Path(setup.directory) / "hosts"
         path.write_text("\n".join(lines) + "\n")
         if Path("/etc/hosts").exists():
@@ -203,7 +205,7 @@ class _Server:
     def _box(self, address: str) -> int:
         """Return the network namespace for this address, and create it if necessary."""
         if address not in self.boxes:
-            self.boxes[address] = network.make_box(address)
+            self.boxes[address] = network.make_box(address, [one.address for one in self._setup.nodes])
         return self.boxes[address]
 
     def _close_box(self, address: str) -> None:

@@ -31,8 +31,10 @@ from harness.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.find import located
 from harness.systems.incarnation import make_cluster
+from harness.systems.placement import first_to_start, machines_of
 from harness.systems.resolve import system_of, system_used
 from harness.systems.secret_values import secrets_of
+from harness.systems.system import Cluster
 from nemesis.faults import Parameter
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import AgentView, Evidence, MemberChange, NotSupported
@@ -57,9 +59,11 @@ class VirtualBackend:
         self._roles = dict(members(plan.cluster))
         self.cluster = make_cluster(self.system, list(self._roles), node_address, FOLDERS)
         self._simulation = simulation = remote_simulation(self._call)
-        self._nodes = [
-            VirtualNode(one, self.system, self.cluster, self.directory, simulation) for one in self.cluster.nodes
+        self.machines = machines_of(self.system, self.cluster, node_address)
+        self._machines = [
+            VirtualNode(one, self.system, self.cluster, self.directory, simulation) for one in self.machines
         ]
+        self._nodes = self._machines[: len(self.cluster.nodes)]
         self.events: deque[WatchedEvent] = deque()
         self.started_ns = self._now_ns = BOOT_NS
         self._clock_runs = self._frozen = False
@@ -78,7 +82,7 @@ class VirtualBackend:
         self.poll_leader = self._traced.poll_leader
         self.client_totals = self.clients.totals
 
-        processes = ProcessFaults(self._nodes, simulation, self._traced, self._wait, self._report)
+        processes = ProcessFaults(self._machines, simulation, self._traced, self._wait, self._report)
         self.kill = self.kill_process = processes.kill
         self.power_cut = processes.power_cut
         self.terminate = processes.terminate
@@ -115,26 +119,26 @@ class VirtualBackend:
             raise UserError(f"--trace {unknown.pop()}: no such node; this run has {', '.join(self._roles)} and clients")
         for name in ("logs", assertions.FOLDER):
             (self.directory / name).mkdir(parents=True, exist_ok=True)
-        in_images = containers(self.plan, self.system, self.cluster)
-        for node in self._nodes:
+        in_images = containers(self.plan, self.system, Cluster(tuple(self.machines)))
+        for node in self._machines:
             node.container = in_images.get(node.name)
         self._tracer = Tracer(tuple(self.system.packages))
         self._tracer.answer = self._code.offsets_for
         self._tracer.answer_java = self._code.probes_for
-        nodes = tuple((node.name, node.address) for node in self.cluster.nodes)
+        nodes = tuple((node.name, node.address) for node in self.machines)
         events, trace = dict(self.system.log_events), self._inspection.trace
         used = system_used(self.plan)  # a replay from another directory keeps the clients' original directory
         file = Path(used.name.partition(".py")[0] + ".py")
         working_directory = Path.cwd() if located(file, used) == file.absolute() else used.directory
         until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
         roots = {name: container.root for name, container in in_images.items()}
-        names = {node.name: hostnames(self.system, node) for node in self.cluster.nodes}
+        names = {node.name: hostnames(self.system, node) for node in self.machines}
         paths = str(self.directory), str(working_directory)
         secrets = secrets_of(self.plan)
         self._tracer.begin(
             Setup(self.plan.seed, *paths, nodes, events, dict(os.environ), trace, until_load, roots, names, secrets)
         )
-        for name, seen in self.restart([node.number for node in self._nodes]).items():
+        for name, seen in self.restart(first_to_start(self.system, self.cluster)).items():
             if "error" in seen:
                 raise BackendError(f"{name} did not start: {seen['error']}")
 
@@ -153,7 +157,7 @@ class VirtualBackend:
         self.events += (WatchedEvent(node, kind, 0, 0) for node, kind in reply.events if kind)
         for ended in reply.ended:
             if ended.node >= 0:
-                self._nodes[ended.node].on_process_end(ended, self.note)
+                self._machines[ended.node].on_process_end(ended, self.note)
             else:
                 self._traced.on_process_end(ended)
         return reply.result
@@ -290,7 +294,7 @@ class VirtualBackend:
         return written_to_image(self._tracer.pid if self._tracer else None, SCRATCH / name)
 
     def listening(self, name: str) -> list[tuple[str, int]]:
-        return self._simulation.listening(list(self._roles).index(name))
+        return self._simulation.listening([machine.name for machine in self.machines].index(name))
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
         return self._simulation.disk_counts(list(self._roles).index(name))

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from harness.backends.boxes.network import DEVICE, mac_address
 from harness.backends.boxes.private_files import BOOT_ID, boot_id
+from harness.backends.host_names import hosts_lines
 from harness.backends.virtual.messages import BOOT_NS
 from harness.backends.virtual.socket_tables import TABLES, table
 from harness.backends.virtual.tracee import Thread
@@ -125,10 +126,8 @@ def _processors(count: int) -> str:
 
 
 def _hosts(thread: Thread) -> str:
-    nodes = "".join(
-        " ".join((address, machine.name, *machine.hostnames)) + "\n"
-        for address, machine in thread.machine.network.machines.items()
-    )
+    machines = [(address, one.name, one.hostnames) for address, one in thread.machine.network.machines.items()]
+    nodes = "".join(f"{line}\n" for line in hosts_lines(machines))
     return f"127.0.0.1 localhost\n::1 localhost ip6-localhost\n{nodes}"
 
 

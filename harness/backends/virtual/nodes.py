@@ -69,6 +69,7 @@ class VirtualNode:
     def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, tracer: RemoteSimulation) -> None:
         self.node, self.name, self.number = node, node.name, node.number
         self._system, self._cluster, self._directory, self._tracer = system, cluster, directory, tracer
+        self.is_job = node not in cluster.nodes
         self.container: Container | None = None
         self.parts: dict[str, ProgramState] = {}
         self.incarnations = 0

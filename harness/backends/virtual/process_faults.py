@@ -89,7 +89,7 @@ class ProcessFaults:
 
     def _replace(self, lost: VirtualNode) -> Evidence:
         """Add a wiped node to the cluster as a new member, unless all nodes were wiped."""
-        cluster_survives = not all(node.wiped for node in self._nodes)
+        cluster_survives = not all(node.wiped for node in self._nodes if not node.is_job)
         lost.node = replace(lost.node, replaces=cluster_survives)
         failure = self._clients.replace_node(lost.node) if cluster_survives else ""
         return {"not_replaced": failure} if failure else {}

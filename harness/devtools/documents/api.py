@@ -18,11 +18,13 @@ from harness.search.replay import ReplayResult
 from harness.search.shrink import ShrinkResult
 from harness.search.tally import CampaignResult
 from harness.systems.image import Image
+from harness.systems.service import Service
 from harness.systems.system import Node, System
 
 CLASSES = {
     "System": "How your nodes start and how clients talk to them. See [your system](../your-system.md).",
     "Image": "A container image, with the options that `docker run` would get.",
+    "Service": "The name, address and start order of a node, or a job that runs once. See [Compose](../compose.md).",
     "Variables": "`Variables(__file__)`: values from the shell and `.env`, which [plans do not store](../trust.md).",
     "Between": "`Between(lowest, highest, default=None)`: a setting whose number [varies between runs](../coverage.md).",
     "OneOf": "`OneOf(*values)`: a setting whose choice varies between runs.",
@@ -40,6 +42,7 @@ FUNCTIONS = ("run", "simulate", "replay", "shrink", "check", "bundle")
 RECORDS = (
     Node,
     Image,
+    Service,
     Variables,
     Bundle,
     RunResult,

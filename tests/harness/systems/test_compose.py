@@ -7,7 +7,7 @@ from contextlib import suppress
 import pytest
 from click.testing import CliRunner
 
-from harness import Image
+from harness import Image, Service
 from harness.cli import torture
 from harness.errors import UserError
 from harness.systems.find import load, named
@@ -18,7 +18,7 @@ x-store: &store
   image: store.tar
   restart: always
   environment: [MODE=cluster, FROM_SHELL, NOT_SET]
-secrets: {}
+models: {}
 services:
   a:
     <<: *store
@@ -44,12 +44,21 @@ services:
 """
 
 
-def init(folder, text, file="system.py"):
-    (folder / "compose.yaml").write_bytes(text if isinstance(text, bytes) else text.encode())
+def write(folder, files):
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(text if isinstance(text, bytes) else text.encode())
+
+
+def init(folder, text=None, file="system.py", options=()):
+    """Returns the loaded system and the command's JSON."""
+    if text is not None:
+        write(folder, {"compose.yaml": text})
+    (folder / file).parent.mkdir(exist_ok=True)
     (folder / file).unlink(missing_ok=True)
-    words = ["init", str(folder / file), "--compose", str(folder / "compose.yaml"), "--json"]
-    told = CliRunner().invoke(torture, words, standalone_mode=False, catch_exceptions=False)
-    return load(named(str(folder / file))), json.loads(told.output)["not_translated"]
+    words = ["init", str(folder / file), "--compose", str(folder / "compose.yaml"), "--json", *options]
+    done = CliRunner().invoke(torture, words, standalone_mode=False, catch_exceptions=False)
+    return load(named(str(folder / file))), json.loads(done.stdout)
 
 
 @pytest.fixture
@@ -78,31 +87,30 @@ def test_services_become_roles_with_images(project, encoding):
             env={"MODE": "cluster", "FROM_SHELL": "shell"},
             more_volumes=["/var/lib/store", "/data"],
             mounts={"/etc/store.conf": "../store.conf"},
-            hostnames=["first", "a", "seed"],
         ),
         "b": Image(
             "../store.tar",
             user="1000",
             entrypoint=[],
-            env={"A": "", "B": "$x y", "C": "1", "DEBUG": "no", "MASK": "010"},
+            env={"A": "", "B": "$x y", "C": "", "DEBUG": "no", "MASK": "8"},
             more_volumes=["/d", "/anonymous"],
-            hostnames=["b"],
         ),
-        "proxy": Image("shop-proxy", working_dir="/app", hostnames=["proxy"]),
+        "proxy": Image("shop-proxy", working_dir="/app"),
     }
+    assert system.services[0] == Service("a", hostname="first", aliases=["seed"], address="172.1.1.1")
 
 
 def test_unsupported_compose_features_are_listed(project):
-    notes = init(project, COMPOSE)[1]
+    notes = init(project, COMPOSE)[1]["not_translated"]
     for start in (
-        "secrets",
+        "models",
         "a, b: restart",
-        "a: networks.ipv4_address",
+        "separate networks",
         "a: the host's directory at /data",
         "a: the mount at /etc/gone.conf",
         "b: the variable MISSING",
         "b: deploy.resources",
-        "b: sharing the volume data",
+        "a, b: sharing the volume data",
         "proxy: build",
         "tools: the whole service",
     ):
@@ -112,7 +120,7 @@ def test_unsupported_compose_features_are_listed(project):
 def test_yaml_scalars_are_kept_as_strings(tmp_path):
     text = '"""\'\nraise SystemExit\r\x1b\\'
     system, _ = init(tmp_path, json.dumps({"services": {"a": {"image": text, "command": [text], text: 1}}}))
-    assert system.image["a"] == Image(text, cmd=[text], hostnames=["a"])
+    assert system.image["a"] == Image(text, cmd=[text])
 
 
 ALIASES = "a0: &a0 {x: 1}\n" + "".join(f"a{n + 1}: &a{n + 1} {{<<: [*a{n}, *a{n}]}}\n" for n in range(50))
@@ -128,10 +136,16 @@ ALIASES = "a0: &a0 {x: 1}\n" + "".join(f"a{n + 1}: &a{n + 1} {{<<: [*a{n}, *a{n}
         ("services: {a: {image: x, env_file: none}}", "none cannot be read"),
         ("services: !!python/object:os.system {}", "not valid YAML"),
         ("services: &a {a: *a}", "not valid YAML"),
+        ("services: {a: {image: '${NOT_SET:?choose one}'}}", "NOT_SET.*choose one"),
+        ("services: {a: {image: '${OPEN'}}", "no closing brace"),
+        ("services: {a: {extends: a}}", "cycle"),
+        ("include: [compose.yaml]", "cycle"),
+        ("services: {a: {image: x, depends_on: [a]}}", "cycle"),
+        ("services: {a: {image: x, depends_on: [b]}}", "'b', which is not defined"),
         (ALIASES, "more than 100,000 values"),
         ("#" * (2 << 20), "larger than"),
     ],
-    ids=range(9),
+    ids=range(15),
 )
 def test_compose_file_errors_name_their_cause(tmp_path, text, message):
     with pytest.raises(UserError, match=message):
@@ -146,3 +160,63 @@ def test_mangled_compose_file_gives_a_system_or_a_user_error(project):
         changed[draw.randrange(len(words))] = draw.choice(["", "null", "[]", "{}", "x\n", "[[a]]\n", "{a: [1]}\n", "-"])
         with suppress(UserError):
             assert init(project, " ".join(changed))[0].roles
+
+
+def test_values_of_variables_are_read_by_each_run_and_never_written(tmp_path):
+    text = """
+services:
+  a:
+    image: store:$WORD
+    command: serve $WORD
+    hostname: $WORD
+    env_file: a.env
+    environment: [WORD, "URL=db://me:$WORD@a"]
+    healthcheck: {test: ping $WORD}
+    volumes: ["./$WORD:/data"]
+    secrets: [one, two]
+secrets: {one: {environment: WORD}, two: {file: two.txt}}
+"""
+    write(tmp_path, {".env": "WORD=xyzzy", "a.env": "OTHER=xyzzy", "two.txt": "xyzzy"})
+    _, facts = init(tmp_path, text)
+    source = (tmp_path / "system.py").read_text()
+    assert "xyzzy" not in source + json.dumps(facts)
+    write(tmp_path, {".env": "WORD=new", "a.env": "OTHER=new", "later.py": source})
+    image = load(named(str(tmp_path / "later.py"))).image["a"]
+    assert image.env == {"OTHER": "new", "WORD": "new", "URL": "db://me:new@a"}
+    assert (image.cmd, image.files) == (["serve", "new"], {"/run/secrets/one": "new"})
+
+
+def test_equal_services_become_one_role_and_keep_their_differences(tmp_path):
+    services = {f"db-{n}": {"image": "db", "environment": {"ID": n, "MODE": "raft"}} for n in (1, 2, 3)}
+    system, _ = init(tmp_path, json.dumps({"services": services | {"gate": {"image": "db", "command": "gate"}}}))
+    assert system.roles == {"db": 3, "gate": 1}
+    assert system.image["db"].env == {"MODE": "raft"}
+    assert system.services[1] == Service("db-2", role="db", env={"ID": "2"})
+
+
+@pytest.mark.parametrize(
+    ("listed", "clients", "once"),
+    [
+        ("e1=etcd e2=etcd view=grafana/grafana shop=my-shop", "e1 e2", ""),
+        ("zk1=zookeeper zk2=zookeeper broker=cp-kafka web=kafka-ui create-topics=cp-kafka", "broker", "create-topics"),
+        ("cfg1=mongo shard1=mongo shard2=mongo mongos=mongo setup=mongo", "mongos", "setup"),
+        ("master=redis replica=redis sentinel1=redis sentinel2=redis lb=haproxy", "master replica", ""),
+    ],
+)
+def test_clients_and_jobs_are_guessed(tmp_path, listed, clients, once):
+    images = dict(entry.split("=") for entry in listed.split())
+    services = {name: {"image": image, "command": f"run_{name}"} for name, image in images.items()}
+    _, facts = init(tmp_path, json.dumps({"services": services}))
+    assert (facts["client_services"], facts["once"]) == (clients.split(), once.split())
+
+
+def test_options_correct_the_guesses_and_choose_profiles(tmp_path):
+    text = "services: {init: {image: a}, load: {image: b, profiles: [p]}}"
+    _, facts = init(tmp_path, text, options=["--node=init", "--once=load", "--profile=p"])
+    assert (facts["roles"], facts["once"]) == ({"init": 1}, ["load"])
+
+
+def test_init_scripts_are_mounted_and_their_directory_is_not_taken_for_the_image(tmp_path):
+    write(tmp_path, {"postgres/1.sql": ""})
+    system, _ = init(tmp_path, "services: {a: {image: postgres, volumes: ['./postgres:/docker-entrypoint-initdb.d']}}")
+    assert system.image["a"] == Image("postgres:latest", mounts={"/docker-entrypoint-initdb.d": "postgres"})

@@ -1,0 +1,1 @@
+"""The parts of ``harness/systems/compose.py``, which translates a Compose project into a system file."""

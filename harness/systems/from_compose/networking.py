@@ -1,0 +1,65 @@
+"""Finds what a Compose project expects of Docker's network without declaring it."""
+
+import json
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from harness.compose.long_syntax import as_mapping
+from harness.compose.project import Project
+from harness.compose.text_file import read_text
+from harness.errors import UserError
+from harness.systems.from_compose.translation import Translation
+from harness.systems.image import HOSTNAME
+from harness.systems.service import names_of
+
+ADVERTISES_LOOPBACK = re.compile(r"(advertise|announce)\S{0,200}[= ]\S{0,200}(localhost|127\.0\.0\.1)", re.IGNORECASE)
+DOCKER_HOST = re.compile(r"\b(host|gateway)\.docker\.internal\b|\b172\.17\.0\.1\b|\b127\.0\.0\.11\b")
+
+
+def adapt_to_network(project: Project, services: Sequence[Translation]) -> None:
+    """Add the host names that Docker derives, where a service uses them, and note what cannot work."""
+    settings = {service.name: _settings(project, service) for service in services}
+    words = set(re.findall(r"[\w.-]+", " ".join(settings.values())))
+    has_subnet = "subnet" in json.dumps(project.section("networks"), default=str)
+    for service in services:
+        with project.about(service.name):
+            _add_derived_names(project, service, words)
+            if DOCKER_HOST.search(settings[service.name]):
+                project.note("the address of Docker's host or resolver: nodes reach only each other, by service name")
+            if ADVERTISES_LOOPBACK.search(settings[service.name]):
+                project.note("it advertises localhost, but clients run on another machine; use its internal listener")
+            if service.definition.ports:
+                project.note("ports: clients use the container's own port, at node.address")
+            if has_subnet and not service.service.address:
+                project.note("the subnet: a service without a static address gets one outside it")
+    if len({frozenset(service.definition.networks or ["default"]) for service in services}) > 1:
+        project.note("separate networks: all nodes can reach each other")
+
+
+def _settings(project: Project, service: Translation) -> str:
+    image = service.image
+    texts = [*(image.entrypoint or ()), *(image.cmd or ()), *image.files.values(), str(image.healthcheck)]
+    texts += [f"{name}={value}" for name, value in image.env.items()]
+    for source in image.mounts.values():
+        with suppress(UserError):  # a directory, or not text
+            texts.append(read_text(project.target / source))
+    return " ".join(texts)
+
+
+def _add_derived_names(project: Project, translation: Translation, words: set[str]) -> None:
+    service = translation.service
+    containers = [separator.join([project.name, service.name, "1"]) for separator in "-_"]
+    derived = list(containers)
+    for network in translation.definition.networks or ["default"]:
+        declared = as_mapping(project.section("networks").get(network))
+        default = network if declared.get("external") else f"{project.name}_{network}"
+        domain = project.expand(declared.get("name", default))
+        derived += [f"{name}.{domain}" for name in (*names_of(service), *containers)]
+    used = [name for name in derived if name in words and name not in names_of(service) and re.match(HOSTNAME, name)]
+    if translation.replicas > 1 and not words.isdisjoint(containers):
+        project.note("the names of single replicas: list a Service for each, with that name in `aliases`")
+    elif used:
+        translation.service = replace(service, aliases=[*service.aliases, *used])

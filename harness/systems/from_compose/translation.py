@@ -1,0 +1,175 @@
+"""Translates one service of a Compose project. Every key is either translated, without effect, or noted."""
+
+import re
+from collections.abc import Iterator
+
+import msgspec
+
+from harness.compose.interpolation import escaped
+from harness.compose.long_syntax import as_mapping
+from harness.compose.model import Definition, EnvFile
+from harness.compose.project import Project
+from harness.images.cache import FILE_NAME, local_image
+from harness.systems.from_compose.deferred import DeferredEnvironment, deferred_text, deferred_words
+from harness.systems.from_compose.storage import Storage
+from harness.systems.image import HOSTNAME, Image
+from harness.systems.service import Condition, Service
+
+WITHOUT_EFFECT = ("labels", "annotations", "logging", "expose", "pull_policy", "init", "tty", "stdin_open", "develop")
+REASONS = {
+    "build": "build the image first, under the name in the system file",
+    "network_mode": "each node has its own address, so use service names instead of localhost",
+    "extra_hosts": "only the names of services resolve; add `aliases` to them",
+    "tmpfs": "these are ordinary directories, and a restart does not empty them",
+    "volumes_from": "each node has its own disk",
+    "post_start": "call node.exec in setup() and after_restart()",
+}
+CONDITIONS: dict[str, Condition] = {
+    "service_started": "started",
+    "service_healthy": "healthy",
+    "service_completed_successfully": "completed",
+}
+SECONDS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
+
+
+class Translation:
+    """Raises ValueError or TypeError."""
+
+    def __init__(self, project: Project, name: str) -> None:
+        self._project = project
+        self.name = name
+        self.definition = definition = project.services[name]
+        self.replicas = int(project.freeze(definition.deploy.get("replicas", definition.scale)))
+        self.restart = project.expand(definition.restart).partition(":")[0]
+        self.storage = Storage(project, definition)
+        self.image = Image(
+            self._image_name(),
+            entrypoint=deferred_words(project, definition.entrypoint),
+            cmd=deferred_words(project, definition.command),
+            env=self._environment(),
+            user=self._text(definition.user),
+            working_dir=self._text(definition.working_dir),
+            stop_signal=self._text(definition.stop_signal),
+            more_volumes=self.storage.volumes or (),
+            mounts=self.storage.mounts,
+            files=self.storage.files,
+            healthcheck=self._healthcheck(),
+        )
+        self.service = Service(
+            self._hostname(name),
+            hostname=self._hostname(definition.hostname) if definition.hostname != name else "",
+            aliases=self._aliases() or (),
+            address=self._address(),
+            depends_on=dict(self._dependencies()),
+        )
+        self._note_other_keys()
+
+    def patience_s(self) -> float:
+        """How long Compose waits for the service to become healthy."""
+        if not self.image.healthcheck:
+            return 0
+        check = self.definition.healthcheck
+        retries = int(self._project.expand(check.retries))
+        return self._seconds(check.start_period) + retries * self._seconds(check.interval)
+
+    def _seconds(self, duration: str) -> float:
+        parts = re.findall(r"([\d.]+)([num]?s|m|h)", self._project.expand(duration))
+        return sum(float(number) * SECONDS[unit] for number, unit in parts)
+
+    def _text(self, template: str | None) -> str | None:
+        return None if template is None else deferred_text(self._project, template)
+
+    def _image_name(self) -> str:
+        project, template = self._project, self.definition.image
+        if not template and "build" not in project.written["services"][self.name]:
+            raise ValueError("it has neither `image` nor `build`")
+        name = deferred_text(project, template or f"{project.name}-{self.name}".lower())
+        folder = project.relative(project.folder)
+        if not FILE_NAME.fullmatch(name):
+            local = local_image(name, project.folder)
+            if local is None:
+                return name
+            if not any((local[0] / entry).exists() for entry in ("oci-layout", "manifest.json", "rootfs", "usr")):
+                # A service's files are often in a directory with the name of its image, which must not be taken for it.
+                return deferred_text(project, f"{template or name}:latest")
+        if folder == "." or name.startswith(("/", "~")):
+            return name
+        return deferred_text(project, f"{escaped(folder)}/{template.removeprefix('./')}")
+
+    def _environment(self) -> dict[str, str]:
+        listed = {name: self._text(value) for name, value in self.definition.environment.items()}
+        assigned = {name: value for name, value in listed.items() if value is not None}
+        if assigned == listed and not self.definition.env_file:
+            return assigned
+        return DeferredEnvironment(self._project, listed, [self._env_file(file) for file in self.definition.env_file])
+
+    def _env_file(self, file: EnvFile) -> str | dict[str, object]:
+        if file.format not in ("", "raw"):
+            raise ValueError(f"env_file: the format {file.format!r} is unknown; use raw, or leave it out")
+        path = deferred_text(self._project, file.path)
+        options: dict[str, object] = {"format": file.format} if file.format else {}
+        if not self._project.is_true(file.required):
+            options["required"] = False
+        return {"path": path, **options} if options else path
+
+    def _healthcheck(self) -> str | list[str] | None:
+        check = self.definition.healthcheck
+        if not check.test or self._project.is_true(check.disable):
+            return None
+        if isinstance(check.test, str):
+            return self._text(check.test)
+        kind, *words = check.test
+        if kind == "NONE":
+            return None
+        if kind not in ("CMD", "CMD-SHELL"):
+            raise ValueError("healthcheck.test must start with CMD, CMD-SHELL or NONE")
+        if kind == "CMD-SHELL" and len(words) == 1:
+            return self._text(words[0])
+        return deferred_words(self._project, words if kind == "CMD" else ["/bin/sh", "-c", *words])
+
+    def _hostname(self, template: str) -> str:
+        name = deferred_text(self._project, template)
+        if name and not re.match(HOSTNAME, name):
+            self._project.note(f"{template!r} is not a host name")
+            return ""
+        return name
+
+    def _aliases(self) -> list[str]:
+        names = [self.definition.container_name]
+        for network in self.definition.networks.values():
+            names += msgspec.convert(as_mapping(network).get("aliases", []), list[str])
+        for other in self._project.services.values():
+            names += [link.partition(":")[2] for link in other.links if link.startswith(f"{self.name}:")]
+        others = [name for name in dict.fromkeys(names) if name not in (self.name, self.definition.hostname)]
+        return list(filter(None, map(self._hostname, others)))
+
+    def _address(self) -> str:
+        addresses = []
+        for network in map(as_mapping, self.definition.networks.values()):
+            if network.get("ipv4_address"):
+                addresses.append(network["ipv4_address"])
+            for key in sorted(network.keys() - {"aliases", "ipv4_address"}):
+                self._project.note(f"networks.{key}")
+        for address in addresses[1:]:
+            self._project.note(f"the address {address}: a node has only one")
+        return deferred_text(self._project, addresses[0]) if addresses else ""
+
+    def _dependencies(self) -> Iterator[tuple[str, Condition]]:
+        project = self._project
+        for link in self.definition.links:
+            yield project.freeze(link.partition(":")[0]), "started"
+        for name, dependency in self.definition.depends_on.items():
+            condition = project.freeze(dependency.condition)
+            if condition not in CONDITIONS:
+                raise ValueError(f"depends_on: the conditions are {', '.join(CONDITIONS)}, not {condition!r}")
+            if name in project.services:
+                yield name, CONDITIONS[condition]
+            elif project.is_true(dependency.required):
+                raise ValueError(f"it depends on {name!r}, which is not defined or needs a --profile")
+
+    def _note_other_keys(self) -> None:
+        known = (*Definition.__struct_fields__, *WITHOUT_EFFECT, "deploy.replicas", "deploy.labels")
+        deploy_keys = [f"deploy.{key}" for key in self.definition.deploy]
+        for key in [*self._project.written["services"][self.name], *deploy_keys]:
+            if key not in known and not key.startswith("x-"):
+                self._project.note(f"{key}: {REASONS[key]}" if key in REASONS else key)
