@@ -58,6 +58,7 @@ STYLE: dict[str, Any] = {
     "axes.linewidth": 0.8,
     "axes.spines.top": False,
     "axes.spines.right": False,
+    "axes.titley": 1.0,  # finding a position for each title would lay out all ticks once more
     "axes.grid": True,
     "axes.axisbelow": True,
     "grid.color": GRID,

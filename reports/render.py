@@ -2,18 +2,25 @@
 
 from collections.abc import Callable, Iterable
 from pathlib import Path
+from pkgutil import resolve_name
 
 from harness.files import write_atomically
 from reports import junit, page, summary
 from reports.model import RunModel, load
-from reports.plots import availability_png, latency_png, timeline_png
-from reports.spacetime_plot import spacetime_png
 
-PICTURES: dict[str, Callable[[RunModel], bytes | None]] = {
-    "timeline.png": timeline_png,
-    "latency.png": latency_png,
-    "availability.png": availability_png,
-    "spacetime.png": spacetime_png,
+Draw = Callable[[RunModel], bytes | None]
+
+
+def _imported_on_use(function: str) -> Draw:
+    """Importing matplotlib takes longer than writing all other reports."""
+    return lambda model: resolve_name(function)(model)
+
+
+PICTURES: dict[str, Draw] = {
+    "timeline.png": _imported_on_use("reports.plots:timeline_png"),
+    "latency.png": _imported_on_use("reports.plots:latency_png"),
+    "availability.png": _imported_on_use("reports.plots:availability_png"),
+    "spacetime.png": _imported_on_use("reports.spacetime_plot:spacetime_png"),
 }
 """File name -> the function that draws it. The function returns None if the run has no such picture."""
 

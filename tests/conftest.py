@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gc
+import os
 import signal
 import sys
 
@@ -17,6 +19,16 @@ settings.load_profile("any machine")
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     # A shell starts what goes to the background deaf to Ctrl-C, and so would be what the tests start and interrupt.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+os.environ["TORTURE_PICTURES"] = "0"  # they take seconds for each run; tests/reports draws them
+os.environ["OPENBLAS_NUM_THREADS"] = "1"  # or each process that imports numpy starts threads that spin
+
+
+def pytest_collection_finish():
+    """Keep the garbage collector from scanning all modules and test items again and again."""
+    gc.collect()
+    gc.freeze()
+    gc.set_threshold(20_000)
 
 
 @pytest.fixture(scope="module", autouse=True)

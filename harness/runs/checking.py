@@ -1,5 +1,6 @@
 """Check a finished run directory, and write results.json and the reports. Used by `torture run` and `torture check`."""
 
+import os
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
@@ -16,6 +17,8 @@ from nemesis.plan import load_plan
 
 HARNESS = -1
 """The fault index of rows that describe the harness itself."""
+PICTURES_VARIABLE = "TORTURE_PICTURES"
+"""If this environment variable is 0, reports have no PNG files, which take most of the time to write one."""
 
 
 def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequence[str] = ()) -> Results:
@@ -86,6 +89,7 @@ def with_harness_errors(results: Results, errors: list[str]) -> Results:
 
 def render(directory: Path, baseline: Path | None = None, *, pictures: bool = True) -> list[str]:
     """Write a checked run's reports, compared with ``baseline`` if given. Rendering errors are returned as warnings."""
+    pictures = pictures and os.environ.get(PICTURES_VARIABLE) != "0"
     try:
         from reports.render import render_run
 

@@ -33,10 +33,10 @@ def test_comparison_notes_a_different_plan_and_shows_ratios(make_run: MakeRun) -
         "400",
         "× 2.00",
     )
-    assert not [warning for warning in render_run(run, base).warnings if "could not" in warning]
+    assert not [warning for warning in render_run(run, base, with_pictures=False).warnings if "could not" in warning]
     html = (run / "report.html").read_text(encoding="utf-8")
     assert "They ran different plans" in html and base.name in html and "seed 8" in html
-    render_run(run)
+    render_run(run, with_pictures=False)
     assert "Compared with a baseline" not in (run / "report.html").read_text(encoding="utf-8")
 
 

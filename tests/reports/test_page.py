@@ -154,7 +154,7 @@ def test_failed_section_becomes_a_warning_and_the_rest_renders(
 
 
 def test_a_directory_with_nothing_in_it_still_makes_a_page(tmp_path: Path) -> None:
-    rendered = render_run(tmp_path)
+    rendered = render_run(tmp_path, with_pictures=False)
     assert any("results.json is missing" in warning for warning in rendered.warnings)
     text = Outline((tmp_path / "report.html").read_text(encoding="utf-8")).text
     assert "Not checked" in text and "No operations were recorded" in text
@@ -186,6 +186,6 @@ def test_rendering_twice_writes_identical_files(make_run: MakeRun) -> None:
 def test_unwritable_report_becomes_a_warning(make_run: MakeRun) -> None:
     run = make_run("pass", operations=60)
     (run / "summary.md").mkdir()
-    rendered = render_run(run)
+    rendered = render_run(run, with_pictures=False)
     assert [warning for warning in rendered.warnings if warning.startswith("summary.md could not be written")]
     assert (run / "report.html").is_file()

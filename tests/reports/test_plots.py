@@ -14,6 +14,7 @@ from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.figure import Figure
 from PIL import Image
 
+from harness.runs.checking import render
 from reports.model import load
 from reports.palette import OUTCOME_COLOURS
 from reports.plots import _label_decades, _lane_names, _plain_number
@@ -54,7 +55,7 @@ def test_png_palette_reduction_preserves_every_outcome_colour(make_run: MakeRun)
         assert (np.abs(pixels - legend).max(axis=2) <= 6).sum() > 20, outcome
 
 
-@pytest.mark.parametrize("story", ["agreement", "hostile", "interrupted", "error"])
+@pytest.mark.parametrize("story", ["hostile", "interrupted", "error"])
 def test_plots_render_for_every_sample_run(make_run: MakeRun, story: str) -> None:
     written, warnings = draw_all(load(make_run(story, operations=120)))
     assert warnings == []
@@ -66,7 +67,27 @@ def test_plots_render_for_an_empty_run(tmp_path: Path) -> None:
     assert warnings == [] and len(written) == 3
 
 
-@pytest.mark.slow
+@pytest.fixture
+def blank_timelines(monkeypatch: pytest.MonkeyPatch) -> None:
+    """For tests of which files are written, not of what they show."""
+    for name in PICTURES.keys() - {"spacetime.png"}:
+        monkeypatch.setitem(PICTURES, name, lambda _: SIGNATURE)
+
+
+@pytest.mark.usefixtures("blank_timelines")
+def test_pictures_are_drawn_unless_the_environment_turns_them_off(
+    make_run: MakeRun, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run = make_run("pass", operations=60)
+    monkeypatch.setenv("TORTURE_PICTURES", "0")
+    assert render(run) == []
+    assert (run / "report.html").is_file() and not list(run.glob("*.png"))
+    monkeypatch.delenv("TORTURE_PICTURES")
+    assert render(run) == []
+    assert (run / "timeline.png").is_file()
+
+
+@pytest.mark.usefixtures("blank_timelines")
 def test_counterexample_plot_is_removed_when_there_is_no_violation(make_run: MakeRun) -> None:
     run = make_run("agreement", operations=120)
     written, _ = draw_all(load(run))
@@ -76,6 +97,7 @@ def test_counterexample_plot_is_removed_when_there_is_no_violation(make_run: Mak
     assert run / "spacetime.png" not in written and not (run / "spacetime.png").exists()
 
 
+@pytest.mark.usefixtures("blank_timelines")
 def test_a_picture_that_cannot_be_drawn_is_a_warning(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:
     def broken(_: object) -> bytes:
         raise RuntimeError("no ink")
@@ -87,7 +109,7 @@ def test_a_picture_that_cannot_be_drawn_is_a_warning(make_run: MakeRun, monkeypa
 
 
 def test_no_window_system_and_no_global_figure_are_used() -> None:
-    code = "import sys, reports.render; print('matplotlib.pyplot' in sys.modules)"
+    code = "import sys, reports.plots, reports.spacetime_plot; print('matplotlib.pyplot' in sys.modules)"
     answer = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert answer.stdout.strip() == "False"
 

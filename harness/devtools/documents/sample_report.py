@@ -11,10 +11,11 @@ from pathlib import Path
 
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.store import write_environment
-from harness.runs.checking import check_run, render
+from harness.runs.checking import check_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of
+from reports.render import render_run
 
 TARGET = Path(__file__).parents[3] / "docs" / "sample"
 MUTANT = "A02"
@@ -48,7 +49,7 @@ def write_sample(target: Path) -> list[str]:
         write_simulated_run(sample_plan(), run)
         write_environment(run, {"world": "simulated"})
         check_run(run)
-        warnings = render(run)
+        warnings = render_run(run).warnings
         target.mkdir(parents=True, exist_ok=True)
         for name in KEPT:
             shutil.copyfile(run / name, target / name)

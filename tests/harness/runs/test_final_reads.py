@@ -21,6 +21,28 @@ def test_final_reads_continue_while_answers_arrive(answers: list[int], whole: bo
         return len(waited) == 3 and whole, {}
 
     run._run = SimpleNamespace(plan=Plan(settle_ns=7), wait_for_recovery=wait)
-    run._backend = SimpleNamespace(client_totals=lambda: {"ok": totals[len(waited)]})
+    clients = SimpleNamespace(final_reads=lambda: {"n1": "answered" if whole else "answers"})
+    run._backend = SimpleNamespace(clients=clients, client_totals=lambda: {"ok": totals[len(waited)]})
     assert run._until_all_answered() == (whole, {})
     assert waited == [7] * len(answers)
+
+
+@pytest.mark.parametrize(
+    ("up", "ends_early", "waits"), [(False, True, False), (True, True, True), (False, False, True)]
+)
+def test_final_reads_do_not_wait_for_a_node_that_has_exited(up: bool, ends_early: bool, waits: bool) -> None:
+    waited: list[bool] = []
+
+    def wait(done: Any, bound_ns: int) -> tuple[bool, dict]:
+        waited.append(not done())
+        return done(), {}
+
+    run = BlackBoxProcedure.__new__(BlackBoxProcedure)
+    run._run = SimpleNamespace(plan=Plan(), wait_for_recovery=wait, ends_early=ends_early, names=("n1", "n2"))
+    run._backend = SimpleNamespace(
+        agents=lambda: [SimpleNamespace(name="n1", up=True), SimpleNamespace(name="n2", up=up)],
+        clients=SimpleNamespace(final_reads=lambda: {"n1": "answered", "n2": "no connection"}),
+        client_totals=lambda: {"ok": 1},
+    )
+    assert run._until_all_answered() == (False, {})
+    assert waited == [waits]

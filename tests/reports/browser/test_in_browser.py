@@ -51,8 +51,9 @@ PALE = """(() => {
 })()"""
 
 
-def _open(browser: Any, run: Path, **options: Any) -> Path:
-    assert not [warning for warning in render_run(run).warnings if "could not" in warning]
+def _open(browser: Any, run: Path, pictures: bool = False, **options: Any) -> Path:
+    """The pictures take seconds to draw, and are visible only in print or without scripts."""
+    assert not [warning for warning in render_run(run, with_pictures=pictures).warnings if "could not" in warning]
     report = run / "report.html"
     browser.open(report, **options)
     return report
@@ -73,7 +74,7 @@ def _own_requests(browser: Any, report: Path) -> list[str]:
 
 @pytest.mark.parametrize("story", WORDS)
 def test_page_shows_the_verdict_without_errors_or_network_requests(browser: Any, make_run: MakeRun, story: str) -> None:
-    report = _open(browser, make_run(story, operations=400))
+    report = _open(browser, make_run(story, operations=400), pictures=story == "agreement")
     assert browser.run("document.querySelector('#verdict').getBoundingClientRect().bottom") < 300
     assert browser.run("document.querySelector('#verdict').innerText") == WORDS[story]
     assert browser.problems == []
@@ -188,7 +189,7 @@ def test_page_is_legible_on_a_narrow_screen(browser: Any, make_run: MakeRun, sto
 
 
 def test_static_plots_are_shown_without_javascript(browser: Any, make_run: MakeRun) -> None:
-    _open(browser, make_run("agreement", operations=200), scripted=False)
+    _open(browser, make_run("agreement", operations=200), scripted=False, pictures=True)
     words = " ".join(browser.call("DOMSnapshot.captureSnapshot", computedStyles=[])["strings"])
     assert "This breaks agreement" in words and "Violation found" in words
     root = browser.call("DOM.getDocument")["root"]["nodeId"]
@@ -202,7 +203,7 @@ def test_static_plots_are_shown_without_javascript(browser: Any, make_run: MakeR
 
 
 def test_page_handles_100_000_operations(browser: Any, make_run: MakeRun) -> None:
-    report = _open(browser, make_run("pass", operations=100_000))
+    report = _open(browser, make_run("pass", operations=100_000), pictures=True)
     assert report.stat().st_size <= 1_500_000
     text = browser.run("document.querySelector('#timeline').innerText")
     assert "of 100,000 operations: all that did not succeed and all slower than" in text
@@ -241,14 +242,14 @@ def test_campaign_and_matrix_pages_are_self_contained_and_legible(
 
 def test_baseline_is_shown_beside_the_run(browser: Any, make_run: MakeRun) -> None:
     run, base = make_run("pass", operations=200), make_run("pass", operations=100, seed=8)
-    render_run(run, base)
+    render_run(run, base, with_pictures=False)
     browser.open(run / "report.html", width=400)
     assert "They ran different plans" in browser.run("document.querySelector('#baseline').innerText")
     assert (browser.run("document.documentElement.scrollWidth"), browser.problems) == (400, [])
 
 
 def test_printed_page_shows_the_plots_and_every_step(browser: Any, make_run: MakeRun) -> None:
-    _open(browser, make_run("agreement", operations=200))
+    _open(browser, make_run("agreement", operations=200), pictures=True)
     browser.run("document.querySelector('[data-go=\"1\"]').click()")
     browser.call("Emulation.setEmulatedMedia", media="print")
     shown = "(s => [...document.querySelectorAll(s)].filter(e => e.getClientRects().length).length)"

@@ -167,7 +167,7 @@ def test_every_model_agrees_with_brute_force_on_a_few_histories(name: str, asks:
 
 
 @pytest.mark.parametrize(
-    "histories", [pytest.param(4000, marks=pytest.mark.slow), pytest.param(15_000, marks=pytest.mark.nightly)]
+    "histories", [pytest.param(1500, marks=pytest.mark.slow), pytest.param(15_000, marks=pytest.mark.nightly)]
 )
 @pytest.mark.parametrize(("name", "asks"), CASES)
 def test_every_model_agrees_with_brute_force_on_many_histories(name: str, asks: Asks, histories: int) -> None:

@@ -20,9 +20,11 @@ def test_each_variant_explains_why_it_is_harmless(name: str) -> None:
     assert one.equivalent
 
 
-@pytest.mark.nightly
+@pytest.mark.parametrize("runs", [pytest.param(1, marks=pytest.mark.slow), pytest.param(12, marks=pytest.mark.nightly)])
 @pytest.mark.parametrize("name", IDS)
-def test_a_harmless_variant_breaks_no_rule(name: str) -> None:
-    done = run_trial(Task(f"{FOLDER}/{name}", "portfolio", 40, 12))
+def test_a_harmless_variant_breaks_no_rule(name: str, runs: int) -> None:
+    """The short form runs one of the long form's twelve plans, a different one from variant to variant."""
+    skip = IDS.index(name) % 12 if runs == 1 else 0
+    done = run_trial(Task(f"{FOLDER}/{name}", "portfolio", base=40, budget=runs, skip=skip))
     assert not done.killed, f"{done.rule} at seed {done.seed}: {done.sentence}"
     assert not done.clean_violations
