@@ -9,6 +9,7 @@ from harness.files import write_atomically
 from nemesis.storm.memory import Memory
 
 SITES, SEARCH = "sites.json", "search.json"
+EPISODES = "episodes.jsonl"
 T = TypeVar("T")
 
 

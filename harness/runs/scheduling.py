@@ -23,9 +23,10 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
 from nemesis.scheduler import Record
 from nemesis.sites import CODE
-from nemesis.storm.episode import Offer
+from nemesis.storm.kinds import ONLY_ON_REQUEST
 from nemesis.storm.memory import Memory
-from nemesis.storm.scheduler import ONLY_ON_REQUEST, StormScheduler
+from nemesis.storm.offer import Offer
+from nemesis.storm.scheduler import StormScheduler
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import ROLES, event_of
 

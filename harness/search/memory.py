@@ -1,4 +1,4 @@
-"""What a campaign has learned: fault injection sites, the faults tried at each site (``strikes``), and line coverage.
+"""What a campaign has learned: sites, the faults tried at each (``strikes``), the corpus of episodes, and coverage.
 
 Each task carries a copy, and each result returns what its run has added, so workers share nothing else. A run stores concrete
 faults, so its plan replays without the memory.
@@ -6,7 +6,8 @@ faults, so its plan replays without the memory.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -16,10 +17,15 @@ from harness.backends.virtual.code_sites import known_coverage
 from harness.errors import UserError
 from harness.lines import coverage
 from harness.lines.coverage import Coverage, read_coverage
-from harness.record.search_files import SEARCH, SITES, Search, Step, read_search, read_sites, write_json
+from harness.record.search_files import EPISODES, SEARCH, SITES, Search, Step, read_search, read_sites, write_json
 from harness.runs.scheduling import known_sites
 from nemesis.sites import CODE
-from nemesis.storm.memory import Memory
+from nemesis.storm import corpus
+from nemesis.storm.avoidance import causes_in
+from nemesis.storm.memory import EpisodeRecord, Memory
+
+RECENT_EPISODES = 5000
+"""How far back ``CampaignMemory.repeated`` can refer."""
 
 
 class _Packet(msgspec.Struct):
@@ -42,7 +48,10 @@ def learned_in(run: Path) -> bytes:
 class CampaignMemory:
     def __init__(self, search: Search | None = None) -> None:
         self.search = search or Search()
-        self.sites, self.coverage = Memory(), Coverage()
+        self.sites = Memory()
+        self.coverage = Coverage()
+        self._unsaved: list[EpisodeRecord] = []
+        self._recent: deque[EpisodeRecord] = deque(maxlen=RECENT_EPISODES)
         self._resumed = False
 
     @classmethod
@@ -55,7 +64,10 @@ class CampaignMemory:
                 "campaign that ran a --system with the default strategy, such as store/campaign/latest"
             )
         memory = cls(search)
-        memory.sites, memory.coverage, memory._resumed = sites, read_coverage(directory), True
+        # The bugs that the earlier campaign avoided may be fixed by now.
+        memory.sites = msgspec.structs.replace(sites, avoided=[], repeats={})
+        memory.coverage = read_coverage(directory)
+        memory._resumed = True
         return memory
 
     def packed(self) -> bytes:
@@ -68,6 +80,9 @@ class CampaignMemory:
             if self.coverage.programs and not added.coverage.programs.keys() <= self.coverage.programs.keys():
                 self._forget_lines(added.coverage)
         self.sites.add(added.sites)
+        corpus.trim(self.sites)
+        self._unsaved += added.sites.records
+        self._recent += added.sites.records
         self.coverage = self.coverage.merge(added.coverage)
         struck = [kinds for site, kinds in self.sites.strikes.items() if not site.startswith(CODE)]
         self.search.next_seed = max(self.search.next_seed, seed + 1)
@@ -81,16 +96,43 @@ class CampaignMemory:
             )
         )
 
+    def avoid(self, causes: Iterable[Sequence[tuple[str, str]]]) -> None:
+        """Make episodes rare that have all the faults of a cause, each given as its kind and its site or ""."""
+        for faults in causes:
+            cause = tuple(sorted((kind, site) for kind, site in faults))
+            if cause and cause not in self.sites.avoided:
+                self.sites.avoided.append(cause)
+        for key, entry in list(self.sites.corpus.items()):
+            if causes_in(self.sites, entry.episode):
+                corpus.discard(self.sites, key)
+
+    def repeated(self, seed: int, scenario: str) -> None:
+        """Make episodes like this one rarer, because it has led to a known finding. Call ``add`` for its run first."""
+        record = next((one for one in self._recent if (one.seed, one.scenario) == (seed, scenario)), None)
+        if record is None:
+            return
+        self.sites.repeats[record.combination] = self.sites.repeats.get(record.combination, 0) + 1
+        corpus.discard(self.sites, corpus.key_of(seed, scenario))
+        corpus.discard(self.sites, record.parent)
+        self.avoid([record.struck])
+
     def _forget_lines(self, current: Coverage) -> None:
         """Discard line-based data, because the program has been rebuilt and its lines have moved. Sites are discovered anew."""
         self.coverage = Coverage({key: one for key, one in self.coverage.programs.items() if key in current.programs})
         self.sites.strikes = {site: kinds for site, kinds in self.sites.strikes.items() if not site.startswith(CODE)}
-        self.sites.sites, self.sites.observed = {}, {}
+        self.sites.sites = {}
+        self.sites.observed = {}
+        self.sites.reached = {}
+        for key in list(self.sites.corpus):
+            corpus.discard(self.sites, key)
 
     def save(self, directory: Path) -> None:
         """Write the sites, search state and coverage to ``directory``. Raises OSError."""
         if self.sites.episodes:
             write_json(directory / SITES, self.sites)
             write_json(directory / SEARCH, self.search)
+            with (directory / EPISODES).open("ab") as file:
+                file.write(msgspec.json.Encoder().encode_lines(self._unsaved))
+            self._unsaved.clear()
         if self.coverage.programs:
             write_json(directory / coverage.FILE, self.coverage)

@@ -1,12 +1,15 @@
 """The default strategy for users' systems: a search that learns the program while it runs.
 
-A run is a sequence of *episodes*. ``composer`` builds each from independent parts, and a verification follows it:
+A run is a sequence of *episodes* (``episode``), each followed by a verification. ``composer`` builds fresh ones from
+four tables of parts, which know each other only by their traits (``parts``):
 
-* ``backgrounds``: a condition that holds throughout the episode, such as a lagging minority or slow disks;
 * ``stimuli``: what makes the system leave its steady state, such as an election or an operator action;
-* ``strikes``: a fault at a site (a file operation, log line or source line) that this stimulus is known to reach;
+* ``backgrounds``: a condition that holds meanwhile, such as a lagging minority or slow disks;
+* ``strikes``: a fault at a site (``nemesis/sites.py``) that the stimulus is known to reach;
 * ``follow_ups``: what turns the damage into a visible failure, such as making the cluster depend on the struck node.
 
-``memory`` holds what this run and earlier runs have seen and tried. ``episode`` has the builder that all parts use, and
-``scheduler`` runs the episodes. No part depends on a particular protocol or bug. Sites are defined in ``nemesis/sites.py``.
+A part is a function that reads a ``scene`` and writes faults to its own ``script``, so it can be called without a run.
+Episodes that reach something new enter the ``corpus``, and ``mutations`` derives more from them. ``selection`` chooses
+between the two sources, ``scheduler`` orders the episodes of a run, and ``player`` runs one. ``memory`` holds what the
+campaign has seen and tried, and ``tuning`` the constants.
 """

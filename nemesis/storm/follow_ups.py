@@ -1,88 +1,160 @@
-"""Follow-ups: faults that expose the damage of a strike (an episode's targeted fault) before the cluster can repair it."""
+"""Follow-ups: faults that expose the damage of a strike before the cluster can repair it."""
 
 from collections.abc import Callable
-from typing import Any
+from typing import NamedTuple
 
-import msgspec
+from msgspec.structs import replace
 
-from nemesis.storm.episode import CRASHES, OUTAGES, STRUCK, Episode, group
-from nemesis.storm.strikes import CRASH, DISTURBANCE, ERROR, OUTAGE, STALL, aftermath, class_of, trigger_for
+from nemesis.storm import aiming
+from nemesis.storm.episode import FOLLOW_UP, LATE_STRIKE, STRUCK_NODE, Episode, Hit, peer_aliases
+from nemesis.storm.kinds import CRASHES, ERRORS, OUTAGES, STALL
+from nemesis.storm.memory import SUBJECT, aftermath
+from nemesis.storm.parts import Part, Trait, class_of
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import Script, group
+from nemesis.storm.tuning import (
+    BRIEF,
+    EVENLY,
+    FLASH,
+    LESS,
+    LINES_PER_NODE,
+    MAJOR,
+    MEDIUM,
+    MORE,
+    NEVER,
+    NORMAL,
+    PAIR,
+    SHORT,
+    SMALLEST_CLUSTER,
+    SOMETIMES,
+    USUALLY,
+)
 
-NOTHING, RESTART, RELY, ABANDON = "no follow-up", "restart it", "rely on it", "go on without it"
-AGAIN, RELY_LATER = "strike again", "rely on it later"
+
+class Stages(NamedTuple):
+    """A script for each of an episode's lists of faults."""
+
+    at_strike: Script
+    during_recovery: Script
+    after_recovery: Script
 
 
-def _others(episode: Episode) -> str:
+FollowUp = Part[Callable[[Stages, Hit], None]]
+
+
+def with_follow_up(episode: Episode, scene: Scene, follow_up: FollowUp, hit: Hit) -> Episode:
+    stages = Stages(Script(scene, FOLLOW_UP), Script(scene, LATE_STRIKE), Script(scene, FOLLOW_UP))
+    follow_up.build(stages, hit)
+    return replace(
+        episode,
+        faults=(*episode.faults, *stages.at_strike.faults),
+        during_recovery=(*episode.during_recovery, *stages.during_recovery.faults),
+        after_recovery=tuple(stages.after_recovery.faults) or episode.after_recovery,
+    )
+
+
+def _others(scene: Scene) -> str:
     """The target for all up-to-date nodes except the struck one."""
-    return f"others:{group(episode.minority)}" if episode.lagging else "others"
+    return f"others:{group(scene.cluster.minority)}" if Trait.LAGGING in scene.traits else "others"
 
 
-def restart_it(episode: Episode) -> None:
+def restart_it(stages: Stages, hit: Hit) -> None:
     """The struck node crashes while it is stalled, or soon after another strike, and recovers from its disk."""
-    kind, after_ns = episode.crash_kind(), episode.short_span(0.25, 0.9)
-    if episode.strike == STALL and episode.has("kill") and episode.chance(0.5):
-        kind = "kill"  # unlike a power cut, a kill keeps what other threads wrote during the stall
-    after_ns += episode.short_ns // 5 if episode.struck else 0  # the stalls begin one after the other
-    for event in [f"agent {node} {STRUCK}" for node in episode.struck] or [STRUCK]:
-        episode.add(kind, "it", episode.downtime() // 4, on=event, after_ns=after_ns)
+    script = stages.at_strike
+    kind = script.scene.crash_kind()
+    if hit.kind == STALL:  # unlike a power cut, a kill keeps what other threads wrote during the stall
+        kind = script.scene.prefer("kill", EVENLY, *CRASHES)
+    after_ns = script.dice.time(MEDIUM)
+    for event in [f"agent {node} {hit.event}" for node in hit.nodes] or [hit.event]:
+        script.add(kind, "it", FLASH, on=event, after_ns=after_ns)
 
 
-def rely_on_it(episode: Episode) -> None:
-    """Make the other up-to-date nodes unavailable, so that the cluster depends on the data that the struck node has kept."""
-    after_ns = episode.short_span(0.1, 0.4) if class_of(episode.strike) == ERROR else 0
-    if class_of(episode.strike) != CRASH and episode.chance(0.7):
-        episode.crash("it", 0, on=STRUCK, after_ns=after_ns)
-    episode.do_without(_others(episode), episode.short_span(0.1, 0.5), on=STRUCK, after_ns=after_ns)
+def rely_on_it(stages: Stages, hit: Hit) -> None:
+    """Make the other up-to-date nodes unavailable, so that the cluster depends on what the struck node has kept."""
+    script = stages.at_strike
+    after_ns = script.dice.time(SHORT) if hit.kind in ERRORS else 0
+    if class_of(hit.kind) != Trait.CRASH and script.dice.chance(USUALLY):
+        script.crash("it", on=hit.event, after_ns=after_ns)
+    script.do_without(_others(script.scene), SHORT, on=hit.event, after_ns=after_ns)
 
 
-def go_on_without_it(episode: Episode) -> None:
-    """Keep the struck node unavailable until the others serve again. Sometimes restart the others first, from their disks."""
-    kind = episode.strike if episode.strike in OUTAGES else episode.kind("partition") or episode.kind(*OUTAGES)
-    episode.do_without("it", episode.short_span(0.1, 1), kind, on=STRUCK)
-    if episode.chance(0.9 if episode.lagging else 0.4):
-        episode.crash(_others(episode), episode.short_span(0.05, 0.8), on=STRUCK)
+def go_on_without_it(stages: Stages, hit: Hit) -> None:
+    """Keep the struck node unavailable until the others serve again. They may first restart from their disks."""
+    script = stages.at_strike
+    kind = hit.kind if hit.kind in OUTAGES else script.scene.kind("partition")
+    script.do_without("it", SHORT, kind, on=hit.event)
+    if script.dice.chance(USUALLY if Trait.LAGGING in script.scene.traits else SOMETIMES):
+        script.crash(_others(script.scene), SHORT, on=hit.event)
 
 
-def strike_again(episode: Episode, node: str) -> None:
+def strike_again(stages: Stages, hit: Hit) -> None:
     """Hit the node with a second fault while it recovers from the first."""
-    kind = episode.crash_kind() if episode.chance(0.7) else episode.kind(*OUTAGES, "io_error", STALL)
-    if kind is not None and (trigger := trigger_for(episode, kind, aftermath(episode.strike), node)):
-        episode.add(kind, "it", episode.short_span(0.02, 0.4), on=trigger)
-        episode.grace_ns = episode.short_ns + episode.knowledge.recovery_ns // 2
+    script = stages.during_recovery
+    scene, context = script.scene, aftermath(hit.kind)
+    kind = scene.crash_kind() if script.dice.chance(USUALLY) else scene.kind(*OUTAGES, "io_error", STALL)
+    assert kind is not None
+    lines = aiming.untried_lines(scene, context, SUBJECT, kind, LINES_PER_NODE)
+    if lines and script.dice.chance(SOMETIMES):
+        triggers = [f"agent {STRUCK_NODE} {line}" for line in lines]
+    else:
+        triggers = aiming.triggers(scene, kind, context, STRUCK_NODE, only_subject=True)
+    for trigger in triggers:
+        script.add(kind, "it", BRIEF, on=trigger)
 
 
-def rely_on_it_later(episode: Episode, node: str) -> None:
-    """After recovering, the node acknowledges writes that a minority misses. It then restarts and is the only source of those
-    writes. This exposes bad state that one recovery leaves on disk and only the next recovery reads."""
-    others = [one for one in episode.nodes if one != node]
-    lagging, leaving = others[-len(episode.minority) :], others[: -len(episode.minority)]
-    when: dict[str, Any] = {"at_ns": episode.short_span(0.5, 1.2)}
-    episode.take_away(group(lagging), when["at_ns"])
-    episode.light_writes(node, when["at_ns"])
-    episode.crash(node, episode.short_span(0.005, 0.1), **when)
-    episode.do_without(group(leaving), episode.short_span(0.1, 0.5), **when)
+def rely_on_it_later(stages: Stages, hit: Hit) -> None:
+    """After recovering, the node acknowledges writes that a minority misses. It then restarts, and is the only source
+    of those writes. This exposes bad state that one recovery leaves on disk and only the next recovery reads."""
+    script = stages.after_recovery
+    peers = peer_aliases(len(script.cluster.members))
+    spare = len(script.cluster.minority)
+    writing_ns = script.dice.moment_ns + script.dice.time(MEDIUM)
+    script.take_away(group(peers[-spare:]), writing_ns)
+    script.light_writes(STRUCK_NODE, writing_ns)
+    script.crash(STRUCK_NODE, FLASH, at_ns=writing_ns)
+    script.do_without(group(peers[:-spare]), SHORT, at_ns=writing_ns)
 
 
-class FollowUp(msgspec.Struct, frozen=True):
-    build: Callable[[Episode], None] | None
-    weights: dict[str, float]
-    """The follow-up's weight for each class of strike (crash, outage, …)."""
-    needs: tuple[str, ...] = ()
-    nodes: int = 1
-    lagging: float = 1.0
-    """Factor on the weight of the background ``lagging minority``."""
-    enumerating: float = 0.25
-    """Factor on the weight if the strike tests a new file site. That may be the only test, so it must expose lost data."""
-
-
-FOLLOW_UPS = {
-    NOTHING: FollowUp(None, {CRASH: 1.2, OUTAGE: 3.0, ERROR: 1.0, STALL: 2.0, DISTURBANCE: 3.0}),
-    RESTART: FollowUp(restart_it, {OUTAGE: 0.5, ERROR: 4.0, STALL: 5.0, DISTURBANCE: 1.0}, CRASHES),
-    RELY: FollowUp(
-        rely_on_it, {CRASH: 4.0, OUTAGE: 0.5, ERROR: 1.5, STALL: 0.2, DISTURBANCE: 0.5}, OUTAGES, 3, 30.0, 1.0
+_FOLLOWED = (Trait.FOLLOWED,)
+_NEW_QUORUM = (Trait.FOLLOWED, Trait.NEW_QUORUM)
+FOLLOW_UPS: dict[str, FollowUp] = {
+    "": Part(lambda stages, hit: None, MAJOR, affinity={Trait.CRASH: LESS, Trait.ERROR: LESS}),
+    "restart it": Part(
+        restart_it,
+        NORMAL,
+        CRASHES,
+        traits=(Trait.FOLLOWED, Trait.RESTARTS),
+        affinity={Trait.CRASH: NEVER, Trait.REPEATED: NEVER, Trait.OUTAGE: LESS, Trait.ERROR: MORE, Trait.STALL: MORE},
     ),
-    ABANDON: FollowUp(go_on_without_it, {CRASH: 2.0, OUTAGE: 4.0, STALL: 0.5, DISTURBANCE: 2.0}, OUTAGES, 2, 10.0),
-    AGAIN: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.3, ERROR: 0.7}, CRASHES),
-    RELY_LATER: FollowUp(None, {CRASH: 1.5, OUTAGE: 0.7, ERROR: 1.0, DISTURBANCE: 0.5}, CRASHES, 3, enumerating=0.7),
+    "rely on it": Part(
+        rely_on_it,
+        NORMAL,
+        OUTAGES,
+        SMALLEST_CLUSTER,
+        _NEW_QUORUM,
+        {Trait.CRASH: MORE, Trait.DURABILITY: MORE, Trait.REPEATED: LESS, Trait.OUTAGE: LESS, Trait.STALL: LESS},
+    ),
+    "go on without it": Part(
+        go_on_without_it,
+        MAJOR,
+        OUTAGES,
+        PAIR,
+        _NEW_QUORUM,
+        {Trait.ERROR: NEVER, Trait.REPEATED: NEVER, Trait.STALL: LESS},
+    ),
+    "strike again": Part(
+        strike_again,
+        NORMAL,
+        CRASHES,
+        traits=_FOLLOWED,
+        affinity={Trait.STALL: NEVER, Trait.DISTURBANCE: NEVER, Trait.OUTAGE: LESS},
+    ),
+    "rely on it later": Part(
+        rely_on_it_later,
+        NORMAL,
+        CRASHES,
+        SMALLEST_CLUSTER,
+        _FOLLOWED,
+        {Trait.STALL: NEVER, Trait.OUTAGE: LESS, Trait.DURABILITY: MORE},
+    ),
 }
-"""``AGAIN`` and ``RELY_LATER`` need to know which node was struck, so the scheduler adds their faults during the episode."""

@@ -13,13 +13,46 @@ from nemesis import aliases
 from nemesis.chained_scheduler import EXPIRE, GRID_NS, ChainedScheduler
 from nemesis.draws import stream
 from nemesis.faults import Fault
-from nemesis.scheduler import BEGIN, END
+from nemesis.plan import MILLISECOND, Plan
+from nemesis.port import FaultHost
+from nemesis.scheduler import BEGIN, END, Record
 
 SOON_NS = 1000
 """A change takes effect this long after it is made, so that a replay applies it at the same point in the event order."""
 
 
 class LivePlan(ChainedScheduler):
+    def __init__(self, plan: Plan, backend: FaultHost, record: Record) -> None:
+        super().__init__(plan, backend, record)
+        self.names = [view.name for view in backend.agents()]
+        self.now_ns = 0
+        """The time of the latest ``advance``, which is called at least every ``GRID_NS``."""
+        self._tick_ns = 0
+
+    def next_time_ns(self) -> int | None:
+        due_ns = super().next_time_ns()
+        return self._tick_ns if due_ns is None else min(due_ns, self._tick_ns)
+
+    def advance(self, now_ns: int) -> None:
+        super().advance(now_ns)
+        if not self.healed:
+            self.now_ns = now_ns
+            self._tick_ns = now_ns - now_ns % GRID_NS + GRID_NS
+
+    def wake_at(self, time_ns: int) -> bool:
+        """Whether that time has come. If not, ``advance`` will be called then."""
+        if self.now_ns < time_ns:
+            self._tick_ns = min(self._tick_ns, time_ns)
+        return self.now_ns >= time_ns
+
+    def next_start_ns(self) -> int:
+        """A round time in the near future."""
+        return (self.backend.now_ns() // MILLISECOND + 2) * MILLISECOND
+
+    def operations(self) -> int:
+        """How many operations the clients have invoked."""
+        return self._client_totals().get("invoke", 0)
+
     def last_until(self, time_ns: int) -> None:
         if time_ns > self.plan.duration_ns:
             self.plan = replace(self.plan, duration_ns=time_ns)
@@ -39,13 +72,16 @@ class LivePlan(ChainedScheduler):
 
     def cut_off(self, indexes: Iterable[int]) -> None:
         """Among these faults, end the active ones that have no fixed duration, and disarm the triggers that have not fired."""
-        time_ns, faults, waiting = self.backend.now_ns() + SOON_NS, list(self.plan.faults), self.waiting()
+        time_ns = self.backend.now_ns() + SOON_NS
+        faults = list(self.plan.faults)
+        waiting = self.waiting()
+        open_ended = self.open_ended()
         for index in indexes:
             fault = faults[index]
             if index in waiting:
                 faults[index] = replace(fault, within_ns=time_ns - (fault.from_ns or 0))
                 heapq.heappush(self._windows, (time_ns, EXPIRE, index))
-            elif index in self._active and fault.duration_ns < 0:
+            elif index in open_ended:
                 faults[index] = replace(fault, duration_ns=time_ns - self._active[index].begun_ns)
                 heapq.heappush(self._due, (time_ns, END, index))
         self.plan = replace(self.plan, faults=tuple(faults))
@@ -59,7 +95,18 @@ class LivePlan(ChainedScheduler):
         due = {index for _, edge, index in self._due if edge == BEGIN}
         return {*self._active, *due, *(index for _, edge, index in self._windows if edge != EXPIRE)}
 
-    def names_at(self, from_ns: int) -> dict[str, str]:
+    def open_ended(self) -> set[int]:
+        """The active faults that have no fixed duration."""
+        return {index for index in self._active if self.plan.faults[index].duration_ns < 0}
+
+    def node_of(self, alias: str, from_ns: int) -> int:
+        return self.names.index(self._names_at(from_ns)[alias])
+
+    def alias_of(self, node: int, from_ns: int) -> str:
+        names = self._names_at(from_ns)
+        return next(alias for alias in names if names[alias] == self.names[node] and alias != aliases.FOLLOWERS)
+
+    def _names_at(self, from_ns: int) -> dict[str, str]:
         """Alias -> node name at ``from_ns``. For a future time, this assumes that the leader does not change."""
         draw = stream(f"{self.plan.seed}/aliases/{from_ns}")
         return self._aliases_at.get(from_ns) or aliases.assign(self.backend.agents(), self.backend.leader(), draw)

@@ -4,14 +4,9 @@ from collections.abc import Mapping, Sequence
 
 from nemesis.draws import Draw, choice
 from nemesis.faults.clients import DONE
-from nemesis.storm.episode import Offer
-from nemesis.storm.memory import Knowledge
-
-TRIES = 3
-"""Attempts to remove a node, or to undo an action."""
-SMALLEST_CLUSTER = 3
-"""A run that starts by removing nodes leaves this many, so that the rest can still tolerate a failure."""
-RARELY = 0.08
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.offer import Offer
+from nemesis.storm.tuning import NORMAL, RARELY, SMALLEST_CLUSTER, SOMETIMES, TRIES, USUALLY
 
 
 class Operator:
@@ -24,13 +19,17 @@ class Operator:
     def __init__(self, offer: Offer, nodes: Sequence[str], knowledge: Knowledge, draw: Draw) -> None:
         self.removed: list[str] = []
         """The nodes that an action is known to have removed."""
-        self._offer, self._nodes, self._draw = offer, nodes, draw
+        self._offer = offer
+        self._nodes = nodes
+        self._draw = draw
         self._to_undo: dict[tuple[str, str], int] = {}
         """(action, node) that would undo an earlier action -> attempts so far."""
-        self._undo_chance = choice(draw, (0.8, 0.8, 0.25))
+        self._undo_chance = choice(draw, (USUALLY, USUALLY, SOMETIMES))
         """The chance that the next episode undoes an earlier action. It is low in some runs, so that changes accumulate."""
         most = max(0, len(nodes) - SMALLEST_CLUSTER) if offer.removals() else 0
-        self._vacancies = int(knowledge.choose("removed nodes", {str(count): 1.0 for count in range(most + 1)}, draw))
+        self._vacancies = int(
+            knowledge.choose("removed nodes", {str(count): NORMAL for count in range(most + 1)}, draw)
+        )
         self._removal_tries = TRIES * self._vacancies
 
     def next_action(self) -> tuple[str, str] | None:
@@ -40,8 +39,10 @@ class Operator:
             members = [node for node in self._nodes if node not in self.removed]
             return choice(self._draw, self._offer.removals()), choice(self._draw, members)
         kept = self.removed[: self._vacancies]
-        key = min(self._to_undo, key=lambda one: one[1] in kept, default=None)
-        if key is None or self._draw() >= (RARELY if key[1] in kept else self._undo_chance):
+        due = [(action, node) for action, node in self._to_undo if node not in kept]
+        key = next(iter(due or self._to_undo), None)
+        chance = self._undo_chance if due else RARELY
+        if key is None or self._draw() >= chance:
             return None
         self._to_undo[key] += 1
         if self._to_undo[key] >= TRIES:

@@ -2,60 +2,53 @@
 
 from collections.abc import Callable, Sequence
 
-from nemesis.draws import Draw, choice
 from nemesis.faults import KINDS, Parameter
-from nemesis.plan import MILLISECOND, SECOND
+from nemesis.plan import SECOND
+from nemesis.storm import tuning
+from nemesis.storm.dice import Dice
 
 Parameters = dict[str, Parameter]
 _WAYS = ("both", "in", "out")
 
 
-def log_uniform(draw: Draw, lowest: float, highest: float) -> float:
-    return float(lowest * (highest / lowest) ** draw())
+def _share(dice: Dice, bounds: tuple[float, float] = tuning.AFFECTED_SHARE) -> float:
+    return round(dice.log_uniform(*bounds), 3)
 
 
-def _time(draw: Draw, lowest_ns: float, highest_ns: float) -> int:
-    return int(log_uniform(draw, lowest_ns, highest_ns)) // 1000 * 1000
+def _disorder(dice: Dice) -> Parameters:
+    return {"probability": _share(dice), "jitter_ns": dice.time(tuning.ANY_DELAY)}
 
 
-def _share(draw: Draw, lowest: float, highest: float) -> float:
-    return round(log_uniform(draw, lowest, highest), 3)
+def _clock_jump(dice: Dice) -> Parameters:
+    offset_ns = dice.time_between(dice.failover_ns, tuning.LONGEST_CLOCK_JUMP_NS)
+    return {"offset_ns": dice.pick((-offset_ns, offset_ns))}
 
 
-_DRAWN: dict[str, Callable[[Draw, int], Parameters]] = {
+_GENERATORS: dict[str, Callable[[Dice], Parameters]] = {
     # Correct programs may treat the other ``unsynced`` modes as corruption and refuse to start.
-    "power": lambda draw, unit: {"unsynced": choice(draw, ("lost", "lost", "lost", "torn"))},
-    "partition": lambda draw, unit: {
-        "shape": choice(draw, ("isolate", "halves", "majority", "ring", "bridge", "one_way", "holes")),
-        "direction": choice(draw, ("deaf", "mute")),
+    "power": lambda dice: {"unsynced": "lost" if dice.chance(tuning.USUALLY) else "torn"},
+    "partition": lambda dice: {
+        "shape": dice.pick(("isolate", "halves", "majority", "ring", "bridge", "one_way", "holes")),
+        "direction": dice.pick(("deaf", "mute")),
     },
-    "delay": lambda draw, unit: {"delay_ns": _time(draw, unit / 30, 4 * unit), "way": choice(draw, _WAYS)},
-    "drop": lambda draw, unit: {"probability": _share(draw, 0.03, 0.6), "way": choice(draw, _WAYS)},
-    "duplicate": lambda draw, unit: {
-        "probability": _share(draw, 0.1, 0.8),
-        "jitter_ns": _time(draw, unit / 100, 2 * unit),
-    },
-    "reorder": lambda draw, unit: {
-        "probability": _share(draw, 0.05, 0.5),
-        "jitter_ns": _time(draw, unit / 100, 2 * unit),
-    },
-    "throttle": lambda draw, unit: {"per_second": int(log_uniform(draw, 20, 400))},
-    # Keep the grace period short: the scheduler blocks until the exit, which prolongs other active faults.
-    "terminate": lambda draw, unit: {"grace_ns": 2 * SECOND},
-    "slow_sync": lambda draw, unit: {"delay_ns": _time(draw, 5 * MILLISECOND, min(2 * unit, SECOND))},
-    "io_error": lambda draw, unit: {"operations": choice(draw, (1, 1, 3, 0))},
-    "stutter": lambda draw, unit: {"running": _share(draw, 0.05, 0.5), "period_ns": _time(draw, unit / 10, unit)},
-    "clock_jump": lambda draw, unit: {"offset_ns": choice(draw, (-1, 1)) * _time(draw, unit, 10 * SECOND)},
-    # Leases are sound only while the drift is bounded.
-    "clock_drift": lambda draw, unit: {"rate": _share(draw, 0.95, 1.05)},
+    "delay": lambda dice: {"delay_ns": dice.time(tuning.ANY_DELAY), "way": dice.pick(_WAYS)},
+    "drop": lambda dice: {"probability": _share(dice), "way": dice.pick(_WAYS)},
+    "duplicate": _disorder,
+    "reorder": _disorder,
+    "throttle": lambda dice: {"per_second": int(dice.log_uniform(*tuning.THROTTLED_RATE))},
+    "terminate": lambda dice: {"grace_ns": tuning.TERMINATION_GRACE_NS},
+    "slow_sync": lambda dice: {"delay_ns": min(dice.time(tuning.ANY_DELAY), SECOND)},
+    "io_error": lambda dice: {"operations": dice.pick(tuning.FAILED_OPERATIONS)},
+    "stutter": lambda dice: {"running": _share(dice), "period_ns": dice.time(tuning.WITHIN_FAILOVER)},
+    "clock_jump": _clock_jump,
+    "clock_drift": lambda dice: {"rate": _share(dice, tuning.CLOCK_RATE)},
 }
 
 
-def parameters(kind: str, draw: Draw, unit_ns: int, actions: Sequence[str]) -> Parameters:
-    """Random parameters for a fault of this kind. ``unit_ns`` is the failover time."""
+def parameters(kind: str, dice: Dice, actions: Sequence[str]) -> Parameters:
     if kind == "action":
-        return {"name": choice(draw, actions)}
-    return _DRAWN[kind](draw, unit_ns) if kind in _DRAWN else {}
+        return {"name": dice.pick(actions)}
+    return _GENERATORS[kind](dice) if kind in _GENERATORS else {}
 
 
 def bounded(kind: str, params: Parameters) -> Parameters:

@@ -1,11 +1,18 @@
-"""Records which nodes reach which sites (file operations, log lines, source lines) in each context, such as an election."""
+"""Records which nodes reach which sites in each context, and notices what no earlier episode has reached.
 
+A source line costs a breakpoint each time that it is recorded. Rare lines are therefore recorded all the time, but the
+full set of a context only at its 1st, 2nd, 4th, 8th… recording.
+"""
+
+from collections import defaultdict
 from collections.abc import Collection, Mapping
 from typing import Protocol, runtime_checkable
 
 from nemesis.port import FaultHost
-from nemesis.sites import CODE, LOG, SiteHost
-from nemesis.storm.memory import LINES_KNOWN, OTHER, STEADY, Knowledge, Observation
+from nemesis.sites import CODE, LOG, Sighting, SiteHost
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.memory import BASELINE, ELSEWHERE, LINES_KNOWN, OTHER, SUCCESSOR, Discovery, Hits, Memory, Roles
+from nemesis.storm.tuning import COMMON_EPISODES, FALSE_ELECTION_VOTES
 
 
 @runtime_checkable
@@ -17,39 +24,86 @@ class CodeHost(Protocol):
 
 class Survey:
     def __init__(self, backend: FaultHost, knowledge: Knowledge) -> None:
-        self._backend = backend
+        self._site_host = backend if isinstance(backend, SiteHost) else None
+        self._code_host = backend if isinstance(backend, CodeHost) else None
         self._knowledge = knowledge
         self._context = ""
-        self._with_lines = False
+        self._records_rare_lines = False
+        self._reached: dict[str, int] = {}
+        self._discoveries: dict[str, Discovery] = {}
+        self._known_roles: dict[str, set[str]] = defaultdict(set)
+        for sites in knowledge.known.sites.values():
+            for site, roles in sites.items():
+                self._known_roles[site].update(roles)
 
-    def begin(self, context: str, *, lines: bool = True) -> None:
-        """Start recording for a context. Each source line costs a breakpoint, so lines are recorded less and less often."""
-        backend, memory = self._backend, self._knowledge.known
-        if isinstance(backend, SiteHost):
-            backend.sites_seen()
-        count = memory.observed.get(context, 0)
-        self._context, self._with_lines = context, False
-        if lines and context and isinstance(backend, CodeHost) and count & (count + 1) == 0:
-            known = (
-                {*memory.sites.get(STEADY, ()), *memory.sites.get(context, ())} if count or context != STEADY else ()
-            )
-            backend.survey_code({site for site in known if site.startswith(CODE)})
-            self._with_lines = True
+    def start(self) -> None:
+        """Call this when the load begins."""
+        self._sightings()
+        self.begin(BASELINE, all_lines=True)
 
-    def end(self, roles: Mapping[int, str], *, election: bool = False) -> None:
-        """Store the recorded sites. ``roles``: node -> role. ``election``: exactly one undisturbed leader change happened."""
-        backend, seen = self._backend, []
-        if not self._context:
+    def begin(self, context: str, *, all_lines: bool = False) -> None:
+        """Attribute what follows to this context, or with "" to none."""
+        self._context = context
+        if self._code_host is None:
             return
-        if isinstance(backend, SiteHost):
-            seen = [Observation(one.site, roles.get(one.node, OTHER), one.times) for one in backend.sites_seen()]
+        knowledge = self._knowledge
+        number = knowledge.known.observed.get(context, 0) + 1
+        if context and all_lines and number.bit_count() == 1:
+            skipped = [*knowledge.sites_in(BASELINE), *knowledge.sites_in(context)]
+            self._records_rare_lines = False
+        elif not self._records_rare_lines:
+            common = [site for site, episodes in knowledge.known.reached.items() if episodes >= COMMON_EPISODES]
+            skipped = [*knowledge.sites_in(BASELINE), *common]
+            self._records_rare_lines = True
+        else:
+            return
+        self._code_host.survey_code({site for site in skipped if site.startswith(CODE)})
+
+    def end(self, roles: Mapping[int, str], *, late: bool = False, election: bool = False) -> None:
+        """Store the sites reached since the last call. ``election``: one undisturbed leader change happened."""
+        sites: dict[str, Roles] = defaultdict(dict)
+        for node, site, times in self._sightings():
+            role = roles.get(node, OTHER)
+            sites[site][role] = Hits(1, times).plus(sites[site].get(role, Hits()))
         if election:
-            self._knowledge.observe_election([one for one in seen if one.site.startswith(LOG)])
-        if self._with_lines and isinstance(backend, CodeHost):
-            hits = dict.fromkeys((node, site) for _, node, site in backend.code_hits())
-            seen += (Observation(site, roles.get(node, OTHER), 1) for node, site in hits)
-            backend.survey_code(None)
-            if hits:
-                self._knowledge.note(LINES_KNOWN)
-        self._knowledge.observe(self._context, seen)
+            self._vote_on_election(sites)
+        novel = {site: hits for site, hits in sites.items() if hits.keys() - self._known_roles[site]}
+        for site, hits in novel.items():
+            self._discoveries.setdefault(site, Discovery(site, is_new=not self._known_roles[site], late=late))
+            self._known_roles[site].update(hits)
+        self._reached |= dict.fromkeys(sites, 1)
+        if self._context:
+            # A rare line that ran by accident would be a poor target in this context.
+            typical = {site: hits for site, hits in sites.items() if not self._is_rare_line(site)}
+            self._knowledge.add(Memory(observed={self._context: 1}, sites={self._context: typical}))
+            novel = {site: hits for site, hits in novel.items() if site not in typical}
+        if novel:
+            self._knowledge.add(Memory(sites={ELSEWHERE: novel}))
         self._context = ""
+
+    def finish_episode(self) -> list[Discovery]:
+        """Count the sites that the episode has reached, and return its discoveries."""
+        self._knowledge.add(Memory(reached=self._reached))
+        discoveries = list(self._discoveries.values())
+        self._reached = {}
+        self._discoveries = {}
+        return discoveries
+
+    def _is_rare_line(self, site: str) -> bool:
+        return self._records_rare_lines and site.startswith(CODE)
+
+    def _sightings(self) -> list[Sighting]:
+        sightings = self._site_host.sites_seen() if self._site_host else []
+        hits = self._code_host.code_hits() if self._code_host else []
+        if hits:
+            self._knowledge.note(LINES_KNOWN)
+        return [*sightings, *dict.fromkeys(Sighting(node, site, 1) for _, node, site in hits)]
+
+    def _vote_on_election(self, sites: Mapping[str, Roles]) -> None:
+        """A log line marks an election if only the new leader prints it, and at most twice."""
+        votes = dict.fromkeys(self._knowledge.known.election_votes, FALSE_ELECTION_VOTES)
+        for site, roles in sites.items():
+            if site.startswith(LOG):
+                marks = roles.keys() == {SUCCESSOR} and roles[SUCCESSOR].times <= 2
+                votes[site] = 1 if marks else FALSE_ELECTION_VOTES
+        self._knowledge.add(Memory(election_votes=votes))

@@ -13,10 +13,10 @@ from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, PlanError, Storm, SystemUsed, validate
 from nemesis.port import AgentView, LinkRule
 from nemesis.sites import SiteWatcher
-from nemesis.storm.backgrounds import BACKGROUNDS, CALM, CONDITIONS
-from nemesis.storm.episode import Offer
-from nemesis.storm.follow_ups import FOLLOW_UPS, NOTHING
+from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS
+from nemesis.storm.follow_ups import FOLLOW_UPS
 from nemesis.storm.memory import Memory
+from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.storm.stimuli import STIMULI
 from nemesis.strategies import generate
@@ -157,6 +157,10 @@ class Model:
         return sum(row[1] == "leader" for row in self.rows)
 
 
+def parts_of(fault):
+    return fault.scenario.partition(": ")[2].split(" + ")
+
+
 def plan_of(nodes: int = 3, seconds: int = 10, **fields: Any) -> Plan:
     return Plan(cluster=Cluster("system", nodes), system=SystemUsed("etcd"), duration_ns=seconds * SECOND, **fields)
 
@@ -213,10 +217,9 @@ def test_plans_that_use_knowledge_from_earlier_runs_replay_without_it(campaign):
 def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wipe(campaign):
     faults = [fault for plan in campaign[2] for fault in plan.faults]
     assert {fault.kind for fault in faults if fault.name == "strike"} == set(OFFERED) - {"corrupt", "wipe"}
-    parts = {part for fault in faults for part in fault.scenario.split(" + ")}
+    parts = {part for fault in faults for part in parts_of(fault)}
     assert parts >= {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, "action compact"} - {
-        CALM,
-        NOTHING,
+        "",
         "long outage",
     }
 
@@ -227,8 +230,8 @@ def test_rare_and_frequent_trigger_sites_get_about_equally_many_faults(campaign)
 
 
 def test_first_surge_has_no_strike_so_that_it_shows_the_periodic_work(campaign):
-    first = next(fault for plan in campaign[2] for fault in plan.faults if "surge" in fault.scenario.split(" + "))
-    assert first.scenario == "surge"
+    first = next(fault for plan in campaign[2] for fault in plan.faults if "surge" in parts_of(fault))
+    assert parts_of(first) == ["surge"]
     assert "file:rename new -> snap-*" in campaign[0].sites["surge"]
 
 
@@ -252,7 +255,7 @@ def test_campaign_learns_the_election_log_line_and_uses_it_to_end_faults(campaig
 
 
 def test_only_the_first_runs_of_a_campaign_measure_the_failover(campaign):
-    assert [plan.faults[0].scenario == "first failover" for plan in campaign[2][:4]] == [True, True, False, False]
+    assert [plan.faults[0].scenario == "1: first failover" for plan in campaign[2][:4]] == [True, True, False, False]
 
 
 def test_every_episode_is_verified_before_the_next_begins(campaign):
@@ -307,12 +310,12 @@ def test_some_runs_of_five_nodes_keep_two_removed_and_cut_them_off_with_the_lead
 
 def test_actions_also_start_during_other_stimuli(campaign):
     scenarios = {
-        plan.faults[row[2]].scenario
+        parts_of(plan.faults[row[2]])[0]
         for model, plan in zip(*campaign[1:], strict=True)
         for row in model.rows
         if row[1] == "begin" and row[3] == "action" and plan.faults[row[2]].name == "background"
     }
-    assert len({part for one in scenarios for part in one.split(" + ")} & set(STIMULI)) > 4
+    assert len(scenarios & set(STIMULI)) > 4
 
 
 def test_action_is_interrupted_once_at_the_first_line_that_it_logs():
@@ -394,7 +397,7 @@ def test_stalls_at_source_lines_are_staggered_and_the_node_then_crashes():
     stored = model.run(StormScheduler(plan, model, model.record, offer))
     episodes = defaultdict(list)
     for fault in stored.faults:
-        if fault.scenario.endswith("steady load + stall + restart it") and "agent @follower1 " in (fault.trigger or ""):
+        if "line sweep" in fault.scenario and "agent @follower1 " in (fault.trigger or ""):
             episodes[fault.from_ns].append(fault)
     assert episodes
     for *stalls, crash in episodes.values():

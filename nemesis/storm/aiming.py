@@ -1,0 +1,137 @@
+"""Chooses the sites at which a strike waits, and writes their triggers.
+
+A site's weight does not grow with how often it occurs, so the one rename of a snapshot competes with ten thousand
+appends. Untried pairs of a site and a fault kind are preferred, and so are sites that only faults lead to.
+"""
+
+import math
+from bisect import bisect_left, insort
+from collections.abc import Mapping
+
+from nemesis.aliases import LEADER
+from nemesis.disk_risks import risk_of
+from nemesis.draws import below, weighted
+from nemesis.sites import CODE, LOG
+from nemesis.storm import tuning
+from nemesis.storm.memory import LEADING, OTHER, SUBJECT, SUCCESSOR, WITHOUT_FAULTS, Hits, Roles
+from nemesis.storm.parts import Trait, class_of
+from nemesis.storm.scene import Scene
+from nemesis.storm.tuning import EVENLY, FAR_LESS, FAR_MORE, LESS, MINOR, MORE, NORMAL, SOMETIMES
+from nemesis.triggers import SAID, ordinal
+
+_FILE_AFFINITY = {Trait.CRASH: MORE, Trait.ERROR: FAR_MORE, Trait.STALL: NORMAL}
+"""The weight of a file site relative to a log site. It is ``MINOR`` for the other classes."""
+_EVERYWHERE: Roles = dict.fromkeys((OTHER, LEADING), Hits(nodes=1, times=12))
+"""Assumed for the events that every node has all the time, such as ``sent``."""
+
+
+def triggers(scene: Scene, kind: str, context: str, subject: str, *, only_subject: bool = False) -> list[str]:
+    """Alternative triggers at file and log sites of the context. There are several only if all are rarely reached."""
+    knowledge = scene.knowledge
+    sites = {site: roles for site, roles in knowledge.sites_in(context).items() if not site.startswith(CODE)}
+    if only_subject:
+        sites = {site: {SUBJECT: roles[SUBJECT]} for site, roles in sites.items() if SUBJECT in roles}
+    if not sites:
+        return []
+    reach = {site: knowledge.reach(context, site) for site in sites}
+    rare = {site for site in sites if reach[site] < 1}
+    if not only_subject:
+        sites |= dict.fromkeys(scene.offer.moments, _EVERYWHERE)
+    weights = _weights(scene, kind, context, sites, reach)
+    first = weighted(scene.dice.draw, weights)
+    knowledge.note(f"{kind} in {context}: {first}")
+    least = weights.pop(first) * LESS
+    others = {site: weight for site, weight in weights.items() if {first, site} <= rare and weight >= least}
+    chosen = [first]
+    while others and len(chosen) < tuning.ALTERNATIVES:
+        site = weighted(scene.dice.draw, others)
+        del others[site]
+        chosen.append(site)
+    return [trigger_at(scene, site, sites[site], subject) for site in chosen]
+
+
+def _weights(
+    scene: Scene, kind: str, context: str, sites: Mapping[str, Roles], reach: Mapping[str, float]
+) -> dict[str, float]:
+    knowledge = scene.knowledge
+    usual = set() if context in WITHOUT_FAULTS else knowledge.usual_sites()
+    named = {*scene.election_events(), *(site for site in sites if site.startswith(SAID))} - usual
+    landmarks = [site for site in reach if site in named and reach[site] > EVENLY]
+    if landmarks and scene.dice.chance(SOMETIMES):
+        return dict.fromkeys(landmarks, NORMAL)
+    weights = {}
+    for site, roles in sites.items():
+        weight = reach.get(site, NORMAL) * affinity(kind, site)
+        if site in usual:
+            weight *= FAR_LESS
+        if site.startswith((LOG, SAID)) and any(hits.per_node > tuning.FREQUENT_HITS for hits in roles.values()):
+            weight *= LESS
+        if not knowledge.strikes(site, kind):
+            weight *= FAR_MORE
+        attempts = knowledge.misses(scene.stimulus, site) + knowledge.count(f"{kind} in {context}: {site}")
+        weights[site] = weight / (1 + attempts)
+    return weights
+
+
+def affinity(kind: str, site: str) -> float:
+    """How well a fault kind suits a site."""
+    if site.startswith((LOG, SAID)):
+        return NORMAL
+    if risk_of(site):  # for other kinds, it is the same moment as an ordinary file site
+        return FAR_MORE if kind == "power" else FAR_LESS
+    return _FILE_AFFINITY.get(class_of(kind), MINOR)
+
+
+def trigger_at(scene: Scene, site: str, roles: Roles, subject: str) -> str:
+    """A trigger for a random occurrence of the site, on a node that tends to reach it."""
+    role = weighted(scene.dice.draw, {role: hits.nodes for role, hits in roles.items()})
+    if Trait.DURABILITY in scene.traits and LEADING in roles and scene.dice.chance(SOMETIMES):
+        role = LEADING  # the followers outnumber it
+    latest = min(roles[role].per_node, tuning.LATEST_OCCURRENCE)
+    nth = math.floor(scene.dice.log_uniform(1, latest + 1))
+    node = _node_in(scene, role, roles, subject)
+    event = f"agent {node} {site}" if node else site
+    return f"{ordinal(nth)} {event}" if nth > 1 else event
+
+
+def _node_in(scene: Scene, role: str, roles: Roles, subject: str) -> str:
+    """The alias of the node that is expected to reach the site, or "" if that cannot be predicted."""
+    if role == SUBJECT:
+        return subject
+    if SUCCESSOR in roles or roles.keys() == {OTHER}:
+        return ""
+    if role == LEADING:
+        return LEADER
+    bystanders = scene.cluster.up_to_date or scene.cluster.followers
+    return next((node for node in bystanders if node != subject), "")
+
+
+def telltale_sites(scene: Scene) -> list[str]:
+    """The log sites that the stimulus reaches most reliably, and that are not reached without faults or actions."""
+    knowledge = scene.knowledge
+    usual = knowledge.usual_sites()
+    sites = [site for site in knowledge.sites_in(scene.stimulus) if site.startswith(LOG) and site not in usual]
+    sites.sort(key=lambda site: -knowledge.reach(scene.stimulus, site))
+    return sites[: tuning.TELLTALE_SITES]
+
+
+def untried_lines(scene: Scene, context: str, role: str, label: str, count: int) -> list[str]:
+    """Choose source lines that a node in this role reaches. Lines are stored in order of first execution. Neighbours
+    have much the same effect, so each line is chosen far from those that ``label`` has struck."""
+    knowledge = scene.knowledge
+    lines = [site for site, roles in knowledge.sites_in(context).items() if role in roles and site.startswith(CODE)]
+    tried: list[float] = [-math.inf, math.inf]
+    for place, line in enumerate(lines):
+        if knowledge.strikes(line, label) or knowledge.misses(scene.stimulus, line) > 1:
+            insort(tried, place)
+
+    def distance(place: int) -> float:
+        after = bisect_left(tried, place)
+        return min(tried[after] - place, place - tried[after - 1])
+
+    chosen = []
+    for _ in range(min(count, len(lines))):
+        place = max((below(scene.dice.draw, len(lines)) for _ in range(tuning.LINES_SAMPLED)), key=distance)
+        insort(tried, place)
+        chosen.append(lines[place])
+    return list(dict.fromkeys(chosen))

@@ -1,0 +1,11 @@
+"""Groups of fault kinds that the search treats alike."""
+
+STALL, ACTION = "stall", "action"
+CRASHES = ("kill", "power", "terminate")
+OUTAGES = ("partition", "pause", *CRASHES)
+"""These make a node unavailable to the other nodes."""
+ERRORS = ("io_error", "sync_error", "disk_full")
+DEGRADING = ("drop", "duplicate", "reorder", "throttle", "stutter", "hog", "starve", "hold", "clock_drift")
+DESTRUCTIVE = ("corrupt", "wipe")
+"""These destroy acknowledged data, which few systems claim to survive."""
+ONLY_ON_REQUEST = frozenset({*DESTRUCTIVE, "upgrade"})

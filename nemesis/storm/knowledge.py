@@ -1,0 +1,147 @@
+"""A run's view of the search's memory, and the estimates that it derives from the counts."""
+
+import math
+from collections.abc import Mapping
+
+from nemesis.draws import Draw
+from nemesis.sites import CODE, FILE
+from nemesis.storm import tuning
+from nemesis.storm.dice import clamp
+from nemesis.storm.memory import (
+    BRED,
+    FRESH,
+    NODE_RESTART,
+    PLAYED,
+    QUIET,
+    SUBJECT,
+    SURGE,
+    WITHOUT_FAULTS,
+    Memory,
+    Roles,
+    Totals,
+)
+
+
+class Knowledge:
+    """``known`` includes earlier runs; ``learned`` is what this run adds."""
+
+    def __init__(self, known: Memory | None = None) -> None:
+        self.known = known or Memory()
+        self.learned = Memory()
+
+    def add(self, news: Memory) -> None:
+        self.known.add(news)
+        self.learned.add(news)
+
+    # Choices.
+
+    def count(self, choice: str) -> int:
+        return self.known.tried.get(choice, 0)
+
+    def note(self, choice: str, times: int = 1) -> None:
+        self.add(Memory(tried={choice: times}))
+
+    def choose(self, decision: str, weights: Mapping[str, float], draw: Draw) -> str:
+        """Pick the option chosen least often relative to its weight. Unlike a random choice, this starves no option."""
+
+        def due(option: str) -> float:
+            return (self.count(f"{decision}: {option}") + tuning.CHOICE_OFFSET + draw()) / weights[option]
+
+        chosen = min((option for option, weight in weights.items() if weight), key=due)
+        self.note(f"{decision}: {chosen}")
+        return chosen
+
+    def note_cost(self, stimulus: str, cost: int) -> None:
+        self.note(PLAYED + stimulus)
+        self.note(f"cost: {stimulus}", cost)
+
+    def cost(self, stimulus: str) -> float:
+        """The average cost of its episodes."""
+        return (self.count(f"cost: {stimulus}") + tuning.USUAL_COST) / (self.count(PLAYED + stimulus) + 1)
+
+    def yield_factor(self, part: str) -> float:
+        """A factor on the part's weight, which compares the yield of its episodes with that of all episodes."""
+        parts = self.known.parts
+        overall = parts.get(FRESH, Totals()).plus(parts.get(BRED, Totals()))
+        if part not in parts or not overall.gain:
+            return tuning.NORMAL
+        average = overall.gain / overall.episodes
+        own = parts[part]
+        ratio = (own.gain / average + tuning.PRIOR_EPISODES) / (own.episodes + tuning.PRIOR_EPISODES)
+        return clamp(math.sqrt(ratio), *tuning.YIELD_FACTOR)
+
+    # Sites.
+
+    def sites_in(self, context: str) -> Mapping[str, Roles]:
+        return self.known.sites.get(context, {})
+
+    def strikes(self, site: str, kind: str) -> int:
+        return self.known.strikes.get(site, {}).get(kind, 0)
+
+    def note_miss(self, stimulus: str, site: str) -> None:
+        self.note(f"missed in {stimulus}: {site}")
+
+    def misses(self, stimulus: str, site: str) -> int:
+        """How often a strike was aimed at the site, and did not fire."""
+        return self.count(f"missed in {stimulus}: {site}")
+
+    def _sightings(self, context: str, site: str) -> int:
+        return max(hits.nodes for hits in self.known.sites[context][site].values())
+
+    def reach(self, context: str, site: str) -> float:
+        """Estimate the chance that the context reaches the site. Counts are doubled, as strikes cut recordings short."""
+        return min(1, 2 * self._sightings(context, site) / self.known.observed[context]) ** 2
+
+    def reliability(self, context: str, site: str) -> float:
+        """A cautious estimate of that chance, for comparing contexts. Periodic work, such as a snapshot, also happens
+        by accident in contexts that do not wait for it, so those need more evidence."""
+        recordings = self.known.observed[context]
+        doubt = tuning.MINOR if context in (SURGE, QUIET) else tuning.MAJOR
+        return min(recordings, self._sightings(context, site)) / (recordings + doubt)
+
+    def usual_sites(self) -> set[str]:
+        """The file and log sites that are reached without faults, and not merely once by accident."""
+        return {
+            site
+            for context in WITHOUT_FAULTS
+            for site in self.sites_in(context)
+            if not site.startswith(CODE) and self.reach(context, site) > tuning.ACCIDENTAL_REACH
+        }
+
+    def is_reached_at_start(self, site: str) -> bool:
+        return SUBJECT in self.sites_in(NODE_RESTART).get(site, ())
+
+    def election_sites(self) -> list[str]:
+        """The log sites that have marked a new leader most reliably so far."""
+        votes = {site: count for site, count in self.known.election_votes.items() if count > 0}
+        return sorted(site for site, count in votes.items() if count == max(votes.values()))
+
+    # Times.
+
+    def work_period_ns(self) -> int | None:
+        """How often a surge makes a node create or rename its least frequent file; None if it never did."""
+        counts = [
+            max(hits.per_node for hits in roles.values())
+            for site, roles in self.sites_in(SURGE).items()
+            if site.startswith((f"{FILE}create ", f"{FILE}rename "))
+        ]
+        return int(tuning.FULL_SURGE_NS / min(counts)) if counts else None
+
+    @property
+    def failover_ns(self) -> int | None:
+        """The lower quartile of the measured failover times. Slower failovers include split votes and retries."""
+        return _first_quartile(sorted(self.known.failovers_ns))
+
+    @property
+    def recovery_ns(self) -> int:
+        """The upper quartile of the times that the system took to recover after an episode."""
+        return _first_quartile(sorted(self.known.recoveries_ns, reverse=True)) or 0
+
+    @property
+    def restart_ns(self) -> int:
+        """An estimate of the time that a node needs to start."""
+        return self.recovery_ns // 2
+
+
+def _first_quartile(values: list[int]) -> int | None:
+    return values[len(values) // 4] if values else None

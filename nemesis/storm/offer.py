@@ -1,0 +1,28 @@
+"""What the backend and the system offer to the search."""
+
+import msgspec
+
+from nemesis.verification import REMOVES_NODE
+
+
+class Offer(msgspec.Struct, frozen=True):
+    kinds: tuple[str, ...]
+    """Fault kinds that the backend can inject and that apply to this system."""
+    moments: tuple[str, ...] = ()
+    """Trigger events that the backend always provides, such as ``sent``, unlike sites, which are discovered during runs."""
+    log_events: tuple[str, ...] = ()
+    actions: tuple[str, ...] = ()
+    names_leader: bool = False
+    failover_ns: int = 0
+    """The longest that a failover may take; 0: the system does not fail over."""
+    excluded: tuple[str, ...] = ()
+    """Kinds that the system does not claim to tolerate."""
+    processes: tuple[tuple[str, str], ...] = ()
+    """(node, name) of each process of the nodes that have several."""
+    undoes: dict[str, str] = {}
+    """Action -> the action that it undoes."""
+    processors: int = 1
+
+    def removals(self) -> list[str]:
+        """The actions that take a node out of the cluster and can be undone."""
+        return [name for name in self.undoes.values() if REMOVES_NODE.search(name)]

@@ -1,0 +1,80 @@
+"""What happened in an episode, and what the search learns from it."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from nemesis.faults import Fault
+from nemesis.sites import CODE
+from nemesis.storm import corpus, tuning
+from nemesis.storm.avoidance import causes_in, site_of
+from nemesis.storm.episode import Episode, is_strike
+from nemesis.storm.memory import BRED, FRESH, Discovery, EpisodeRecord, Memory, Totals
+from nemesis.storm.scene import Scene
+
+
+@dataclass
+class Outcome:
+    """The player fills this in while the episode runs."""
+
+    seed: int
+    scenario: str
+    is_routine: bool
+    """Whether it is a measurement, a chore or the first episode of a stimulus, whose discoveries are no merit."""
+    struck_node: int | None = None
+    struck_sites: list[tuple[str, str]] = field(default_factory=list)
+    restarts: int = 0
+    operations: int = 0
+    duration_ns: int = 0
+
+    @property
+    def cost(self) -> int:
+        """An estimate of the processor time. A measured time would make campaigns unrepeatable."""
+        idling = self.duration_ns // tuning.IDLE_NS_PER_OPERATION
+        return self.operations + idling + self.restarts * tuning.RESTART_COST
+
+
+def record_of(episode: Episode, outcome: Outcome, discoveries: Sequence[Discovery]) -> EpisodeRecord:
+    new = [discovery.site for discovery in discoveries if discovery.is_new]
+    new_lines = sum(site.startswith(CODE) for site in new)
+    return EpisodeRecord(
+        seed=outcome.seed,
+        scenario=outcome.scenario,
+        parts=episode.parts,
+        combination=episode.combination,
+        parent=episode.parent,
+        mutation=episode.mutation,
+        struck=tuple(outcome.struck_sites),
+        duration_ns=outcome.duration_ns,
+        operations=outcome.operations,
+        cost=outcome.cost,
+        new_sites=len(new) - new_lines,
+        new_lines=new_lines,
+        new_roles=len(discoveries) - len(new),
+        gain=corpus.gain(discoveries),
+    )
+
+
+def learn(scene: Scene, episode: Episode, outcome: Outcome, discoveries: Sequence[Discovery]) -> None:
+    """Credit the episode's parts with its cost and yield, and offer it to the corpus."""
+    knowledge = scene.knowledge
+    if episode.stimulus and not episode.parent:
+        knowledge.note_cost(episode.stimulus, outcome.cost)
+    if outcome.is_routine:
+        return
+    credited = (BRED, episode.mutation) if episode.parent else (FRESH, *episode.parts)
+    knowledge.add(Memory(parts=dict.fromkeys(credited, Totals(1, outcome.cost, corpus.gain(discoveries)))))
+    played = _as_played(episode, outcome)
+    if not causes_in(knowledge.known, played):
+        corpus.keep(scene, corpus.key_of(outcome.seed, outcome.scenario), played, discoveries, outcome.cost)
+
+
+def _as_played(episode: Episode, outcome: Outcome) -> Episode:
+    """The episode without the strikes that did not fire, which would lead its mutations elsewhere."""
+    if episode.hit.kind and outcome.struck_node is None:
+        return episode.without_strike()
+
+    def missed(fault: Fault) -> bool:
+        site = site_of(fault)
+        return is_strike(fault) and bool(site) and (fault.kind, site) not in outcome.struck_sites
+
+    return episode.with_stages(lambda faults: (fault for fault in faults if not missed(fault)))

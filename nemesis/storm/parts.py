@@ -1,0 +1,87 @@
+"""What the composer knows about a part of an episode. Parts never name each other; they have and react to traits."""
+
+import math
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Generic, TypeVar
+
+from nemesis.storm.kinds import CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL
+from nemesis.storm.tuning import NORMAL
+
+Build = TypeVar("Build")
+
+
+class Trait(StrEnum):
+    FAULTLESS = "faultless"
+    """Nothing goes wrong before the strike."""
+    PERIODIC = "periodic"
+    """It waits for periodic work. A strike ends the wait, so only episodes without one show all the sites."""
+    INTRICATE = "intricate"
+    """It is a complete test, which a strike would mostly disturb."""
+    DEPOSES = "deposes"
+    """Its first outage lasts until the leader is replaced, and so measures the failover time."""
+    OPERATOR = "operator"
+    """It is a request by an operator."""
+    RETRIED = "retried"
+    """The system starts the work again after an interruption."""
+    MINORITY_DOWN = "minority down"
+    """Nodes are unavailable, so that another lasting outage would lose the quorum."""
+    LAGGING = "lagging"
+    """``Cluster.minority`` misses all writes until the strike."""
+    UNSTRUCK = "unstruck"
+    PRECISE = "precise"
+    """The strike waits for particular steps, from which other faults could keep the node."""
+    INTERRUPTS = "interrupts"
+    """The strike cuts short work that needs a healthy cluster to begin."""
+    REPEATED = "repeated"
+    """The strike hits the same node several times."""
+    DURABILITY = "durability"
+    """This may be the only crash at a file site, so it must expose lost data."""
+    FOLLOWED = "followed"
+    """More faults follow the strike, which must therefore hit one node and end soon."""
+    RESTARTS = "restarts"
+    """The struck node crashes shortly after the strike."""
+    NEW_QUORUM = "new quorum"
+    """After the strike, other nodes form the quorum than before."""
+
+    # The class of the strike's fault kind.
+    CRASH = "crash"
+    OUTAGE = "outage"
+    ERROR = "I/O error"
+    STALL = "stall"
+    DISTURBANCE = "disturbance"
+
+    # Traits of the system and the run.
+    NO_SURGES = "no surges"
+    NO_FAILOVER = "no failover"
+    FAILOVER_UNSEEN = "failover unseen"
+
+
+def class_of(kind: str) -> Trait:
+    if kind in (*CRASHES, *DESTRUCTIVE):
+        return Trait.CRASH
+    if kind in OUTAGES:
+        return Trait.OUTAGE
+    if kind in ERRORS:
+        return Trait.ERROR
+    return Trait.STALL if kind == STALL else Trait.DISTURBANCE
+
+
+@dataclass(frozen=True)
+class Part(Generic[Build]):
+    build: Build
+    weight: float = NORMAL
+    needs: tuple[str, ...] = ()
+    """One of these fault kinds must be enabled."""
+    nodes: int = 1
+    """The minimum cluster size."""
+    traits: tuple[Trait, ...] = ()
+    affinity: Mapping[Trait, float] = field(default_factory=dict)
+    """Factors on the weight, for the traits of the parts that are already chosen."""
+    requires: Trait | None = None
+
+    def weight_with(self, traits: Collection[str]) -> float:
+        if self.requires and self.requires not in traits:
+            return 0
+        return self.weight * math.prod(factor for trait, factor in self.affinity.items() if trait in traits)

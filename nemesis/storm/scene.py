@@ -1,0 +1,117 @@
+"""What a part may read when an episode is generated: the cluster, the enabled fault kinds and the search's knowledge."""
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from nemesis.aliases import LEADER, follower_aliases
+from nemesis.draws import weighted
+from nemesis.storm.dice import Dice
+from nemesis.storm.kinds import ACTION, CRASHES
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.memory import LINES_KNOWN
+from nemesis.storm.offer import Offer
+from nemesis.storm.parts import Part
+from nemesis.storm.tuning import MARGINAL, MINOR, NORMAL, SOMETIMES
+from nemesis.triggers import FAILOVER, SAID
+
+_ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
+
+
+class Cluster:
+    """The nodes, by their aliases. ``removed`` have left the cluster."""
+
+    def __init__(self, size: int, removed: Collection[str] = ()) -> None:
+        everyone = follower_aliases(size)
+        self.followers = [node for node in everyone if node not in removed] or everyone
+        self.removed = [node for node in everyone if node not in self.followers]
+        self.members = [LEADER, *self.followers]
+        self.nodes = [*self.members, *self.removed]
+        spare = max(1, len(self.followers) // 2)
+        self.minority = self.followers[-spare:]
+        """As many followers as can fail without losing the quorum."""
+        self.up_to_date = self.followers[:-spare]
+        self.follower = next(iter(self.followers), LEADER)
+        """One follower, outside the minority if possible."""
+
+    def peers_of(self, node: str) -> list[str]:
+        return [member for member in self.members if member != node]
+
+
+@dataclass(frozen=True)
+class Scene:
+    offer: Offer
+    kinds: Mapping[str, float]
+    """The enabled fault kinds, with their weights."""
+    cluster: Cluster
+    knowledge: Knowledge
+    dice: Dice
+    traits: frozenset[str] = frozenset()
+    """The traits of the episode's parts."""
+    stimulus: str = ""
+    """The key under which the episode's sites and choices are remembered."""
+
+    def having(self, *traits: str) -> "Scene":
+        return replace(self, traits=self.traits.union(traits))
+
+    def has(self, *kinds: str) -> bool:
+        return not self.kinds.keys().isdisjoint(kinds)
+
+    def choose(self, decision: str, weights: Mapping[str, float]) -> str:
+        """The option that has been tried least with this stimulus, relative to its weight."""
+        return self.knowledge.choose(f"{decision} in {self.stimulus}", weights, self.dice.draw)
+
+    def weights(self, parts: Mapping[str, Part[Any]]) -> dict[str, float]:
+        """The parts that are possible here, weighted by their affinities and their measured yield."""
+        weights = {}
+        for name, part in parts.items():
+            possible = len(self.cluster.members) >= part.nodes and (not part.needs or self.has(*part.needs))
+            weight = part.weight_with(self.traits)
+            if possible and weight:
+                weights[name] = weight * self.knowledge.yield_factor(name)
+        return weights
+
+    def node(self) -> str:
+        """A random member, which is the leader about half of the time."""
+        return LEADER if self.dice.chance(SOMETIMES) else self.dice.pick(self.cluster.members)
+
+    def kind(self, *among: str) -> str | None:
+        """A weighted random choice among these fault kinds; None if none of them is enabled."""
+        weights = {kind: weight for kind, weight in self.kinds.items() if kind in among}
+        return weighted(self.dice.draw, weights) if weights else None
+
+    def prefer(self, kind: str, probability: float, *others: str) -> str | None:
+        """``kind`` with that probability if it is enabled, and otherwise one of the others."""
+        return kind if self.has(kind) and self.dice.chance(probability) else self.kind(*others)
+
+    def crash_kind(self) -> str | None:
+        """Power cuts are preferred, because they expose most bugs that kills do, and others too."""
+        return self.prefer("power", SOMETIMES, *CRASHES)
+
+    @property
+    def fails_over(self) -> bool:
+        return self.offer.names_leader and self.knowledge.failover_ns is not None
+
+    @property
+    def can_stall_lines(self) -> bool:
+        """With one processor, runtimes such as Go's run nothing else during a stall."""
+        return bool(self.knowledge.count(LINES_KNOWN)) and self.offer.processors > 1
+
+    def election_events(self) -> list[str]:
+        """Log events that mark a new leader, as declared or else learned. They fire sooner than ``failover``."""
+        names = [name for name in self.offer.log_events if _ELECTION.search(name) and name not in self.offer.actions]
+        return [SAID + name for name in names] or self.knowledge.election_sites()
+
+    def election(self) -> str | None:
+        events = self.election_events()
+        if events:
+            return self.dice.pick(events)
+        return FAILOVER if self.fails_over else None
+
+    def action_weights(self) -> dict[str, float]:
+        """An undo is forced where it is needed, so it is rarely chosen, and what it undoes costs a second episode."""
+        if not self.has(ACTION):
+            return {}
+        paired = dict.fromkeys(self.offer.undoes.values(), MINOR) | dict.fromkeys(self.offer.undoes, MARGINAL)
+        return {name: paired.get(name, NORMAL) for name in self.offer.actions}

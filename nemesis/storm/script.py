@@ -1,0 +1,167 @@
+"""The vocabulary in which a part writes its faults."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from nemesis.faults import KINDS, Fault, Parameter
+from nemesis.plan import SECOND
+from nemesis.storm import tuning
+from nemesis.storm.episode import LOAD, STIMULUS, WHOLE_EPISODE, Opening
+from nemesis.storm.kinds import ACTION, OUTAGES
+from nemesis.storm.parameters import Parameters, bounded, parameters
+from nemesis.storm.scene import Scene
+from nemesis.storm.tuning import EVENLY, HOP, IN_FLIGHT_NS, MEDIUM, RARELY, USUALLY, Span
+from nemesis.triggers import SERVED
+
+ISOLATE: Parameters = {"shape": "isolate"}
+MUTE: Parameters = {"shape": "one_way", "direction": "mute"}
+DEAF: Parameters = {"shape": "one_way", "direction": "deaf"}
+
+Length = int | Span
+"""Nanoseconds, or a range to choose them from."""
+
+
+class Script:
+    """Collects the faults of one part, which get ``name``. In all methods, ``when`` is passed on to ``add``."""
+
+    def __init__(self, scene: Scene, name: str) -> None:
+        self.scene = scene
+        self.dice = scene.dice
+        self.cluster = scene.cluster
+        self.name = name
+        self.faults: list[Fault] = []
+
+    def opening(self, **fields: Any) -> Opening:
+        """An opening whose window and grace period are short unless they are given."""
+        usual_ns = self.dice.short_ns // 2
+        return Opening(**{"window_ns": usual_ns, "grace_ns": usual_ns, **fields})
+
+    def add(
+        self,
+        kind: str | None,
+        target: str,
+        length: Length,
+        *,
+        at_ns: int = 0,
+        on: str | None = None,
+        params: Mapping[str, Parameter] | None = None,
+        **fields: Any,
+    ) -> None:
+        """Add a fault, unless the run lacks its kind. It starts at ``at_ns``, or at the next event ``on`` after that."""
+        if kind is None or not self.scene.has(kind) or not target:
+            return
+        if on is None:
+            fields |= {"at_ns": at_ns, "after_ns": 0}
+        else:
+            fields |= {"trigger": on, "wait_ns": at_ns}
+        fields.setdefault("name", self.name)
+        length_ns = self._nanoseconds(length)
+        must_last = KINDS[kind].lasts or kind == "pause" or fields.get("until")
+        if must_last and length_ns != WHOLE_EPISODE:
+            length_ns = max(length_ns, self.dice.short_ns // 20)
+        if target.startswith("@"):
+            target = f"agent:{target}"
+        chosen = parameters(kind, self.dice, self.scene.offer.actions) | dict(params or {})
+        self.faults.append(Fault(kind, target, duration_ns=length_ns, params=bounded(kind, chosen), **fields))
+
+    def _nanoseconds(self, length: Length) -> int:
+        return self.dice.time(length) if isinstance(length, Span) else length
+
+    # Nodes.
+
+    def crash(self, target: str, length: Length = 0, **when: Any) -> None:
+        self.add(self.scene.crash_kind(), target, length, **when)
+
+    def take_away(
+        self, target: str, length: Length, kind: str | None = None, shape: Parameters | None = None, **when: Any
+    ) -> None:
+        """Make the target unavailable, by ``kind`` or a random outage. ``shape``: the parameters for a partition."""
+        kind = kind or self.scene.kind(*OUTAGES)
+        if kind != "partition":
+            self.add(kind, target, length, **when)
+            return
+        if shape is None:
+            shape = MUTE if self.dice.chance(RARELY) else ISOLATE
+        if target.startswith("@"):
+            target = group([target, *self.former_members()])
+        self.add(kind, target, length, params=shape, **when)
+
+    def former_members(self) -> list[str]:
+        """The removed nodes to put on the minority side of a partition, where a node may wrongly count their votes."""
+        return self.cluster.removed if self.dice.chance(USUALLY) else []
+
+    def depose(self, target: str, linger: Length, kind: str | None = None, **when: Any) -> None:
+        """Make the leader unavailable until another node has led for ``linger``."""
+        linger_ns = self._nanoseconds(linger)
+        election = self.scene.election()
+        if election:
+            limit_ns = self.dice.patience_ns + linger_ns
+            self.take_away(target, limit_ns, kind, until=election, linger_ns=linger_ns, **when)
+        else:
+            self.do_without(target, linger_ns + self.dice.failover_ns, kind, **when)
+
+    def do_without(self, target: str, linger: Length, kind: str | None = None, **when: Any) -> None:
+        """Make the target unavailable until the other nodes have served writes for ``linger``."""
+        linger_ns = self._nanoseconds(linger)
+        limit_ns = self.dice.patience_ns + self.scene.knowledge.restart_ns + linger_ns
+        self.take_away(target, limit_ns, kind, until=SERVED, linger_ns=linger_ns, **when)
+
+    def act(self, action: str, target: str = "", **when: Any) -> None:
+        """Run an operator action, by default on a random node."""
+        target = target or self.dice.pick(self.cluster.nodes)
+        self.add(ACTION, target, self.dice.short_ns, params={"name": action}, **when)
+
+    # Messages.
+
+    def delay(self, target: str, length: Length, by: Length, way: str = "in", peer: str = "", **when: Any) -> None:
+        """Delay the target's messages by a constant time."""
+        params: Parameters = {"delay_ns": self._nanoseconds(by), "jitter_ns": 0, "way": way, "peer": peer}
+        self.add("delay", target, length, params=params, **when)
+
+    def delay_replies(self, target: str) -> None:
+        """Keep the last messages to a node in flight until the stimulus begins."""
+        self.delay(target, IN_FLIGHT_NS, by=IN_FLIGHT_NS, at_ns=-IN_FLIGHT_NS)
+
+    def fix_message_delay(self) -> int:
+        """Delay all messages equally, so that a fault can fall between the steps of a protocol. Returns the delay."""
+        hop_ns = min(self.dice.time(HOP), tuning.LONGEST_HOP_NS)
+        self.delay("all", WHOLE_EPISODE, by=hop_ns, name=STIMULUS)
+        return hop_ns
+
+    # Load.
+
+    def surge(self, target: str, length: Length, **when: Any) -> None:
+        self.add("surge", target, length, name=LOAD, **when)
+
+    def backlog_ns(self) -> int:
+        """The length of a surge that makes the nodes compact their logs. Writes are the main cost of a run, so it is
+        usually as short as the measured period of that work allows."""
+        period_ns = self.scene.knowledge.work_period_ns()
+        if period_ns is None or not self.dice.chance(USUALLY):
+            return tuning.LONGEST_BACKLOG_NS
+        needed_ns = max(tuning.SHORTEST_BACKLOG_NS, int(tuning.PERIODS_IN_BACKLOG * period_ns))
+        return min(needed_ns, tuning.LONGEST_BACKLOG_NS)
+
+    def light_writes(self, target: str, length_ns: int, **when: Any) -> None:
+        """Add a light write load, so that even a short interval contains several writes."""
+        self.surge(target, min(length_ns, SECOND), params=tuning.LIGHT_WRITES, **when)
+
+    def add_uncommitted(self, target: str, *, early: bool) -> None:
+        """Give a node that is being cut off many uncommitted writes, possibly more than fit into one batch.
+
+        With ``early``, they start just before the cut while replies are delayed, so its peers hold some too."""
+        clients = self.dice.pick(tuning.BURST_CLIENTS)
+        load = {"clients": clients, "per_second": tuning.BURST_RATE * clients}
+        self.surge(target, tuning.BURST_NS, at_ns=-IN_FLIGHT_NS if early else 0, params=load)
+        if early:
+            self.delay_replies(target)
+
+    def probe_all(self, length: Length = MEDIUM, **when: Any) -> None:
+        """Send reads and writes to every node, so that a short window contains some although the usual load is light."""
+        rate = max(tuning.LOWEST_PROBE_RATE, tuning.PROBE_REQUESTS * SECOND // self.dice.short_ns)
+        self.surge("all", length, params={"clients": tuning.PROBE_CLIENTS, "per_second": rate, "reads": EVENLY}, **when)
+
+
+def group(nodes: Sequence[str]) -> str:
+    """Several nodes as one target."""
+    return ",".join(nodes)

@@ -1,0 +1,100 @@
+"""Sweeps: systematic crash tests that start from the least tested sites, and not from a stimulus."""
+
+from collections import defaultdict
+from collections.abc import Iterable
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from nemesis.disk_risks import risk_of
+from nemesis.draws import sample, weighted
+from nemesis.sites import CODE, FILE
+from nemesis.storm import tuning
+from nemesis.storm.dice import clamp
+from nemesis.storm.episode import LATE_STRIKE, Episode
+from nemesis.storm.kinds import CRASHES, STALL
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.memory import BASELINE, STALL_AND_CRASH
+from nemesis.storm.parts import Part, Trait
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import Script
+from nemesis.storm.strikes import Aim, Strike, at_any_site, at_given_site, strike_at
+from nemesis.storm.tuning import MAJOR, MINOR, MORE, NEVER, NORMAL, RARELY
+
+AMBUSH = f"{LATE_STRIKE}-at-risk"
+_KILL_WEIGHTS = {"rename": MAJOR, "remove": MAJOR, "truncate": MAJOR, "write": MINOR}
+"""A power cut usually undoes these operations, so only a kill tests a restart from the state after them."""
+
+
+class Sweep(NamedTuple):
+    """The choices that a sweep makes for the composer."""
+
+    name: str
+    stimulus: str
+    strike: Strike
+    follow_up_trait: Trait | None = None
+
+
+def line_sweep(scene: Scene) -> Sweep | None:
+    """Sometimes stall threads at untested lines and then crash their nodes. The chance falls as lines are tested."""
+    if not (scene.can_stall_lines and scene.has(STALL) and scene.has(*CRASHES)):
+        return None
+    lines = [site for site in scene.knowledge.sites_in(BASELINE) if site.startswith(CODE)]
+    untried = sum(not scene.knowledge.strikes(line, STALL_AND_CRASH) for line in lines)
+    if not untried or not scene.dice.chance(tuning.LINE_SWEEP_SHARE * untried / len(lines)):
+        return None
+    return Sweep("line sweep", BASELINE, Part(at_any_site, needs=(STALL,)), Trait.RESTARTS)
+
+
+def file_sweep(scene: Scene, stimuli: Iterable[str]) -> Sweep | None:
+    """Sometimes crash a node at a little tested file site, during a stimulus that reaches it cheaply.
+
+    The site comes first; otherwise a site that every stimulus reaches would crowd out one that only a surge does."""
+    if not scene.has("power"):
+        return None
+    knowledge, draw = scene.knowledge, scene.dice.draw
+    scores = _crash_scores(knowledge, stimuli)
+    best = {site: max(by_stimulus.values()) for site, by_stimulus in scores.items()}
+    share = clamp(sum(best.values()) * tuning.FILE_SWEEP_PER_SITE, *tuning.FILE_SWEEP_SHARE)
+    if not best or not scene.dice.chance(share):
+        return None
+    site = weighted(draw, best)
+    stimulus = weighted(draw, {name: score / knowledge.cost(name) ** 2 for name, score in scores[site].items()})
+    operation, _, _ = site.removeprefix(FILE).partition(" ")
+    kill_weight = _KILL_WEIGHTS.get(operation, NEVER) if scene.has("kill") else NEVER
+    kind = knowledge.choose(f"crash at {site}", {"power": NORMAL, "kill": kill_weight}, draw)
+    strike: Strike = Part(partial(at_given_site, site), needs=(kind,), traits=(Trait.PRECISE, Trait.DURABILITY))
+    return Sweep("file sweep", stimulus, strike)
+
+
+def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dict[str, float]]:
+    """File site -> stimulus -> the expected value of a crash there."""
+    rates: dict[str, dict[str, float]] = defaultdict(dict)
+    for stimulus in stimuli:
+        for site in knowledge.sites_in(stimulus):
+            if site.startswith(FILE):
+                rates[site][stimulus] = knowledge.reliability(stimulus, site)
+    scores: dict[str, dict[str, float]] = defaultdict(dict)
+    for site, by_stimulus in rates.items():
+        # A kill counts less, because it cannot show that a sync is missing.
+        crashes = knowledge.strikes(site, "power") + MINOR * knowledge.strikes(site, "kill")
+        priority = MORE if risk_of(site) else NORMAL
+        for stimulus, rate in by_stimulus.items():
+            promise = rate / max(by_stimulus.values()) / (1 + crashes + knowledge.misses(stimulus, site))
+            scores[site][stimulus] = priority * knowledge.reach(stimulus, site) * promise**tuning.SHARPNESS
+    return scores
+
+
+def with_ambush(episode: Episode, scene: Scene) -> Episode:
+    """Also cut the power if a node enters a rare risky disk state. Such a state needs an earlier fault at the right
+    moment, so no stimulus reaches it reliably; but waiting for it costs nothing."""
+    knowledge = scene.knowledge
+    rare = RARELY * knowledge.known.episodes
+    risks = [site for site, episodes in knowledge.known.reached.items() if episodes <= rare and risk_of(site)]
+    sites = [site for site in risks if scene.dice.chance(1 / (1 + knowledge.strikes(site, "power")))]
+    if not sites:
+        return episode
+    script = Script(scene.having(Trait.PRECISE), AMBUSH)
+    strike_at(script, Aim("power", episode.opening), sample(scene.dice.draw, sites, tuning.ALTERNATIVES))
+    return replace(episode, faults=(*episode.faults, *script.faults))

@@ -1,0 +1,147 @@
+"""The search's constants. Parts choose from these few scales, and have no probabilities or weights of their own."""
+
+from typing import NamedTuple
+
+from nemesis.plan import MILLISECOND, SECOND
+
+# Probabilities.
+RARELY = 0.12
+SOMETIMES = 0.35
+EVENLY = 0.5
+USUALLY = 0.8
+
+# The initial weight of an option. For a part, it is multiplied by the measured yield.
+MARGINAL = 0.12
+MINOR = 0.5
+NORMAL = 1.0
+MAJOR = 2.0
+CENTRAL = 4.5
+ALL_ACTIONS = 7.5  # divided among the operator actions
+
+CHOICE_OFFSET = 0.2  # added to the count of every option, so that a light one is never the first choice
+
+# Factors on a weight.
+NEVER = 0.0
+FAR_LESS = 0.1
+LESS = 0.3
+MORE = 3.0
+FAR_MORE = 12.0
+
+KIND_WEIGHTS = {
+    **dict.fromkeys(("power", "partition"), CENTRAL),
+    "kill": MAJOR,
+    **dict.fromkeys(("pause", "delay", "action", "io_error", "sync_error"), NORMAL),
+    **dict.fromkeys(("stall", "disk_full", "clock_jump", "terminate"), MINOR),
+}
+"""All other fault kinds are ``MARGINAL``."""
+
+
+class Span(NamedTuple):
+    """A range of durations, in multiples of the failover time or else of the shorter ``Dice.short_ns``."""
+
+    lowest: float
+    highest: float
+    of_failover: bool = False
+
+
+FLASH = Span(0.005, 0.1)
+SLOWDOWN = Span(0.015, 0.13)
+BRIEF = Span(0.02, 0.4)
+SHORT = Span(0.1, 0.5)
+MEDIUM = Span(0.35, 1)
+LONG = Span(1, 5)
+DOWNTIME = Span(0.02, 0.9)
+CONNECTION_TIMEOUT = Span(3.5, 9)
+HOP = Span(0.02, 0.04, of_failover=True)
+SLOW_HOP = Span(0.03, 0.15, of_failover=True)
+WITHIN_FAILOVER = Span(0.4, 1, of_failover=True)
+AROUND_FAILOVER = Span(0.6, 2, of_failover=True)
+BEYOND_FAILOVER = Span(1.15, 1.7, of_failover=True)
+ANY_LENGTH = Span(0.2, 2, of_failover=True)
+ANY_DELAY = Span(0.02, 3, of_failover=True)
+LEASE = Span(2, 14, of_failover=True)
+
+# Times.
+ASSUMED_FAILOVER_NS = 500 * MILLISECOND
+SHORTEST_FAILOVER_NS = 250 * MILLISECOND
+LONGEST_SPAN_NS = 4 * SECOND  # or two failovers, if that is longer
+SHORTEST_DELAY_NS = MILLISECOND // 5
+LONGEST_HOP_NS = 20 * MILLISECOND
+LONGEST_SLOWDOWN_NS = 80 * MILLISECOND  # of a message or a sync that must not cause a timeout
+IN_FLIGHT_NS = 40 * MILLISECOND  # how long before a fault the requests start that it should catch in flight
+QUIET_NS = (2 * SECOND, 8 * SECOND)
+WARM_UP_NS = 400 * MILLISECOND
+LONGEST_EXTENSION_NS = 180 * SECOND  # of a run, plus twice the system's longest failover
+PATIENCE = 3  # how many failover times a fault waits for the event that ends it
+
+# Parameters of faults.
+AFFECTED_SHARE = (0.05, 0.6)
+DELAYED_SHARE = (0.4, 0.8)  # of a silence, during which the messages are sent that arrive late
+THROTTLED_RATE = (20, 400)
+FAILED_OPERATIONS = (1, 1, 3, 0)  # 0: all
+LONGEST_CLOCK_JUMP_NS = 10 * SECOND
+CLOCK_RATE = (0.95, 1.05)  # leases are sound only while the drift is bounded
+TERMINATION_GRACE_NS = 2 * SECOND  # the scheduler blocks until the exit, which prolongs other active faults
+
+# Load.
+FULL_SURGE_NS = 2500 * MILLISECOND  # shows a system's periodic work, such as snapshots
+LONGEST_BACKLOG_NS = 1500 * MILLISECOND
+SHORTEST_BACKLOG_NS = 400 * MILLISECOND
+PERIODS_IN_BACKLOG = 2.5
+LIGHT_WRITES = {"clients": 2, "per_second": 30}
+BUSY_WRITES = {"clients": 8, "per_second": 80}
+PROBE_CLIENTS = 12
+PROBE_REQUESTS = 25  # per ``Dice.short_ns``
+LOWEST_PROBE_RATE = 50
+BURST_NS = 100 * MILLISECOND
+BURST_CLIENTS = (16, 24, 24, 32, 80)
+BURST_RATE = 25  # per client
+
+# Strikes.
+ALTERNATIVES = 5  # rare sites at which one strike waits
+TELLTALE_SITES = 10
+LATEST_OCCURRENCE = 30
+FREQUENT_HITS = 5  # per node and episode; a log line with more is routine
+ACCIDENTAL_REACH = 0.05
+OWN_STEPS = 3  # of a recovering node, at which it is interrupted
+PEERS_STEPS = 2
+LINES_SAMPLED = 12
+LINES_PER_NODE = 4
+LINES_PER_EPISODE = 12  # if no crash follows the stalls
+SUCCESSIVE_LEADERS = (2, 4)
+PROTOCOL_HOPS = (1, 7)  # message delays that a new leader gets before it is cut off
+REQUEST_HOPS = (0.5, 3)  # message delays that an operator action gets
+FILE_SWEEP_SHARE = (0.12, 0.3)  # of the episodes; never zero, as the outcome also depends on the next election
+FILE_SWEEP_PER_SITE = 0.16
+LINE_SWEEP_SHARE = 0.14
+SHARPNESS = 3  # the exponent by which a sweep prefers untested sites, and stimuli that reach them reliably
+OVERDUE_EPISODES = 100  # from then on, the weight of a kind that has never struck keeps growing
+
+# Cost, in client operations.
+USUAL_COST = 100
+RESTART_COST = 40
+IDLE_NS_PER_OPERATION = 30 * MILLISECOND
+
+# Yield and the corpus.
+PRIOR_EPISODES = 8  # a part starts with this many imaginary episodes of average yield
+YIELD_FACTOR = (0.6, 1.7)  # bounded, because a bug of pure timing needs episodes that reach nothing new
+COMMON_EPISODES = 4  # a site that this many episodes have reached is no longer a discovery
+CORPUS_AFTER_EPISODES = 30  # until then, nearly every fresh episode reaches something new
+CORPUS_SHARE = (0.05, 0.25)
+CORPUS_SHARE_PER_ENERGY = 0.04
+CORPUS_SIZE = 200
+DISCOVERIES_KEPT = 16
+MOST_FAULTS = 50  # in an episode of the corpus
+REDRAWS = 6  # of an episode that resembles a known finding
+
+# Runs and memory.
+TRIES = 3  # to make a requested kind or a forced action take effect
+MEASUREMENTS = 2  # runs of a campaign that measure the failover time
+NODES_MEASURED = 3  # if the system does not name its leader
+EXTRA_EPISODES = 8  # while no operation has succeeded during a fault
+EPISODES_IN_SHORT_RUNS = 60  # later runs are half as long again, so that starting and ending them costs less
+PAIR = 2  # the smallest cluster that has links
+SMALLEST_CLUSTER = 3  # that tolerates a failure
+FALSE_ELECTION_VOTES = -3  # for a log line that failed to mark a new leader
+TIMES_KEPT = 15
+MOST_SITES = 30_000  # per context
