@@ -29,7 +29,8 @@ def compose(scene: Scene, only: Mapping[str, Stimulus] | None = None) -> Episode
     knowledge = scene.knowledge
     stimuli = only or stimuli_for(scene)
     weights = {name: weight / math.sqrt(knowledge.cost(name)) for name, weight in scene.weights(stimuli).items()}
-    sweep = None if only else line_sweep(scene) or file_sweep(scene, weights)
+    predictable = [name for name in weights if Trait.INTRICATE not in stimuli[name].traits]
+    sweep = None if only else line_sweep(scene) or file_sweep(scene, predictable)
     name = sweep.stimulus if sweep else knowledge.choose("free choice of stimulus", weights, scene.dice.draw)
     stimulus = stimuli[name]
     scene = replace(scene, stimulus=name).having(*stimulus.traits)
