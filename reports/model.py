@@ -22,7 +22,16 @@ import pandas as pd
 from harness.record.availability import READS, Availability, availability, by_kind, kind_of, window_width_ns
 from harness.record.log_lines import LogLine, Logs
 from harness.record.results import SHRINK_FACTS, CheckResult, FaultResult, Results, ShrinkFacts, Verdict, read_results
-from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, joint_evidence, last_tries, read_rows
+from harness.record.rows import (
+    AgentEvent,
+    Command,
+    FaultEvent,
+    Operation,
+    joint_evidence,
+    last_tries,
+    read_rows,
+    with_final_restart,
+)
 from harness.systems.declared import NOTE, Declared
 from nemesis.evidence import took_effect
 from nemesis.faults import KINDS
@@ -203,7 +212,8 @@ def load(directory: Path) -> RunModel:
     plan = _read_or_warn(lambda: _read_json_object(directory / "plan.json"), nothing, "plan.json", warnings)
     environment = _read_or_warn(lambda: _read_json_object(directory / "env.json"), nothing, "env.json", warnings)
     history = _rows(directory, "history", Operation, warnings)
-    faults = last_tries(sorted(_rows(directory, "faults", FaultEvent, warnings), key=lambda row: row.time_ns))
+    recorded_faults = with_final_restart(list(_rows(directory, "faults", FaultEvent, warnings)))
+    faults = last_tries(sorted(recorded_faults, key=lambda row: row.time_ns))
     events = [*_agent_events(directory, "decided", warnings), *_agent_events(directory, "trace", warnings)]
     if not history:
         warnings.append("history/ has no operations, so latency and availability are unknown")

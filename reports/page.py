@@ -25,6 +25,7 @@ from markupsafe import Markup, escape
 
 from harness.files import write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
+from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
 from reports.agreement import leaders, log_grids, slots
 from reports.baseline import compare_runs
@@ -277,11 +278,21 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
         windows = f"of {wording.span(found.width_ns)} windows; {wording.span(found.outage_ns)} of outage"
         rows.append((f"{kind} available", wording.share(found.share), windows))
     applied = f"{sum(fault.landed for fault in model.faults)} of {len(model.faults)}"
-    rows.append(("faults applied", applied, "took effect, with evidence" if model.faults else "none planned"))
+    remark = "took effect, with evidence" if model.faults else "none planned"
+    if model.results and model.results.verifications:
+        remark = f"took effect; plus {wording.count(len(model.results.verifications), 'verify step')}"
+    rows.append(("faults applied", applied, remark))
     recovery = censored_quantile(model.recovery_times, 0.5)
     if recovery is None:
         return [*rows, ("recovery p50", "—", "no fault was healed")]
     return [*rows, ("recovery p50", wording.span(recovery), "first success after a fault ended")]
+
+
+def _steps(steps: list[Any]) -> str:
+    """Count a plan's steps as the header does: a ``verify`` step is not a fault."""
+    verifications = sum(isinstance(step, dict) and step.get("kind") == VERIFY for step in steps)
+    faults = wording.count(len(steps) - verifications, "fault")
+    return f"{faults} and {wording.count(verifications, 'verify step')}" if verifications else faults
 
 
 def reproduce(model: RunModel) -> dict[str, str]:
@@ -292,6 +303,6 @@ def reproduce(model: RunModel) -> dict[str, str]:
         "version": wording.shown(model.environment.get("version", "not recorded"), 60),
         "commit": wording.shown(model.environment["commit"], 60) if model.environment.get("commit") else "",
         "strategy": wording.shown(model.plan.get("strategy") or "not recorded", 60),
-        "faults": wording.count(len(faults), "fault") if isinstance(faults, list) else "no plan was recorded",
+        "faults": _steps(faults) if isinstance(faults, list) else "no plan was recorded",
         "mutant": wording.shown(model.results.mutant, 80) if model.results and model.results.mutant else "",
     }

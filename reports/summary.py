@@ -50,7 +50,7 @@ def github_annotations(model: RunModel) -> str:
         if check.verdict is Verdict.FAIL:
             found = check.violations or (Violation(check.name, check.summary),)
             lines += [_command("error", violation.rule, violation.sentence) for violation in found]
-        elif check.verdict is not Verdict.PASS:
+        elif check.verdict is not Verdict.PASS and not _had_no_input(check):
             lines.append(_command("error" if check.verdict is Verdict.ERROR else "warning", check.name, check.summary))
     if not lines and results.verdict is not Verdict.PASS:
         lines.append(_command("warning", str(results.verdict), results.sentence))
@@ -114,9 +114,15 @@ def warning_blocks(warnings: LogWarnings) -> Iterator[str]:
         yield f"The report lists {more:,} more."
 
 
+def _had_no_input(check: CheckResult) -> bool:
+    return check.not_tested and check.coverage is not None and not check.coverage.checked
+
+
 def _check(model: RunModel, check: CheckResult) -> Iterator[str]:
-    sign = VERDICT_SIGNS[str(check.verdict)]
-    yield f"- {sign} **{text(check.name, 60)}** {check.verdict}: {text(check.summary, 400)}"
+    sign = VERDICT_SIGNS["NONE" if check.not_tested else str(check.verdict)]
+    verdict = "NOT TESTED" if check.not_tested else check.verdict
+    covered = f" ({text(str(check.coverage), 80)})" if check.coverage else ""
+    yield f"- {sign} **{text(check.name, 60)}** {verdict}: {text(check.summary, 400)}{covered}"
     for violation in check.violations[:MAX_VIOLATIONS]:
         lines = [f"  - {code(violation.rule, 80)} {text(violation.sentence, 500)}"]
         if violation.time_ns:

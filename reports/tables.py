@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from harness.record.results import FaultResult
+from harness.record.results import CheckResult, FaultResult
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 from reports.model import OUTCOMES, RunModel
@@ -116,7 +116,7 @@ class Coverage:
     """For each fault kind in this run, a phrase that names the agents that it never hit."""
     unused: tuple[str, ...]
     """The fault kinds that this run did not use."""
-    checks: tuple[tuple[str, str, str, str], ...]
+    checks: tuple[CheckResult, ...]
     """(name, verdict, summary, what it verifies)"""
     counts: tuple[tuple[str, str], ...]
     situations: tuple[str, ...]
@@ -153,10 +153,7 @@ def coverage(model: RunModel) -> Coverage:
         cells=tuple(cells),
         empty=tuple(empty),
         unused=tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)),
-        checks=tuple(
-            (shown(check.name, 60), str(check.verdict), shown(check.summary, 400), shown(check.about, 400))
-            for check in model.checks
-        ),
+        checks=tuple(model.checks),
         not_tested=_by_reason(results.not_tested) if results else (),
         counts=tuple(_counts(results.counts))[:MAX_KEYS] if results else (),
         situations=tuple(shown(str(name), 40) for names in points for name in names[:MAX_KEYS]),

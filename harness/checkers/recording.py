@@ -14,7 +14,7 @@ from harness.checkers.case import Call, Case
 from harness.checkers.linearizability.history import freeze, show_value
 from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
-from harness.record.rows import FaultEvent, client_name, joint_evidence
+from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
 from nemesis.evidence import took_effect
 
 MAX_QUOTED_CHARACTERS = 300
@@ -198,7 +198,7 @@ class Recording:
     def faults(self) -> list[InjectedFault]:
         """The faults that took effect, in the order in which they started."""
         rows: dict[tuple[int, str], list[FaultEvent]] = {}
-        for row in self._case.faults:
+        for row in with_final_restart(self._case.faults):
             if row.edge != "note":
                 rows.setdefault((row.fault, row.kind), []).append(row)
         zero_ns, found = self._case.started_ns, []

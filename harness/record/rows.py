@@ -320,3 +320,16 @@ Timed = TypeVar("Timed", Operation, FaultEvent, AgentEvent)
 
 def _by_time(rows: Iterable[Timed]) -> list[Timed]:
     return sorted(rows, key=attrgetter("time_ns"))
+
+
+def with_final_restart(rows: Sequence[FaultEvent]) -> list[FaultEvent]:
+    """The same rows, but the run's final fault ends when the nodes are restarted.
+
+    Its end is recorded only after the final reads, because that row holds their outcome.
+    """
+    restart_ns = next((row.time_ns for row in rows if row.kind == "last_questions"), None)
+    corrected = []
+    for row in rows:
+        is_late = restart_ns is not None and row.fault == -1 and row.edge == "end" and "read_back" in row.evidence
+        corrected.append(msgspec.structs.replace(row, time_ns=restart_ns) if is_late else row)
+    return corrected
