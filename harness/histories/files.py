@@ -19,6 +19,7 @@ from harness.checkers.linearizability.choice import (
     malformed_transaction,
 )
 from harness.checkers.linearizability.history import History, show
+from harness.checkers.linearizability.lost_write import as_lost_write
 from harness.checkers.linearizability.models import MODELS, CasRegister, Model, MultiRegister, Register
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
@@ -182,7 +183,7 @@ def _check_history(
             result.legal, result.sentence = None, f"{result.sentence}. Record them, or pass --level serializable"
     details: dict[str, Any] = {}
     if result.legal is False:
-        result = shrink_result(history, chosen, result)
+        result = as_lost_write(shrink_result(history, chosen, result), history)
         result.mistake = find_mistake(history, chosen, result)
         if alternatives := legal_interpretations(history, chosen, result, init_given=init is not None):
             details["legal_if"] = alternatives

@@ -8,7 +8,9 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 import numpy as np
+from msgspec.structs import replace
 
+from harness.checkers.coverage import all_of
 from harness.checkers.linearizability.history import NEVER as PENDING
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
 from harness.checkers.linearizability.models import Register
@@ -69,7 +71,8 @@ def _check(stream: Stream, init: Any, guessed: bool) -> CheckResult | IllegalKey
         return IllegalKey(part, counts)
     sentence = f"{counts['operations']} operations have a legal order (zones)"
     result = Result(True, sentence, "zones", stats=counts | ({"model_guessed": True} if guessed else {}))
-    return to_check_result(result, History([], notes=notes), Register(init))
+    checked = to_check_result(result, History([], notes=notes), Register(init))
+    return replace(checked, coverage=all_of(counts["operations"], "operations"))
 
 
 def _numbers(found: Iterable[Any], count: int) -> Ints:
