@@ -58,6 +58,8 @@ SKIPPED_READS = 4
 STUCK_MAX = 2000
 """Limit on threads that are stuck in a client and cannot be ended. Beyond it, no client is replaced."""
 STACK_BYTES = 1 << 19
+MAX_BACKLOG = 2**48
+"""Offsets may be of any size, but a report holds only 64-bit integers."""
 NOT_IN_LOAD = -1
 NO_CONNECTION = "no connection"
 """Prefix of the error of an operation whose client could not connect."""
@@ -166,6 +168,8 @@ class BlackBoxClients:
         self.paused = 0
         self.service = Service(len(self.numbers))
         self.shards = Shards()
+        self.wanted_nodes: list[int] = []
+        """Nodes that must be probed by the load's own clients, because an extra client might keep a lock."""
         self.methods: dict[str, str] = {}
         """Kind of operation -> the method of the client."""
         self.last_invoked: dict[str, int] = {}
@@ -275,7 +279,7 @@ class BlackBoxClients:
         with self.lock:
             backlogs = [self.workload.backlog(index) for index in range(len(self.ok_counts))]
         return {
-            "backlog": sum(backlog.size for backlog in backlogs if backlog),
+            "backlog": sum(min(backlog.size, MAX_BACKLOG) for backlog in backlogs if backlog),
             "behind": [f"consumer {index} {backlog.description}" for index, backlog in enumerate(backlogs) if backlog],
         }
 
@@ -332,6 +336,7 @@ class BlackBoxClients:
                 continue
             if not self.running or client.replaced:
                 break
+            self._move_to_wanted_node(client)
             node = client.node_index % len(self.nodes)
             with self.lock:
                 request = catch_up or self._next_request(client, node)
@@ -349,6 +354,13 @@ class BlackBoxClients:
             with self.lock:
                 self.stuck_threads -= 1
 
+    def _move_to_wanted_node(self, client: Client) -> None:
+        wanted = self.wanted_nodes
+        if wanted and self._number(client) not in wanted and self.workload.can_move(client.index):
+            close(client.connection)
+            client.connection = None
+            client.node_index = self.numbers.index(wanted[client.seq % len(wanted)])
+
     def _next_request(self, client: Client, node: int) -> Request | None:
         if client.role == "reader":
             return self.workload.probe(node)
@@ -362,9 +374,13 @@ class BlackBoxClients:
             for _ in range(SKIPPED_READS):
                 if request is not None and request.function in OBSERVING:
                     request = self.workload.next(client.index)
-        if request is not None and client.declined and self._marked.is_set() and self._must_make_progress(client):
+        if request is not None and self._seeks_owner(client):
             return self.with_own_key(client, request)
         return request
+
+    def _seeks_owner(self, client: Client) -> bool:
+        """Whether the client has yet to be served after the faults, and was just sent away by a healthy node."""
+        return client.declined and self._marked.is_set() and self._must_make_progress(client)
 
     def with_own_key(self, client: Client, request: Request) -> Request:
         """Redirect a request to a key that the client's node has served. A shard may own none of the keys in use."""
@@ -377,7 +393,7 @@ class BlackBoxClients:
         if client.role in ("pinned", "reader"):
             usual_s = max(AFTER_FAILURE_S if client.connection is not None else RECONNECT_S, self._retry_s)
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
-        if not self._covers_every_node:
+        if not self._covers_every_node or self._seeks_owner(client):
             return AFTER_FAILURE_S
         return min(max(AFTER_FAILURE_S, self._retry_s) + 2 * failing_s, ROAMING_BACKOFF_S)
 

@@ -88,8 +88,11 @@ class FinalReads:
         workload = self.clients.workload
         if not (workload.final_reads_agree or workload.reads_may_lag):
             return True
-        distinct = {(index, comparable(answer)) for name in serving for index, answer in self._answers[name].items()}
-        return len(distinct) <= len(self._reads)
+        for index, read in enumerate(self._reads):
+            answers = {comparable(self._answers[name][index]) for name in serving if index in self._answers[name]}
+            if len(answers) > 1 and read.request.f != "cas":  # only one node's compare-and-set can succeed
+                return False
+        return True
 
     def _read_all(self, name: str, position: int) -> None:
         client = self.clients.extra_client(position)

@@ -79,6 +79,20 @@ class Service:
                     yield pair
         yield from ((kind, node) for node in sorted(waiting) for kind in served_ns)
 
+    def never_served(self, nodes: Collection[int]) -> list[int]:
+        served = {node for _, node in self._served_ns}
+        return [node for node in nodes if node not in served]
+
+    def lapsed(self, nodes: Collection[int], since_ns: int, healthy_until_ns: int) -> Iterator[Pair]:
+        """Like ``missing``, where refusals are normal: if all nodes served before the first fault, each must serve again."""
+        first_kinds: dict[int, str] = {}
+        for (kind, node), time_ns in self._first_served_ns.items():
+            if time_ns < healthy_until_ns:
+                first_kinds.setdefault(node, kind)
+        if len(first_kinds) == self._nodes:
+            pairs = ((first_kinds[node], node) for node in nodes)
+            yield from (pair for pair in pairs if self._served_ns[pair] < since_ns)
+
     def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
         """Whether, before the first fault, some node only ever declined operations of this kind's class (reads or updates)."""
 

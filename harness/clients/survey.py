@@ -12,11 +12,25 @@ from harness.clients.black_box import BlackBoxClients, Client, close
 ROUNDS = 2
 """The second round shows that the nodes serve at the same time, and not one after another as leaders do."""
 REQUESTS_WITHOUT_MIX = 4
+STEERING_S, STEERING_STEPS = 0.02, 15
 
 
 def start_survey(clients: BlackBoxClients) -> None:
-    if clients.workload.generation > 1 and clients.workload.can_probe() and len(clients.numbers) > 1:
+    if clients.workload.generation == 1 or len(clients.numbers) == 1:
+        return
+    if clients.workload.can_probe():
         threading.Thread(target=_survey, args=(clients,), name="survey", daemon=True).start()
+    elif clients.workload.contended:
+        threading.Thread(target=_steer, args=(clients,), name="survey", daemon=True).start()
+
+
+def _steer(clients: BlackBoxClients) -> None:
+    """Briefly send the load's own clients to the nodes that have served nobody yet."""
+    for _ in range(STEERING_STEPS):
+        with clients.lock:
+            clients.wanted_nodes = clients.service.never_served(clients.numbers)
+        time.sleep(STEERING_S)
+    clients.wanted_nodes = []
 
 
 def _survey(clients: BlackBoxClients) -> None:

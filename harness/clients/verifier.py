@@ -58,6 +58,7 @@ class Verifier:
     def end(self) -> None:
         with self._lock:
             self.report = Report(stage="done")
+            self._clients.wanted_nodes = []
             self._clients.release()
 
     def _read_only(self) -> set[int]:
@@ -87,8 +88,8 @@ class Verifier:
     def _missing(self) -> list[Pair]:
         clients, first_fault_ns = self._clients, self._order.first_fault_ns
         healthy_until_ns = self._began_ns if first_fault_ns is None else clients.started_ns + first_fault_ns
-        required = set(self._order.nodes) - set(self._order.damaged) if clients.workload.can_probe() else set()
-        nodes = [node for node in clients.numbers if node in required]
+        intact = [node for node in clients.numbers if node in self._order.nodes and node not in self._order.damaged]
+        nodes = intact if clients.workload.can_probe() else []
         with clients.lock:
             for kind, served_ns in list(self._served_ns.items()):
                 if clients.counts["invoke"] - max(clients.last_invoked[kind], self._invoked_before) > OBSOLETE_AFTER:
@@ -96,7 +97,13 @@ class Verifier:
                 elif served_ns is None and clients.service.served_since(kind, self._began_ns):
                     self._served_ns[kind] = time.monotonic_ns()
             may_decline = clients.shards.handed_over(healthy_until_ns)
-            return list(clients.service.missing(self._served_ns, nodes, self._began_ns, healthy_until_ns, may_decline))
+            missing = list(
+                clients.service.missing(self._served_ns, nodes, self._began_ns, healthy_until_ns, may_decline)
+            )
+            if clients.workload.contended and clients.running and not missing and not self._read_only():
+                missing = list(clients.service.lapsed(intact, self._began_ns, healthy_until_ns))
+                clients.wanted_nodes = [node for _, node in missing]
+            return missing
 
     def _is_probing(self, node: int) -> bool:
         """Whether the node has a live probe. One sent before the node recovered may hang, so it expires, with backoff."""

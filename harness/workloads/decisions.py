@@ -19,11 +19,12 @@ class Decisions(Workload):
     needs: ClassVar[tuple[str, ...]] = ("read", "cas")
     model = "cas-register"
     mix: ClassVar[dict[str, float]] = {"read": 0.3, "cas": 0.7}
-    stateless_clients = True
+    stateless_clients = final_reads_agree = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._requests = 0
+        self._decided: set[str] = set()
 
     def next(self, client: int) -> Request:
         self._requests += 1
@@ -36,6 +37,14 @@ class Decisions(Workload):
 
     def convert(self, request: Request, answer: Any) -> Any:
         return as_swap(answer) if request.f == "cas" else answer
+
+    def answered(self, client: int, request: Request, answer: Any) -> None:
+        if request.f == "cas":
+            self._decided.add(request.key)
+
+    def is_complete(self, answers: list[Any]) -> bool:
+        empty = {f"i{at}" for at, answer in enumerate(answers, start=1) if answer is None}
+        return empty.isdisjoint(self._decided)
 
     def last(self, client: int) -> list[Request]:
         if client:

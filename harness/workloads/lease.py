@@ -41,6 +41,9 @@ class Leases(Workload):
             return Request("renew", KEY)
         return Request("acquire" if self.draw() < ABANDONED_SHARE else "release", KEY)
 
+    def can_move(self, client: int) -> bool:
+        return client not in self._holders
+
     def convert(self, request: Request, answer: Any) -> Any:
         return as_integer(answer, "a fencing token") if request.f == "acquire" else answer
 

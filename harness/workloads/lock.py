@@ -15,6 +15,7 @@ class Locking(Workload):
     about = "acquires and releases one lock"
     needs = ("acquire", "release")
     model = "owned-lock"
+    contended = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -25,6 +26,9 @@ class Locking(Workload):
             return Request("acquire", KEY)
         self._holds.discard(client)  # release only once: with no reply, the client may or may not hold the lock
         return Request("release", KEY)
+
+    def can_move(self, client: int) -> bool:
+        return client not in self._holds
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         if request.f == "acquire":

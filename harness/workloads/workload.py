@@ -141,6 +141,10 @@ class Workload:
         """Whether an extra client may send a few requests, to verify that a node has recovered."""
         return self.stateless_clients
 
+    def can_move(self, client: int) -> bool:
+        """For a ``contended`` workload: whether the client holds nothing now, so that it may reconnect to another node."""
+        return False
+
     def next_of(self, client: int, method: str) -> Request | None:
         """Like ``next``, but force the request to use ``method`` if that method is part of the mix."""
         weights = self.weights
