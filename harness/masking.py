@@ -103,13 +103,13 @@ def concealed_arguments(arguments: Sequence[str]) -> tuple[str, ...]:
     return tuple(map(Mask(shell_secrets(used), reversible=True).text, arguments))
 
 
-def reveal(text: str) -> str:
-    """Replace the placeholders in a stored text with today's values from the environment. Raises UserError."""
+def reveal(text: str, variables: Mapping[str, str] = os.environ) -> str:
+    """Replace the placeholders in a stored text with today's values. Raises UserError."""
 
     def value_of(placeholder: re.Match[str]) -> str:
         name = placeholder[1]
-        if name not in os.environ:
+        if name not in variables:
             raise UserError(f"the plan needs the variable {name}, whose value was not stored; set it in your shell")
-        return os.environ[name]
+        return variables[name]
 
     return PLACEHOLDER.sub(value_of, text)

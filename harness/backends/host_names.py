@@ -8,7 +8,7 @@ def hosts_lines(machines: Sequence[tuple[str, str, Sequence[str]]]) -> list[str]
     claimed = {alias for _, _, aliases in machines for alias in aliases}
     lines = []
     for address, name, aliases in machines:
-        names = aliases if name in claimed and name not in aliases else [name, *aliases]
+        names = aliases if name in claimed else [name, *aliases]
         if names:
             lines.append(" ".join([address, *names]))
     return lines

@@ -1,13 +1,17 @@
 """The README.md of a bundle: a short text to paste into a bug report."""
 
+import os
 import shlex
+import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from harness.record.results import Results
 from harness.runs.bundle_file import Manifest
+from harness.systems.programs import search_path
 from harness.systems.resolve import system_title
+from harness.systems.system import System
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan, members
 
@@ -34,6 +38,18 @@ def describe(name: str, plan: Plan, results: Results, facts: Mapping[str, Any], 
             # In an indented block, no text from the system under test can become markup.
             lines += ["", f"## {heading}", "", *(f"    {line}" for text in texts for line in text.splitlines())]
     return "\n".join(lines) + "\n"
+
+
+def installed_version(system: System) -> str:
+    """The first line that the system's ``version_command`` prints today, or ""."""
+    if not system.version_command:
+        return ""
+    environment = os.environ | {"PATH": search_path()}
+    try:
+        done = subprocess.run(system.version_command, env=environment, input=b"", capture_output=True, timeout=30)
+    except (OSError, subprocess.TimeoutExpired):
+        return ""
+    return (done.stdout or done.stderr).decode(errors="replace").strip().partition("\n")[0]
 
 
 def _faults(plan: Plan) -> Iterator[str]:
@@ -68,8 +84,8 @@ def _needs(plan: Plan, manifest: Manifest) -> Iterator[str]:
 
 def _versions(facts: Mapping[str, Any]) -> Iterator[str]:
     yield f"paxos-torture {facts.get('version', '')} {facts.get('commit') or ''}"
-    for key in ("backend", "python", "system", "machine"):
-        if key in facts:
+    for key in ("installed", "backend", "python", "system", "machine"):
+        if facts.get(key):
             yield f"{key}: {facts[key]}"
     for program, digest in facts.get("programs", {}).items():
         yield f"{Path(program).name}: hash {digest}"

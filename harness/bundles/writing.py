@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.bundles.contents import Contents
-from harness.bundles.description import describe
+from harness.bundles.description import describe, installed_version
 from harness.bundles.image_archive import image_archive
 from harness.bundles.references import absolute, own_file, referenced_files
 from harness.errors import UserError, writing_to
@@ -54,6 +54,7 @@ class BundleWriter:
         self._usage = variables_used(used)
         paths = set(map(absolute, added))
         if plan.system:
+            self._facts["installed"] = installed_version(load(used))
             paths |= referenced_files(plan, used, self._facts.get("programs", ()))
         system_file = own_file(used.name, used)
         self._contents = Contents(sorted(path for path in paths if path != system_file), self._usage, self._mask)

@@ -11,6 +11,8 @@ from harness.compose.document import Replacement
 from harness.compose.interpolation import escaped, split_template, variable_names
 
 Expand = Callable[[str], str]
+_WORKING_DIRECTORY = re.compile(r"^\$(PWD|\{PWD\})(?=/|$)")
+"""Files that use it expect to be started from their own directory, but a replay may start anywhere."""
 
 
 class LongSyntax:
@@ -44,6 +46,7 @@ class LongSyntax:
         return service
 
     def path(self, template: str) -> str:
+        template = _WORKING_DIRECTORY.sub(".", template)
         if self._peek(template).startswith(("/", "~")):
             return template
         if not variable_names(template):
@@ -89,7 +92,7 @@ class LongSyntax:
             parts[:2] = ["/" + ":".join(parts[:2])]
         source, target, *rest = parts
         modes = self._freeze(",".join(rest)).split(",")
-        is_bind = self._peek(source).startswith((".", "/", "~"))
+        is_bind = self._peek(_WORKING_DIRECTORY.sub(".", source)).startswith((".", "/", "~"))
         return {
             "type": "bind" if is_bind else "volume",
             "source": source,

@@ -46,6 +46,7 @@ class Variables:
         on_unset: Callable[[str], None] = _warn_unset,
     ) -> None:
         self._folder = Path(system_file).absolute().parent
+        self._arguments = (Path(system_file).absolute(), env_files, defaults)
         self._on_unset = on_unset
         self._usage = Usage(set(), {}, {})
         self._defaults = defaults or {}
@@ -56,6 +57,10 @@ class Variables:
                 values = read_env_file(file, self.get, on_unset)
                 self._usage.env_files[file] = list(values)
                 self._from_files |= values
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """A pickle gets no values."""
+        return Variables, self._arguments
 
     def __call__(self, template: str) -> str:
         try:
@@ -108,6 +113,13 @@ class Variables:
         with suppress(UserError):  # it may be binary; if it is missing, mounting it reports that
             self._usage.secret_files[file] = read_text(file)
         return path
+
+
+def variables_of(class_: type) -> list[Variables]:
+    """The ``Variables`` objects in a system's classes and at the top level of their files."""
+    owners = [*class_.__mro__, *(sys.modules.get(base.__module__) for base in class_.__mro__)]
+    members = [member for owner in owners for member in getattr(owner, "__dict__", {}).values()]
+    return [member for member in members if isinstance(member, Variables)]
 
 
 def usage_of(variables: Variables) -> Usage:

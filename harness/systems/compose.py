@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.compose.project import PROJECT_NAME, Project
 from harness.errors import UserError
+from harness.systems.from_compose.deferred import todays_image
 from harness.systems.from_compose.guesses import client_services, runs_once
 from harness.systems.from_compose.networking import adapt_to_network
 from harness.systems.from_compose.roles import group_into_roles
@@ -47,7 +48,7 @@ class Compose:
         self._mark_jobs(once or {})
         self._connect_services()
         adapt_to_network(project, services)
-        self.images = {service.name: service.image for service in services}
+        self.images = {service.name: todays_image(service.image) for service in services}
         """Service -> its image, with today's values of the variables."""
         self.jobs = [service.name for service in services if service.service.once]
         nodes = [service for service in services if not service.service.once]
@@ -104,10 +105,12 @@ class Compose:
         everyone = list(self._services.values())
         for service in everyone:
             restarts = service.restart not in ("", "no")
-            if chosen.get(service.name, runs_once(service, everyone)):
-                service.service = replace(service.service, once=True, retry=restarts)
-            elif restarts:
-                with self._project.about(service.name):
+            once = chosen.get(service.name, runs_once(service, everyone))
+            service.service = replace(service.service, once=once, retry=once and restarts)
+            with self._project.about(service.name):
+                if once and service.replicas > 1:
+                    self._project.note("replicas: a service that runs once has only one")
+                if restarts and not once:
                     self._project.note("restart: the harness decides when a node restarts")
 
     def _connect_services(self) -> None:
@@ -127,8 +130,8 @@ class Compose:
     def _condition(self, name: str, condition: Condition) -> Condition:
         other = self._services[name]
         if other.service.once and condition == "healthy":
-            self._project.note(f"the health of {name}: it runs once, so its completion is awaited instead")
-            return "completed"
+            self._project.note(f"the health of {name}: it runs once, so only its start is awaited")
+            return "started"
         if condition == "healthy" and not other.image.healthcheck:
             self._project.note(f"the health of {name}: copy its image's HEALTHCHECK into `healthcheck`")
             return "started"

@@ -17,9 +17,10 @@ from harness.images.layers import ImageError, resolve_in
 from harness.images.root import Root
 from harness.images.signals import signal_number
 from harness.systems.find import folder_of
-from harness.systems.hooks import images_of
+from harness.systems.hooks import images_of, roles_of, services_of
 from harness.systems.image import Image
 from harness.systems.placement import image_of
+from harness.systems.service import names_of, role_of
 from harness.systems.system import Cluster, Node, System
 from nemesis.plan import Plan, SystemUsed
 
@@ -57,9 +58,15 @@ def _unpacked(name: str, digests: dict[str, str], system: System) -> Unpacked:
 
 
 def hostnames(system: System, node: Node) -> tuple[str, ...]:
-    """The names of a node in addition to ``node.name``."""
+    """The names of a node. ``node.name`` is implied as the first, unless this list or that of another node has it."""
     image = image_of(system, node)
-    return () if image is None else tuple(image.hostnames)
+    if image is None:
+        return ()
+    services = services_of(system)
+    has_own_service = sum(role_of(service) == node.role for service in services) == roles_of(system).get(node.role)
+    if has_own_service and not any(node.name in names_of(service) for service in services):
+        return (*image.hostnames, node.name)  # the first name is what `hostname -f` and reverse lookups give
+    return tuple(image.hostnames)
 
 
 def containers(plan: Plan, system: System, cluster: Cluster) -> dict[str, Container]:

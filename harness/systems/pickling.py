@@ -1,27 +1,22 @@
 """Stores a ``System`` object or class in a plan, so that other processes, other machines and later replays can load it.
 
 A class at the top level of an imported file is stored as that file's text, as with ``--system FILE``. Anything else is pickled
-by value: a class in a script, a notebook or a function, or an object with state of its own. Secrets from the shell are
-left out of the pickle, and read again when it is loaded.
+by value: a class in a script, a notebook or a function, or an object with state of its own.
 """
 
 import base64
 import inspect
-import io
-import os
 import pickle
-import re
 import sys
-from contextlib import suppress
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.masking import Mask, concealed_arguments, reveal, shell_secrets
+from harness.masking import concealed_arguments, reveal
+from harness.systems.secret_pickle import dumps_without_secrets, loads_with_secrets
 from harness.systems.system import System
 from nemesis.plan import SystemUsed
 
 _STANDARD_STATE = {"arguments", "chosen"}
-_ENVIRONMENT = "os.environ"
 
 
 def stored(system: System | type[System]) -> SystemUsed:
@@ -65,7 +60,7 @@ def _pickled(instance: System) -> str:
         if by_value:
             cloudpickle.register_pickle_by_value(module)
         paths = [str(Path(path).resolve()) for path in sys.path]
-        return base64.b64encode(pickle.dumps((sys.version_info[:2], paths, _dumps(instance)))).decode()
+        return base64.b64encode(pickle.dumps((sys.version_info[:2], paths, dumps_without_secrets(instance)))).decode()
     except (pickle.PicklingError, TypeError, ValueError) as error:
         raise UserError(
             f"{type(instance).__name__} cannot be sent to the clients' process: {error}; create connections, locks and "
@@ -76,42 +71,6 @@ def _pickled(instance: System) -> str:
             cloudpickle.unregister_pickle_by_value(module)
 
 
-def _dumps(instance: System) -> bytes:
-    import cloudpickle
-
-    source = ""
-    with suppress(OSError, TypeError):  # a notebook has no source file
-        source = inspect.getsource(inspect.getmodule(type(instance)) or type(instance))
-    used = set(re.findall(r"\w+", source))
-    secrets = {value: name for value, name in shell_secrets(used).items() if value not in source}
-    mask = Mask(secrets, reversible=True)
-    # Code elsewhere may have passed a variable to the object, so a string that equals one counts as used too.
-    whole = {value: name for value, name in shell_secrets(os.environ).items() if value not in source} | secrets
-    whole_mask = Mask(whole, reversible=True)
-
-    class ConcealingPickler(cloudpickle.Pickler):  # type: ignore[misc]
-        def persistent_id(self, value: object) -> object:
-            if value is os.environ:
-                return _ENVIRONMENT
-            masked = value
-            if type(value) is str:
-                masked = whole_mask.text(value) if value in whole else mask.text(value)
-            elif type(value) is bytes:
-                masked = mask.data(value)
-            return None if masked is value or masked == value else masked
-
-    stream = io.BytesIO()
-    ConcealingPickler(stream).dump(instance)
-    return stream.getvalue()
-
-
-class _RevealingUnpickler(pickle.Unpickler):
-    def persistent_load(self, stored: str | bytes) -> object:
-        if isinstance(stored, bytes):
-            return os.fsencode(reveal(os.fsdecode(stored)))
-        return os.environ if stored == _ENVIRONMENT else reveal(stored)
-
-
 def unpickled(used: SystemUsed) -> System:
     """Load the pickled system of a plan. Raises UserError if it cannot be loaded in this process."""
     try:
@@ -119,7 +78,7 @@ def unpickled(used: SystemUsed) -> System:
         if version != sys.version_info[:2]:
             raise ValueError(f"it was stored by Python {version[0]}.{version[1]}")
         sys.path += [path for path in paths if path not in sys.path]  # for the modules that it imports
-        system: System = _RevealingUnpickler(io.BytesIO(data)).load()
+        system: System = loads_with_secrets(data)
     except UserError:
         raise
     except Exception as error:

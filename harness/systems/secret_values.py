@@ -3,13 +3,12 @@
 import base64
 import os
 import re
-import sys
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
 from harness.compose.env_file import read_env_file
-from harness.compose.variables import Usage, Variables, usage_of
+from harness.compose.variables import Usage, usage_of, variables_of
 from harness.errors import UserError
 from harness.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, shell_secrets
 from harness.systems.find import folder_of, load
@@ -47,13 +46,10 @@ def variables_used(used: SystemUsed) -> Usage:
     for name, value in [*os.environ.items(), *_dot_env(folder).items()]:
         if (name in names or os.fsencode(name) in pickled) and not SHELL_VARIABLE.fullmatch(name):
             total.values.add((name, value))
-    module = sys.modules.get(type(system).__module__)
-    for member in list(getattr(module, "__dict__", {}).values()):
-        if isinstance(member, Variables):
-            usage = usage_of(member)
-            total.values.update(usage.values)
-            total.env_files.update(usage.env_files)
-            total.secret_files.update(usage.secret_files)
+    for usage in map(usage_of, variables_of(type(system))):
+        total.values.update(usage.values)
+        total.env_files.update(usage.env_files)
+        total.secret_files.update(usage.secret_files)
     return total
 
 

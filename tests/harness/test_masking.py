@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import pytest
 
-from harness import System, UserError
+from harness import System, UserError, Variables
 from harness.masking import Mask, looks_secret
 from harness.record.scrubbing import scrub_run
 from harness.systems.find import load
@@ -78,3 +78,19 @@ def test_pickled_system_reads_its_secrets_again(monkeypatch):
     monkeypatch.delenv("STORE_LOGIN")
     with pytest.raises(UserError, match="STORE_LOGIN"):
         load(used)
+
+
+def test_pickled_system_holds_nothing_from_dot_env(tmp_path):
+    (tmp_path / ".env").write_text("LOGIN=xyzzy-one\nUNUSED=xyzzy-two")
+
+    class Store(System):
+        variables = Variables(tmp_path / "system.py")
+        option = variables("--login=$LOGIN")
+        image = "store.tar"
+
+        def connect(self, node, cluster): ...
+
+    used = stored(Store)
+    assert b"xyzzy" not in base64.b64decode(used.pickled)
+    (tmp_path / ".env").write_text("LOGIN=new")
+    assert load(used).option == "--login=new"

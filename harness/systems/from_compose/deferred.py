@@ -3,11 +3,15 @@
 The system file is written with ``repr``, so the values of variables cannot get into it.
 """
 
+import json
 from typing import Self
+
+from msgspec.structs import asdict
 
 from harness.compose.interpolation import variable_names
 from harness.compose.project import Project
 from harness.compose.words import split_command
+from harness.systems.image import Image
 
 
 class DeferredText(str):
@@ -39,6 +43,11 @@ class DeferredEnvironment(dict[str, str]):
 
     def __repr__(self) -> str:
         return f"variables.environment({self.listed!r}, {self.files!r})"
+
+
+def todays_image(image: Image) -> Image:
+    """The image with plain values instead of deferred ones."""
+    return Image(**json.loads(json.dumps(asdict(image))))
 
 
 def deferred_text(project: Project, template: str) -> str:

@@ -31,6 +31,8 @@ def adapt_to_network(project: Project, services: Sequence[Translation]) -> None:
                 project.note("the address of Docker's host or resolver: nodes reach only each other, by service name")
             if ADVERTISES_LOOPBACK.search(settings[service.name]):
                 project.note("it advertises localhost, but clients run on another machine; use its internal listener")
+            if re.search(r"\beth\d\b", settings[service.name]):
+                project.note("the interface eth0: a node's interface is net0, so use that name")
             if service.definition.ports:
                 project.note("ports: clients use the container's own port, at node.address")
             if has_subnet and not service.service.address:

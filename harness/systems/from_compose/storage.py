@@ -39,7 +39,9 @@ class Storage:
             raise ValueError(f"the volume at {target!r} has no absolute path in the container")
         declared = as_mapping(project.section("volumes").get(project.expand(volume.source)))
         in_memory = "tmpfs" in (volume.type, as_mapping(declared.get("driver_opts")).get("type"))
-        if in_memory or target in SCRATCH_VOLUMES:
+        if volume.type == "bind" and target in SCRATCH_VOLUMES:
+            project.note(f"the mount at {target}: the node has its own; mount single files below it instead")
+        elif in_memory or target in SCRATCH_VOLUMES:
             project.note(f"the volume {target}: it is an ordinary directory, and a restart does not empty it")
         elif volume.type not in ("bind", "volume") or any(map(Path(target).is_relative_to, RESERVED)):
             project.note(f"the {volume.type} mount at {target}")

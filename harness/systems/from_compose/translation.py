@@ -84,6 +84,8 @@ class Translation:
         if not template and "build" not in project.written["services"][self.name]:
             raise ValueError("it has neither `image` nor `build`")
         name = deferred_text(project, template or f"{project.name}-{self.name}".lower())
+        if not name:
+            raise ValueError(f"its image {template} is empty; set that variable in your shell or in .env")
         folder = project.relative(project.folder)
         if not FILE_NAME.fullmatch(name):
             local = local_image(name, project.folder)

@@ -19,7 +19,7 @@ COMPOSE = """
 services:
   store:
     image: shell.tar
-    command: sh -c "sleep 1; cp /greeting /data/index.html; exec httpd -f -p 7000 -h /data"
+    command: sh -c "hostname -f; sleep 1; cp /greeting /data/index.html; exec httpd -f -p 7000 -h /data"
     configs: [greeting]
     volumes: [/data]
     healthcheck: {test: "wget -qO- 127.0.0.1:7000"}
@@ -72,6 +72,7 @@ def test_job_runs_once_between_its_dependencies(run, backend):
     assert done.results.verdict in ("PASS", "INCONCLUSIVE"), done.results.sentence
     (job,) = (log.read_text() for log in (done.directory / "logs").glob("job-*"))
     assert "hello" in job
+    assert " store\n" in (done.directory / "logs/n1.1.log").read_text()
     assert "${secret:WORD}" in job
     assert "n1-is-down" in job
     assert "172.28.0.2" not in (done.directory / "logs/n2.1.log").read_text()

@@ -18,13 +18,14 @@ x-store: &store
   image: store.tar
   restart: always
   environment: [MODE=cluster, FROM_SHELL, NOT_SET]
+  labels: [ignored]
 models: {}
 services:
   a:
     <<: *store
     ports: ["7000:7000"]
     command: serve --name 'node a' --price=$$5 --level=${LEVEL:-${ALSO_NOT_SET:-info}} --tag=$TAG
-    volumes: [data:/var/lib/store, ./store.conf:/etc/store.conf:ro, ./old:/data, ./gone.conf:/etc/gone.conf]
+    volumes: [data:/var/lib/store, $PWD/store.conf:/etc/store.conf:ro, ./old:/data, ./gone.conf:/etc/gone.conf]
     hostname: first
     networks: {inner: {aliases: [seed], ipv4_address: 172.1.1.1}}
   b:
@@ -142,10 +143,11 @@ ALIASES = "a0: &a0 {x: 1}\n" + "".join(f"a{n + 1}: &a{n + 1} {{<<: [*a{n}, *a{n}
         ("include: [compose.yaml]", "cycle"),
         ("services: {a: {image: x, depends_on: [a]}}", "cycle"),
         ("services: {a: {image: x, depends_on: [b]}}", "'b', which is not defined"),
+        ("services: {a: {image: $NOT_SET}}", "is empty"),
         (ALIASES, "more than 100,000 values"),
         ("#" * (2 << 20), "larger than"),
     ],
-    ids=range(15),
+    ids=range(16),
 )
 def test_compose_file_errors_name_their_cause(tmp_path, text, message):
     with pytest.raises(UserError, match=message):

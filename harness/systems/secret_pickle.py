@@ -1,0 +1,73 @@
+"""Pickles a system with placeholders for its secrets, which are read again when the pickle is loaded."""
+
+import inspect
+import io
+import os
+import pickle
+import re
+from contextlib import suppress
+from typing import Any
+
+from harness.compose.variables import Variables, usage_of, variables_of
+from harness.masking import PLACEHOLDER, Mask, looks_secret, reveal, shell_secrets
+
+_ENVIRONMENT = "os.environ"
+
+
+def dumps_without_secrets(system: object) -> bytes:
+    import cloudpickle
+
+    class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
+        persistent_id = staticmethod(_Concealer(type(system)).stand_in)
+
+    stream = io.BytesIO()
+    Pickler(stream).dump(system)
+    return stream.getvalue()
+
+
+def loads_with_secrets(data: bytes) -> Any:
+    """Raises UserError if a variable is not set."""
+    return _Unpickler(io.BytesIO(data)).load()
+
+
+class _Concealer:
+    def __init__(self, class_: type) -> None:
+        source = ""
+        with suppress(OSError, TypeError):  # a notebook has no source file
+            source = inspect.getsource(inspect.getmodule(class_) or class_)
+        self._sources = variables_of(class_)
+        secrets = shell_secrets(set(re.findall(r"\w+", source)))
+        for variables in self._sources:
+            values = sorted(usage_of(variables).values)
+            secrets |= {value: name for name, value in values if looks_secret(name, value, used=True)}
+        # A word that the code spells out may also be the name of one of its functions or modules.
+        words = set(re.findall(r"\b[A-Za-z_]+\b", source))
+        self._mask = Mask({value: name for value, name in secrets.items() if value not in words}, reversible=True)
+        # Code elsewhere may have passed a variable to the object, so a string that equals one counts as used too.
+        self._whole = {value: name for value, name in shell_secrets(os.environ).items() if value not in source}
+
+    def stand_in(self, value: object) -> object:
+        """What to store instead of ``value``, or None."""
+        if value is os.environ:
+            return _ENVIRONMENT
+        masked: str | bytes
+        if type(value) is bytes:
+            masked = self._mask.data(value)
+        elif type(value) is str:
+            masked = self._mask.text(value)
+            if masked == value and value in self._whole:
+                masked = Mask({value: self._whole[value]}, reversible=True).text(value)
+        else:
+            return None
+        return None if masked == value else (masked, self._sources)
+
+
+class _Unpickler(pickle.Unpickler):
+    def persistent_load(self, stand_in: str | tuple[str | bytes, list[Variables]]) -> object:
+        if isinstance(stand_in, str):
+            return os.environ
+        masked, sources = stand_in
+        text = os.fsdecode(masked)
+        found = [(name, source.get(name)) for name in PLACEHOLDER.findall(text) for source in sources]
+        revealed = reveal(text, os.environ | {name: value for name, value in found if value is not None})
+        return os.fsencode(revealed) if isinstance(masked, bytes) else revealed
