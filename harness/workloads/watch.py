@@ -1,7 +1,7 @@
 """Clients change the keys of a versioned store and watch them.
 
-Each client resumes a key from the last version that it received, at whichever node it then uses. Some watches begin at an
-earlier version instead, so that they meet restored and compacted history.
+Each client resumes a key from the last version that it received, at whichever node it then uses. Some watches begin at
+an earlier version instead, so that they meet restored and compacted history.
 """
 
 from bisect import insort

@@ -26,6 +26,7 @@ from harness.checkers.linearizability.models.fields import number
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.workloads.version_replies import CAS, DELETE, READ, WRITE
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
@@ -77,10 +78,16 @@ def _result(case: Case, violations: list[Violation], summary: str, coverage: Cov
 
 
 def _left_to_model(case: Case, final_ops: list[Call]) -> CheckResult:
-    """For a workload whose writes this check does not know."""
+    """For a workload whose writes only its model can compare with the final reads."""
     reads = sum(call.f in READS for call in final_ops)
     why = BY_MODEL if reads else "the workload writes nothing that can be read back"
-    return _result(case, [], why, Coverage(0, 0, UNIT, why=why), reads)
+    versioned = [call for call in case.calls if call.f in (WRITE, CAS, DELETE) and call.type == "ok" and call.result]
+    if not versioned:
+        return _result(case, [], why, Coverage(0, 0, UNIT, why=why), reads)
+    read_keys = {call.key for call in final_ops if call.f == READ}
+    covered = sum(call.key in read_keys for call in versioned)
+    why = "no final read was answered for their keys" if covered < len(versioned) else ""
+    return _result(case, [], BY_MODEL, Coverage(covered, len(versioned), UNIT, why=why), reads)
 
 
 def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResult:

@@ -1,12 +1,13 @@
-"""Leases: locks that expire. Clients may believe that they hold one at the same time, and fencing tokens tell them apart.
+"""Leases: locks that expire. Clients may believe that they hold one at the same time, and fencing tokens tell them
+apart.
 
 A holder can count on its lease from the moment at which it *sent* the acquire, or its last successful renewal.
 
 Rules
 -----
 * linearizability/lease-token: each grant has a new token, higher than those of all grants that ended before it began.
-* linearizability/lease-ended-early: a lease is granted again only after its holder released it, or after its time to live
-  less the clock error.
+* linearizability/lease-ended-early: a lease is granted again only after its holder released it, or after its time to
+  live less the clock error.
 """
 
 from itertools import pairwise
@@ -96,11 +97,10 @@ class Lease(InvariantModel):
 
 
 def _guaranteed_ns(init: Any) -> int:
-    fields = (
-        {without_colon(name).replace("-", "_"): one for name, one in init.items()} if isinstance(init, dict) else init
-    )
+    if isinstance(init, dict):
+        init = {without_colon(name).replace("-", "_"): value for name, value in init.items()}
     try:
-        terms = msgspec.convert(fields, _Terms)
+        terms = msgspec.convert(init, _Terms)
     except msgspec.ValidationError as error:
         raise ValueError(f"the model lease needs {_USAGE}: {error}") from None
     error_ms = DEFAULT_CLOCK_ERROR * terms.ttl_ms if terms.clock_error_ms is None else terms.clock_error_ms

@@ -4,7 +4,8 @@ Each value is written once, so a read or an event reveals the version of a write
 
 Rules
 -----
-* linearizability/unwritten-change: every value or delete that is read or delivered was requested before, and not refused.
+* linearizability/unwritten-change: every value or delete that is read or delivered was requested before, and not
+  refused.
 * linearizability/two-versions: a write has one version.
 * linearizability/version-reused: two changes never have the same version.
 """

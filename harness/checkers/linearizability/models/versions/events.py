@@ -2,8 +2,8 @@
 
 Rules
 -----
-* linearizability/event-repeated, linearizability/event-order: each event has a higher version than the one before it, and than
-  the version after which the watch began.
+* linearizability/event-repeated, linearizability/event-order: each event has a higher version than the one before it,
+  and than the version after which the watch began.
 * linearizability/event-missed: a watch skips no change, unless the store coalesces events.
 * linearizability/watcher-behind: in the end, every watcher reaches the last change.
 """

@@ -1,9 +1,10 @@
-"""Search for a legal order of one key's operations. This decides what versions alone cannot, such as whether an unanswered
-delete explains an empty read. Known versions fix most of the order, so the search is short.
+"""Search for a legal order of one key's operations. This decides what versions alone cannot, such as whether an
+unanswered delete explains an empty read. Known versions fix most of the order, so the search is short.
 
 Rules
 -----
-* linearizability/no-version-order: one order of a key's operations explains all replies, including rejected compare-and-sets.
+* linearizability/no-version-order: one order of a key's operations explains all replies, including rejected
+  compare-and-sets.
 """
 
 from collections.abc import Collection, Iterator

@@ -3,8 +3,8 @@
 Rules
 -----
 * linearizability/version-decreased: a change has a higher version than every change that was known before it began.
-* linearizability/stale-version, linearizability/lost-version: a read reflects every change that was known before it began.
-  The change counts as lost if the key's last read misses it too, and no read in between saw it.
+* linearizability/stale-version, linearizability/lost-version: a read reflects every change that was known before it
+  began. The change counts as lost if the key's last read misses it too, and no read in between saw it.
 * linearizability/cas-conflict: a compare-and-set succeeds only on the current version.
 """
 
