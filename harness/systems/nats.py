@@ -1,4 +1,7 @@
-"""NATS with JetStream, a messaging server in Go. A register is the newest message of a subject in a replicated stream."""
+"""NATS with JetStream, a messaging server in Go. A register is the newest message of a subject in a replicated stream.
+
+A log is a subject of a second stream, and is read through a pull consumer.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,19 @@ import base64
 import json
 import secrets
 from contextlib import closing
-from typing import Any, ClassVar
+from dataclasses import dataclass
+from typing import Any, ClassVar, NamedTuple
 
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.systems.tcp_client import TcpClient
 
 CLIENTS, PEERS = 4222, 6222
 STREAM = "registers"
+LOG_STREAM = "logs"
+BATCH = 50
+END_OF_BATCH = (b"NATS/1.0 404", b"NATS/1.0 408")
+CONSUMER_IDLE_NS = 10_000_000_000
+"""The server deletes a consumer that has not been polled for this long."""
 NO_RESPONDERS = b"NATS/1.0 503"
 """The only status that proves that a request reached no server."""
 NOT_FOUND = 10037
@@ -63,12 +72,28 @@ class Nats(System):
             client._request(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", {})
 
 
+class _Message(NamedTuple):
+    subject: str
+    reply_to: str
+    body: bytes
+
+
+@dataclass
+class _Consumer:
+    name: str
+    next_offset: int
+    delivered: int = 0
+
+
 class Client(TcpClient):
     def __init__(self, address: str, replicas: int, *, confirm_reads: bool = False) -> None:
         super().__init__(address, CLIENTS)
         self._confirm_reads = confirm_reads
         self._inbox = f"answers.{secrets.token_hex(8)}"
         self._requests = 0
+        self._replicas = replicas
+        self._has_log_stream = False
+        self._consumers: dict[str, _Consumer] = {}
         self._file.readline()  # the server's INFO line
         self._send('CONNECT {"verbose": false, "headers": true, "no_responders": true}')
         self._send(f"SUB {self._inbox}.* 1")
@@ -91,13 +116,65 @@ class Client(TcpClient):
         value: str = json.loads(base64.b64decode(found["message"]["data"]))
         return value
 
-    def _request(self, subject: str, payload: Any, headers: str = "") -> Any:
-        """Return JetStream's answer, or None if there is no such message."""
+    def send(self, topic: str, value: str) -> int:
+        """Return the stream's sequence number. The topics share it, so their offsets have gaps."""
+        self._create_log_stream()
+        return int(self._request(f"{LOG_STREAM}.{topic}", value)["seq"])
+
+    def poll(self, topic: str, offset: int) -> list[tuple[int, str]]:
+        consumer = self._consumers.pop(topic, None)  # it is kept only if this poll succeeds
+        if consumer is None or consumer.next_offset != offset:
+            consumer = self._create_consumer(topic, offset)
+        pull = {"batch": BATCH, "no_wait": True}
+        inbox = self._publish(f"$JS.API.CONSUMER.MSG.NEXT.{LOG_STREAM}.{consumer.name}", pull)
+        records: list[tuple[int, str]] = []
+        while len(records) < BATCH:
+            message = self._next_message()
+            if message.subject == inbox and message.body.startswith(END_OF_BATCH):
+                break
+            if message.subject == inbox:
+                raise OSError(message.body.decode().strip())
+            if f".{consumer.name}." not in message.reply_to:
+                continue
+            *_, stream_sequence, consumer_sequence, _time, _pending = message.reply_to.split(".")
+            consumer.delivered += 1
+            if int(consumer_sequence) != consumer.delivered:  # routes between servers deliver at most once
+                raise OSError("a delivery was lost or repeated")
+            consumer.next_offset = int(stream_sequence) + 1
+            records.append((int(stream_sequence), json.loads(message.body)))
+        self._consumers[topic] = consumer
+        return records
+
+    def _create_log_stream(self) -> None:
+        if not self._has_log_stream:
+            config = {"name": LOG_STREAM, "subjects": [f"{LOG_STREAM}.*"], "num_replicas": self._replicas}
+            self._request(f"$JS.API.STREAM.CREATE.{LOG_STREAM}", config)
+            self._has_log_stream = True
+
+    def _create_consumer(self, topic: str, offset: int) -> _Consumer:
+        self._create_log_stream()
+        config = {
+            "filter_subject": f"{LOG_STREAM}.{topic}",
+            "deliver_policy": "by_start_sequence",
+            "opt_start_seq": max(1, offset),
+            "ack_policy": "none",
+            "mem_storage": True,
+            "inactive_threshold": CONSUMER_IDLE_NS,
+        }
+        created = self._request(f"$JS.API.CONSUMER.CREATE.{LOG_STREAM}", {"stream_name": LOG_STREAM, "config": config})
+        return _Consumer(created["name"], offset)
+
+    def _publish(self, subject: str, payload: Any, headers: str = "") -> str:
+        """Send a request, and return the subject of its answers."""
         self._requests += 1
         inbox, body = f"{self._inbox}.{self._requests}", json.dumps(payload)
         verb, sizes = ("HPUB", f"{len(headers)} {len(headers + body)}") if headers else ("PUB", len(body))
         self._send(f"{verb} {subject} {inbox} {sizes}", headers + body)
-        answer = json.loads(self._answer(inbox))
+        return inbox
+
+    def _request(self, subject: str, payload: Any, headers: str = "") -> Any:
+        """Return JetStream's answer, or None if there is no such message."""
+        answer = json.loads(self._answer(self._publish(subject, payload, headers)))
         error = answer.get("error")
         if error and error.get("err_code") != NOT_FOUND:
             raise OSError(error.get("description", str(error)))
@@ -107,6 +184,14 @@ class Client(TcpClient):
         self._socket.sendall("".join(f"{line}\r\n" for line in lines).encode())
 
     def _answer(self, inbox: str) -> bytes:
+        message = self._next_message()
+        while message.subject != inbox:
+            message = self._next_message()
+        if message.body.startswith(NO_RESPONDERS):
+            raise Refused("nobody serves that stream now")
+        return message.body
+
+    def _next_message(self) -> _Message:
         while True:
             kind, *words = self._read_line().split()
             if kind == "PING":
@@ -115,7 +200,5 @@ class Client(TcpClient):
                 raise OSError(" ".join(words))
             elif kind in ("MSG", "HMSG"):
                 body = self._read_bytes(int(words[-1]) + 2)
-                if words[0] == inbox and body.startswith(NO_RESPONDERS):
-                    raise Refused("nobody serves that stream now")
-                if words[0] == inbox:
-                    return body[:-2]
+                subject, _subscription, third, *_ = words
+                return _Message(subject, "" if third.isdecimal() else third, body[:-2])
