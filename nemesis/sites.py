@@ -5,8 +5,8 @@
     line:txn.go:55                    a thread is about to execute this source line
     function:wal.Repair               a thread has entered this function
 
-``*`` stands for any text. The search learns file and log sites by masking the numbers and ids in what it observes, so one
-site covers all occurrences of the same step.
+``*`` stands for any text. The search learns file and log sites by masking the numbers and ids in what it observes,
+so one site covers all occurrences of the same step.
 """
 
 import re
@@ -23,7 +23,7 @@ PREFIXES = (FILE, LOG, *CODE)
 OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove", *RISKS)
 RENAMED_TO = " -> "
 SIGHTINGS_MAX = 2000
-"""Limit on distinct (node, site) pairs between two calls of ``sites_seen``, in case masking cannot group a program's output."""
+"""Limit on distinct (node, site) pairs between two calls of ``sites_seen``, in case masking fails."""
 SIGHTINGS_PER_MESSAGE = 280
 """This many sightings always fit into one message between the sandbox's processes, even with the longest sites."""
 LONGEST_TEMPLATE, SITE_BYTES_MAX = 100, 200
@@ -132,7 +132,7 @@ class SiteWatcher:
         return reached
 
     def file_operation(self, node: int, operation: str, *paths: str) -> list[str]:
-        """Return the watched sites that this operation matches. A rename matches by its old name, its new name or both."""
+        """Return the watched sites that this operation matches. A rename matches by either name or both."""
         if self._seen is not None:
             self.count(node, file_site(operation, paths))
         return [

@@ -1,13 +1,13 @@
-"""The report's section on the guided fault search: the faults injected at each *site* (a log line, file operation or source
-line at which a fault can be triggered), and the progress over a campaign. A *strike* is one fault injected at a site."""
+"""The report's section on the search: the faults injected at each site (*strikes*), risky disk states, and progress."""
 
 from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import Step, read_search, read_sites
+from nemesis.disk_risks import RISKS, risk_of
 from nemesis.sites import CODE, FILE
-from nemesis.storm.memory import PLAYED, STEADY, Memory
+from nemesis.storm.memory import BRED, FRESH, PLAYED, STEADY, Memory
 
 MAX_COLUMNS = 9
 """Less frequent fault kinds share one column."""
@@ -27,6 +27,24 @@ class SiteRow:
     contexts: tuple[str, ...]
     strikes: tuple[int, ...]
     """The number of faults injected here, for each column."""
+
+
+@dataclass(frozen=True)
+class RiskRow:
+    site: str
+    meaning: str
+    episodes: int
+    power_cuts: int
+
+
+@dataclass(frozen=True)
+class PartRow:
+    """A part or a mutation, with the average cost and yield of its episodes."""
+
+    name: str
+    episodes: int
+    cost: int
+    gain: float
 
 
 @dataclass(frozen=True)
@@ -50,6 +68,9 @@ class SearchSummary:
     stimuli: tuple[tuple[str, int], ...]
     runs: int
     curves: tuple[Curve, ...]
+    risks: tuple[RiskRow, ...]
+    parts: tuple[PartRow, ...]
+    corpus_size: int
 
     @property
     def struck(self) -> int:
@@ -60,7 +81,11 @@ class SearchSummary:
         parts = [f"{self.episodes:,} episodes struck {self.struck:,} of {len(self.rows):,} learned sites"]
         if self.lines_known:
             parts.append(f" and stalled {self.lines_stalled:,} of {self.lines_known:,} source lines")
-        if added := [f"{one.recent:,} {one.name}" for one in self.curves if one.recent]:
+        if self.risks:
+            noun = "state" if len(self.risks) == 1 else "states"
+            parts.append(f"; {len(self.risks):,} risky disk {noun}")
+        added = [f"{one.recent:,} {one.name}" for one in self.curves if one.recent]
+        if added:
             parts.append(f"; the last quarter of the runs added {', '.join(added)}")
         elif self.curves:
             parts.append("; the last quarter of the runs added nothing")
@@ -68,7 +93,7 @@ class SearchSummary:
 
 
 def reached(directory: Path) -> SearchSummary | None:
-    """Read the search's results from a run or campaign directory. Returns None if the search did not generate its faults."""
+    """Read the search's results from a run or campaign directory. None if the search did not run."""
     memory = read_sites(directory)
     if memory is None or not memory.episodes:
         return None
@@ -86,7 +111,27 @@ def reached(directory: Path) -> SearchSummary | None:
         tuple(Counter(chosen).most_common()),
         len(progress),
         tuple(_curve(progress, field) for field in CURVES if len(progress) >= 4 and getattr(progress[-1], field)),
+        _risks(memory),
+        _parts(memory),
+        len(memory.corpus),
     )
+
+
+def _risks(memory: Memory) -> tuple[RiskRow, ...]:
+    return tuple(
+        RiskRow(site, RISKS[risk_of(site)], memory.reached.get(site, 1), memory.strikes.get(site, {}).get("power", 0))
+        for site in sorted(memory.observable_sites())
+        if risk_of(site)
+    )
+
+
+def _parts(memory: Memory) -> tuple[PartRow, ...]:
+    """The totals first, and then by yield."""
+    rows = [
+        PartRow(name, totals.episodes, totals.cost // totals.episodes, totals.gain / totals.episodes)
+        for name, totals in memory.parts.items()
+    ]
+    return tuple(sorted(rows, key=lambda row: (row.name not in (FRESH, BRED), -row.gain)))
 
 
 def _table(memory: Memory) -> tuple[tuple[str, ...], tuple[SiteRow, ...]]:
@@ -95,15 +140,18 @@ def _table(memory: Memory) -> tuple[tuple[str, ...], tuple[SiteRow, ...]]:
     for site in sorted(sites):
         totals.update(memory.strikes.get(site, {}))
     named = [kind for kind, _ in totals.most_common(MAX_COLUMNS)]
+    has_others = len(totals) > len(named)
     rows = []
     for site in sites:
         kinds = memory.strikes.get(site, {})
         counts = [kinds.get(kind, 0) for kind in named]
-        counts += [sum(kinds.values()) - sum(counts)] if len(totals) > len(named) else []
+        if has_others:
+            counts.append(sum(kinds.values()) - sum(counts))
         contexts = [context for context, known in memory.sites.items() if site in known]
         rows.append(SiteRow(site, (STEADY,) if STEADY in contexts else tuple(contexts), tuple(counts)))
     rows.sort(key=lambda row: (not row.site.startswith(FILE), sum(row.strikes), row.site))
-    return (*named, *([OTHER_KINDS] if len(totals) > len(named) else [])), tuple(rows)
+    columns = (*named, OTHER_KINDS) if has_others else tuple(named)
+    return columns, tuple(rows)
 
 
 def _curve(progress: list[Step], field: str) -> Curve:

@@ -1,7 +1,7 @@
 """What a campaign has learned: sites, the faults tried at each (``strikes``), the corpus of episodes, and coverage.
 
-Each task carries a copy, and each result returns what its run has added, so workers share nothing else. A run stores concrete
-faults, so its plan replays without the memory.
+Each task carries a copy, and each result returns what its run has added, so workers share nothing else. A run stores
+concrete faults, so its plan replays without the memory.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class _Packet(msgspec.Struct):
 
 @contextmanager
 def remembering(packed: bytes) -> Iterator[None]:
-    """Runs in this block start from ``packed``, a result of ``CampaignMemory.packed()``. If it is empty, coverage is off."""
+    """Runs in this block start from ``CampaignMemory.packed()``. If empty, coverage is off."""
     packet = msgspec.msgpack.decode(packed, type=_Packet) if packed else None
     with known_sites(packet.sites if packet else None), known_coverage(packet.coverage if packet else None):
         yield
@@ -59,8 +59,9 @@ class CampaignMemory:
         """Raises UserError if the directory holds no search that can be continued."""
         search, sites = read_search(directory), read_sites(directory)
         if search is None or sites is None:
+            missing = SEARCH if search is None else SITES
             raise UserError(
-                f"--continue {directory}: {SEARCH if search is None else SITES} is missing or damaged; name the directory of a "
+                f"--continue {directory}: {missing} is missing or damaged; name the directory of a "
                 "campaign that ran a --system with the default strategy, such as store/campaign/latest"
             )
         memory = cls(search)
@@ -117,7 +118,7 @@ class CampaignMemory:
         self.avoid([record.struck])
 
     def _forget_lines(self, current: Coverage) -> None:
-        """Discard line-based data, because the program has been rebuilt and its lines have moved. Sites are discovered anew."""
+        """Discard line-based data, because a rebuild has moved the lines. Sites are discovered anew."""
         self.coverage = Coverage({key: one for key, one in self.coverage.programs.items() if key in current.programs})
         self.sites.strikes = {site: kinds for site, kinds in self.sites.strikes.items() if not site.startswith(CODE)}
         self.sites.sites = {}

@@ -1,7 +1,7 @@
 """The corpus: episodes that reached something new, and how much more of the campaign each deserves (its *energy*).
 
-Energy falls as an entry is used, and as other episodes reach its discoveries. What fresh episodes reach easily therefore
-takes no time away from them.
+Energy falls as an entry is used, and as other episodes reach its discoveries. What fresh episodes reach easily
+therefore takes no time away from them.
 """
 
 import math

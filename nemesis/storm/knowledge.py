@@ -89,7 +89,7 @@ class Knowledge:
         return max(hits.nodes for hits in self.known.sites[context][site].values())
 
     def reach(self, context: str, site: str) -> float:
-        """Estimate the chance that the context reaches the site. Counts are doubled, as strikes cut recordings short."""
+        """The chance that the context reaches the site. Counts are doubled, as strikes cut recordings short."""
         return min(1, 2 * self._sightings(context, site) / self.known.observed[context]) ** 2
 
     def reliability(self, context: str, site: str) -> float:

@@ -1,7 +1,7 @@
 """A scheduler whose plan grows while it runs.
 
-It changes only the future: it appends faults, ends them early, and extends the plan's duration. Replaying the finished plan
-therefore repeats the run on a deterministic backend.
+It changes only the future: it appends faults, ends them early, and extends the plan's duration. Replaying the
+finished plan therefore repeats the run on a deterministic backend.
 """
 
 import heapq
@@ -18,7 +18,7 @@ from nemesis.port import FaultHost
 from nemesis.scheduler import BEGIN, END, Record
 
 SOON_NS = 1000
-"""A change takes effect this long after it is made, so that a replay applies it at the same point in the event order."""
+"""A change takes effect this long after it is made, so that a replay applies it at the same point among events."""
 
 
 class LivePlan(ChainedScheduler):
@@ -71,7 +71,7 @@ class LivePlan(ChainedScheduler):
         return list(range(first, len(self.plan.faults)))
 
     def cut_off(self, indexes: Iterable[int]) -> None:
-        """Among these faults, end the active ones that have no fixed duration, and disarm the triggers that have not fired."""
+        """End those of the faults that have no fixed duration, and disarm the triggers that have not fired."""
         time_ns = self.backend.now_ns() + SOON_NS
         faults = list(self.plan.faults)
         waiting = self.waiting()

@@ -9,7 +9,7 @@ class Offer(msgspec.Struct, frozen=True):
     kinds: tuple[str, ...]
     """Fault kinds that the backend can inject and that apply to this system."""
     moments: tuple[str, ...] = ()
-    """Trigger events that the backend always provides, such as ``sent``, unlike sites, which are discovered during runs."""
+    """Trigger events that the backend always provides, such as ``sent``, unlike sites, which are learned."""
     log_events: tuple[str, ...] = ()
     actions: tuple[str, ...] = ()
     names_leader: bool = False

@@ -12,8 +12,8 @@ from nemesis.storm.tuning import NORMAL, RARELY, SMALLEST_CLUSTER, SOMETIMES, TR
 class Operator:
     """Decides when an episode must run a particular action.
 
-    Some runs remove nodes at their start and leave them out for most of the run. A node that remembers the wrong membership
-    does harm only in later elections and partitions, which a prompt undo would never reach.
+    Some runs remove nodes at their start and leave them out for most of the run. A node that remembers the wrong
+    membership does harm only in later elections and partitions, which a prompt undo would never reach.
     """
 
     def __init__(self, offer: Offer, nodes: Sequence[str], knowledge: Knowledge, draw: Draw) -> None:
@@ -25,7 +25,7 @@ class Operator:
         self._to_undo: dict[tuple[str, str], int] = {}
         """(action, node) that would undo an earlier action -> attempts so far."""
         self._undo_chance = choice(draw, (USUALLY, USUALLY, SOMETIMES))
-        """The chance that the next episode undoes an earlier action. It is low in some runs, so that changes accumulate."""
+        """The chance that the next episode undoes an action. It is low in some runs, so that changes accumulate."""
         most = max(0, len(nodes) - SMALLEST_CLUSTER) if offer.removals() else 0
         self._vacancies = int(
             knowledge.choose("removed nodes", {str(count): NORMAL for count in range(most + 1)}, draw)

@@ -117,7 +117,7 @@ class Player:
         return not self._live.busy()
 
     def finish(self, *, completed: bool = True) -> None:
-        """Record the episode. One that the end of the run cuts short may be the one that failed, and is not learned from."""
+        """Record the episode. One that the end of the run cuts short may have failed, and is not learned from."""
         if self._recorded:
             return
         self._recorded = True

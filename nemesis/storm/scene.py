@@ -1,4 +1,4 @@
-"""What a part may read when an episode is generated: the cluster, the enabled fault kinds and the search's knowledge."""
+"""What a part may read when an episode is generated: the cluster, the enabled fault kinds and the knowledge."""
 
 import re
 from collections.abc import Collection, Mapping

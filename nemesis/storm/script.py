@@ -47,7 +47,7 @@ class Script:
         params: Mapping[str, Parameter] | None = None,
         **fields: Any,
     ) -> None:
-        """Add a fault, unless the run lacks its kind. It starts at ``at_ns``, or at the next event ``on`` after that."""
+        """Add a fault, unless the run lacks its kind. It starts at ``at_ns``, or at the next event ``on``."""
         if kind is None or not self.scene.has(kind) or not target:
             return
         if on is None:
@@ -157,7 +157,7 @@ class Script:
             self.delay_replies(target)
 
     def probe_all(self, length: Length = MEDIUM, **when: Any) -> None:
-        """Send reads and writes to every node, so that a short window contains some although the usual load is light."""
+        """Send reads and writes to every node, so that a short window has some although the usual load is light."""
         rate = max(tuning.LOWEST_PROBE_RATE, tuning.PROBE_REQUESTS * SECOND // self.dice.short_ns)
         self.surge("all", length, params={"clients": tuning.PROBE_CLIENTS, "per_second": rate, "reads": EVENLY}, **when)
 

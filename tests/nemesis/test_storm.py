@@ -16,6 +16,7 @@ from nemesis.sites import SiteWatcher
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS
 from nemesis.storm.follow_ups import FOLLOW_UPS
 from nemesis.storm.memory import Memory
+from nemesis.storm.mutations import MUTATIONS
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.storm.stimuli import STIMULI
@@ -67,6 +68,7 @@ class Model:
 
     def restart(self, agents: list[int]) -> dict[str, Any]:
         self.down.difference_update(agents)
+        self.sites.count(0, f"line:recovery.go:{self.changes % 10 * len(self.cuts)}")  # gives the corpus discoveries
         return {}
 
     def pause(self, agents: list[int]) -> dict[str, Any]:
@@ -218,7 +220,7 @@ def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wip
     faults = [fault for plan in campaign[2] for fault in plan.faults]
     assert {fault.kind for fault in faults if fault.name == "strike"} == set(OFFERED) - {"corrupt", "wipe"}
     parts = {part for fault in faults for part in parts_of(fault)}
-    assert parts >= {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, "action compact"} - {
+    assert parts >= {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, *MUTATIONS, "action compact"} - {
         "",
         "long outage",
     }
@@ -267,6 +269,62 @@ def test_every_episode_is_verified_before_the_next_begins(campaign):
                 unverified = plan.faults[index].from_ns
             elif kind == "verify" and evidence.get("outcome") == "passed":
                 unverified = None
+
+
+def test_episodes_have_unique_labels_and_end_with_a_verification(campaign):
+    for plan in campaign[2]:
+        last_faults = list({fault.scenario: fault for fault in plan.faults}.values())
+        assert len(last_faults) == len({fault.from_ns for fault in plan.faults})
+        assert {fault.kind for fault in last_faults[:-1]} == {"verify"}  # the end of the run may cut one short
+
+
+class SlowRecovery(Model):
+    """A node that was killed at a rename needs a second to recover, and then runs a repair that is not durable."""
+
+    def __init__(self):
+        super().__init__()
+        self.renaming, self.repairs_ns, self.hits = None, {}, []
+
+    def kill(self, agents, *how):
+        if self.renaming in agents:
+            self.repairs_ns[self.renaming] = self.now + SECOND
+        return super().kill(agents)
+
+    def survey_code(self, skip):
+        pass
+
+    def code_hits(self):
+        hits, self.hits = self.hits, []
+        return hits
+
+    def _works(self):
+        return super()._works() and not self.repairs_ns
+
+    def _reach(self, scheduler, node, sites):
+        self.renaming = node if any("rename" in site for site in sites) else None
+        super()._reach(scheduler, node, sites)
+        self.renaming = None
+
+    def _tick(self, scheduler):
+        super()._tick(scheduler)
+        for node in [node for node, due_ns in self.repairs_ns.items() if due_ns <= self.now]:
+            del self.repairs_ns[node]
+            self.hits.append((self.now, node, "line:repair.go:1"))
+            self._reach(scheduler, node, self.sites.file_operation(node, "open-inherited", "log"))
+
+
+def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification():
+    model, again, memory = SlowRecovery(), SlowRecovery(), Memory()
+    plan = storm(model, 1, ("kill", "power", "surge"), seconds=100, known=memory)
+    assert "line:repair.go:1" in memory.all_sites()
+    assert memory.strikes["file:open-inherited log"]["power"]
+    outcomes = defaultdict(list)
+    for _, _, index, kind, _, evidence in model.rows:
+        if kind == "verify" and "outcome" in evidence:
+            outcomes[plan.faults[index].scenario].append(evidence["outcome"])
+    assert ["skipped", "passed"] in outcomes.values()
+    again.run(ChainedScheduler(plan, again, again.record))
+    assert again.rows == model.rows
 
 
 def test_no_fault_follows_a_failed_verification():

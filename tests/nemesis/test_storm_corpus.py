@@ -1,0 +1,146 @@
+"""The search's parts, corpus and steering, each without a run."""
+
+from collections import Counter
+from dataclasses import replace
+
+import msgspec
+import pytest
+
+from harness.record.search_files import EPISODES, SITES, write_json
+from harness.search.memory import CampaignMemory, learned_in
+from nemesis.draws import stream
+from nemesis.faults import Fault
+from nemesis.plan import SECOND
+from nemesis.storm import corpus, tuning
+from nemesis.storm.avoidance import site_of
+from nemesis.storm.dice import Dice
+from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, is_strike
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.memory import FRESH, LEADING, STEADY, SURGE, Discovery, Hits, Memory, Totals
+from nemesis.storm.mutations import strike_at_discovery
+from nemesis.storm.offer import Offer
+from nemesis.storm.outcome import Outcome, learn, record_of
+from nemesis.storm.scene import Cluster, Scene
+from nemesis.storm.script import Script
+from nemesis.storm.selection import next_episode
+from nemesis.storm.stimuli import STIMULI, state_transfer
+from reports.sites import reached
+
+KINDS = ("kill", "power", "partition", "surge")
+WRITE, SYNC, RISK = "file:write log", "file:sync log", "file:sync-over-inherited log -> index"
+KILL = Fault("kill", "it", trigger=WRITE, name=STRIKE)
+KILLING = Episode((STEADY,), Opening(SECOND, SECOND), (KILL,), hit=Hit("kill"), stimulus=STEADY, context=STEADY)
+
+
+@pytest.fixture
+def scene():
+    """A campaign that has seen every stimulus, and in which one kill has led to a risky disk state."""
+    sites = {name: {site: {LEADING: Hits(1, 1)} for site in (WRITE, SYNC)} for name in STIMULI}
+    knowledge = Knowledge()
+    knowledge.add(Memory(episodes=100, observed=dict.fromkeys(STIMULI, 1), sites=sites))
+    scene = Scene(Offer(KINDS), dict.fromkeys(KINDS, 1.0), Cluster(3), knowledge, Dice(stream("test"), SECOND))
+    outcome = Outcome(7, "1: kill", is_routine=False, struck_node=0, struck_sites=[("kill", WRITE)])
+    discoveries = [Discovery(RISK, is_new=True, late=True)]
+    learn(scene, KILLING, outcome, discoveries)
+    knowledge.learned.records.append(record_of(KILLING, outcome, discoveries))
+    return scene
+
+
+def campaign_after(scene, directory):
+    write_json(directory / SITES, scene.knowledge.learned)
+    campaign = CampaignMemory()
+    campaign.add(learned_in(directory), 7)
+    return campaign
+
+
+def episodes(scene, count=200):
+    return [next_episode(scene) for _ in range(count)]
+
+
+def test_mutation_keeps_the_strike_that_led_to_a_risky_state_and_cuts_the_power_there(scene):
+    (entry,) = scene.knowledge.known.corpus.values()
+    episode = strike_at_discovery(scene, entry)
+    assert KILL in episode.faults
+    assert ("power", RISK) in [(fault.kind, fault.trigger) for fault in episode.during_recovery]
+
+
+@pytest.mark.parametrize("use_corpus", [True, False])
+def test_corpus_can_be_switched_off(scene, use_corpus):
+    scene.knowledge.known.use_corpus = use_corpus
+    assert any(episode.parent for episode in episodes(scene)) == use_corpus
+
+
+def test_entry_loses_energy_when_other_episodes_reach_its_discovery(scene):
+    before = sum(corpus.energies(scene).values())
+    scene.knowledge.add(Memory(reached={RISK: 10}))
+    assert sum(corpus.energies(scene).values()) < before / 10
+
+
+def test_entries_are_not_played_with_other_nodes_or_without_their_fault_kinds(scene):
+    assert corpus.energies(scene)
+    assert not corpus.energies(replace(scene, cluster=Cluster(5)))
+    assert not corpus.energies(replace(scene, kinds={"power": 1.0}))
+
+
+def test_episode_that_destroys_data_is_not_kept(scene):
+    wiping = msgspec.structs.replace(KILLING, faults=(Fault("wipe", at_ns=0),))
+    corpus.keep(scene, "wiping", wiping, [Discovery(SYNC, is_new=True, late=False)], cost=1)
+    assert "wiping" not in scene.knowledge.known.corpus
+
+
+def test_yield_raises_the_share_of_a_part_without_starving_a_barren_one(scene):
+    totals = {FRESH: Totals(200, 1, 100), "election": Totals(50, 1, 100), "leader churn": Totals(50, 1, 0)}
+    scene.knowledge.add(Memory(parts=totals))
+    played = Counter(episode.stimulus for episode in episodes(scene))
+    assert played["election"] > 2 * played["leader churn"] > 10
+
+
+def test_avoided_cause_becomes_rare_but_its_kind_and_its_site_do_not(scene, tmp_path):
+    campaign = campaign_after(scene, tmp_path)
+    campaign.avoid([[("power", WRITE)]])
+    played = episodes(replace(scene, knowledge=Knowledge(campaign.sites)), 600)
+    strikes = Counter((fault.kind, site_of(fault)) for one in played for fault in one.faults if is_strike(fault))
+    assert 0 < strikes["power", WRITE] < strikes["power", SYNC] / 5
+    assert strikes["kill", WRITE] > strikes["power", WRITE]
+
+
+def test_episode_that_repeats_a_finding_leaves_the_corpus(scene, tmp_path):
+    campaign = campaign_after(scene, tmp_path)
+    campaign.repeated(8, "1: kill")
+    assert campaign.sites.corpus
+    campaign.repeated(7, "1: kill")
+    assert not campaign.sites.corpus
+
+
+def test_continued_campaign_has_the_corpus_and_each_episode_is_recorded_once(scene, tmp_path):
+    campaign = campaign_after(scene, tmp_path)
+    campaign.save(tmp_path)
+    campaign.save(tmp_path)
+    assert CampaignMemory.load(tmp_path).sites.corpus == scene.knowledge.known.corpus
+    (record,) = map(msgspec.json.decode, (tmp_path / EPISODES).read_bytes().splitlines())
+    assert (record["parts"], record["new_sites"]) == ([STEADY], 1)
+    assert record["yield"] > 0
+
+
+def test_memory_without_a_corpus_is_continued(scene):
+    stored = b'{"episodes":90,"observed":{"surge":1},"sites":{"surge":{"file:sync log":{"leader":[1,4]}}}}'
+    played = episodes(replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory))), 30)
+    assert any(site_of(fault) == SYNC for episode in played for fault in episode.faults)
+
+
+def test_surge_is_shorter_if_the_system_takes_snapshots_often(scene):
+    def lengths_ns():
+        return {state_transfer(Script(scene, STIMULUS)).strike_ns for _ in range(30)}
+
+    assert lengths_ns() == {tuning.LONGEST_BACKLOG_NS}
+    scene.knowledge.add(Memory(sites={SURGE: {"file:create snapshot": {LEADING: Hits(1, 50)}}}))
+    assert lengths_ns() == {tuning.SHORTEST_BACKLOG_NS, tuning.LONGEST_BACKLOG_NS}
+
+
+def test_report_lists_risky_disk_states_and_the_yield_of_parts(scene, tmp_path):
+    scene.knowledge.add(Memory(reached={RISK: 3}, strikes={RISK: {"power": 2}}))
+    write_json(tmp_path / SITES, scene.knowledge.learned)
+    summary = reached(tmp_path)
+    assert [(risk.site, risk.episodes, risk.power_cuts) for risk in summary.risks] == [(RISK, 3, 2)]
+    assert "1 risky disk state" in summary.sentence
+    assert STEADY in [part.name for part in summary.parts]
