@@ -6,7 +6,7 @@ from nemesis.draws import Draw, choice
 from nemesis.faults.clients import DONE
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.offer import Offer
-from nemesis.storm.tuning import NORMAL, RARELY, SMALLEST_CLUSTER, SOMETIMES, TRIES, USUALLY
+from nemesis.storm.tuning import NORMAL, READMISSION, SMALLEST_CLUSTER, SOMETIMES, TRIES, USUALLY
 
 
 class Operator:
@@ -41,7 +41,7 @@ class Operator:
         kept = self.removed[: self._vacancies]
         due = [(action, node) for action, node in self._to_undo if node not in kept]
         key = next(iter(due or self._to_undo), None)
-        chance = self._undo_chance if due else RARELY
+        chance = self._undo_chance if due else READMISSION
         if key is None or self._draw() >= chance:
             return None
         self._to_undo[key] += 1

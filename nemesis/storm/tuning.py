@@ -142,6 +142,7 @@ EXTRA_EPISODES = 8  # while no operation has succeeded during a fault
 EPISODES_IN_SHORT_RUNS = 60  # later runs are half as long again, so that starting and ending them costs less
 PAIR = 2  # the smallest cluster that has links
 SMALLEST_CLUSTER = 3  # that tolerates a failure
+READMISSION = 0.06  # the chance per episode that a node returns which should stay removed for most of the run
 FALSE_ELECTION_VOTES = -3  # for a log line that failed to mark a new leader
 TIMES_KEPT = 15
 MOST_SITES = 30_000  # per context
