@@ -84,28 +84,29 @@ def measure(folder: Path, scale: int) -> list[float]:
     """Figures in the order of ``COLUMNS``."""
     log = os.open(folder / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
 
-    def append() -> None:
+    data = os.open(folder / "data", os.O_RDWR | os.O_CREAT)
+
+    def append(_: int) -> None:
         os.write(log, RECORD)
         os.fdatasync(log)
 
-    data = os.open(folder / "data", os.O_RDWR | os.O_CREAT)
-    offsets = iter(range(1 << 30))
-    figures = [_rate(append, 200 * scale), _rate(lambda: os.pwrite(data, PAGE, 4096 * next(offsets)), 1000 * scale)]
-    offsets = iter(range(1 << 30))
-    figures.append(_rate(lambda: os.pwrite(data, LARGE, len(LARGE) * next(offsets)), 20 * scale) * len(LARGE) / 1e6)
-    os.posix_fadvise(data, 0, 0, os.POSIX_FADV_DONTNEED)
-    offsets = iter(range(1 << 30))
-    figures.append(_rate(lambda: os.pread(data, len(LARGE), len(LARGE) * next(offsets)), 20 * scale) * len(LARGE) / 1e6)
-
-    def make_and_remove() -> None:
+    def make_and_remove(_: int) -> None:
         (folder / "new").touch()
         (folder / "new").unlink()
 
-    return [*figures, _rate(make_and_remove, 200 * scale)]
+    appends = _rate(append, 200 * scale)
+    page_writes = _rate(lambda number: os.pwrite(data, PAGE, len(PAGE) * number), 1000 * scale)
+    large_writes = _rate(lambda number: os.pwrite(data, LARGE, len(LARGE) * number), 20 * scale)
+    os.posix_fadvise(data, 0, 0, os.POSIX_FADV_DONTNEED)
+    large_reads = _rate(lambda number: os.pread(data, len(LARGE), len(LARGE) * number), 20 * scale)
+    files = _rate(make_and_remove, 200 * scale)
+    large_mb = len(LARGE) / 1e6
+    return [appends, page_writes, large_writes * large_mb, large_reads * large_mb, files]
 
 
-def _rate(work: Callable[[], object], times: int) -> float:
+def _rate(work: Callable[[int], object], times: int) -> float:
+    """Calls per second. Each call gets its number."""
     began = time.perf_counter()
-    for _ in range(times):
-        work()
+    for number in range(times):
+        work(number)
     return times / (time.perf_counter() - began)

@@ -6,6 +6,7 @@ code. Times are processor time, which other work on the machine hardly affects.
 
 from __future__ import annotations
 
+import math
 import statistics
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -45,23 +46,17 @@ class Shrunk(msgspec.Struct, frozen=True):
 def report(quick: bool, say: Say) -> Report:
     done = []
     for mutant, plan in failing_plans(QUICK_PLANS if quick else PLANS):
-        done.append(shrink_one(mutant, plan))
-        one = done[-1]
+        one = shrink_one(mutant, plan)
+        done.append(one)
         say(
             f"{mutant} seed {one.seed}: {one.faults_before} → {one.faults_after} faults, {one.replays} replays, {one.rule}"
         )
     numbers = {
         "plans": len(done),
         "faults before p50": statistics.median(one.faults_before for one in done),
-        "faults p50": statistics.median(one.faults_after for one in done),
-        "faults p90": quantile_of([one.faults_after for one in done], 0.9),
-        "faults max": max(one.faults_after for one in done),
-        "replays p50": statistics.median(one.replays for one in done),
-        "replays p90": quantile_of([one.replays for one in done], 0.9),
-        "replays max": max(one.replays for one in done),
-        "seconds p50": statistics.median(one.seconds for one in done),
-        "seconds p90": quantile_of([one.seconds for one in done], 0.9),
-        "seconds max": max(one.seconds for one in done),
+        **_quantiles("faults", [one.faults_after for one in done]),
+        **_quantiles("replays", [one.replays for one in done]),
+        **_quantiles("seconds", [one.seconds for one in done]),
         "minimal": sum(one.minimal for one in done) / len(done),
     }
     return Report((_summary(numbers), _each(done)), numbers | {"each": msgspec.to_builtins(done)})
@@ -111,14 +106,23 @@ def shrink_one(mutant: str, plan: Plan) -> Shrunk:
 def quantile_of(values: Sequence[float], share: float) -> float:
     """The value that ``share`` of them do not exceed (nearest rank)."""
     ordered = sorted(values)
-    return ordered[max(0, -(-round(share * 1000) * len(ordered) // 1000) - 1)]
+    rank = math.ceil(round(share * 1000) * len(ordered) / 1000)  # in thousandths, to avoid rounding errors
+    return ordered[max(0, rank - 1)]
+
+
+def _quantiles(what: str, values: Sequence[float]) -> dict[str, float]:
+    return {
+        f"{what} p50": statistics.median(values),
+        f"{what} p90": quantile_of(values, 0.9),
+        f"{what} max": max(values),
+    }
 
 
 def _summary(numbers: dict[str, float]) -> Table:
-    rows = [
-        (what, *(f"{numbers[f'{what} {quantile}']:.3g}" for quantile in ("p50", "p90", "max")))
-        for what in ("faults", "replays", "seconds")
-    ]
+    rows = []
+    for what in ("faults", "replays", "seconds"):
+        cells = [format(numbers[f"{what} {quantile}"], ".3g") for quantile in ("p50", "p90", "max")]
+        rows.append((what, *cells))
     notes = (
         f"{numbers['plans']} plans of the {STRATEGY}, {numbers['faults before p50']:g} faults before (median); "
         f"{numbers['minimal']:.0%} ended with a minimal plan.",

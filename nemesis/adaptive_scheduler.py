@@ -58,12 +58,13 @@ class AdaptiveScheduler(ChainedScheduler):
     def needs_more_time(self) -> bool:
         """Whether a fault has yet to begin, finish or take effect, or no operation has succeeded during a fault yet."""
         late = {index for index, active in self._active.items() if active.begun_ns >= self._planned_ns}
-        return (
-            any(edge == BEGIN or index in late for _, edge, index in self._due)
-            or any(not self._is_simulator_only(index) for index in self._triggers.waiting())
-            or any(not self._has_taken_effect(active) for active in self._active.values())
-            or (bool(self._active) and not self._served())
-        )
+        if any(edge == BEGIN or index in late for _, edge, index in self._due):
+            return True
+        if not all(map(self._is_simulator_only, self._triggers.waiting())):
+            return True
+        if not all(map(self._has_taken_effect, self._active.values())):
+            return True
+        return bool(self._active) and not self._served()
 
     def advance(self, now_ns: int) -> None:
         if now_ns >= self._planned_ns and not self.healed:

@@ -22,7 +22,8 @@ def human_ns(time_ns: int) -> str:
     """Format a time with four significant digits, such as ``120 ms``."""
     for size, unit in _UNITS:
         if abs(time_ns) >= size:
-            return f"{float(f'{time_ns / size:.4g}'):g} {unit}"
+            rounded = float(f"{time_ns / size:.4g}")
+            return f"{rounded:g} {unit}"
     return "0 s"
 
 
@@ -33,28 +34,17 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     differ from their defaults and have no place in the kind's sentence follow in brackets.
     """
     kind = KINDS[fault.kind]
-    when = f"at {human_ns(fault.at_ns)}" if fault.at_ns is not None else f"when {fault.trigger}"
-    if fault.after_ns:
-        when = f"{human_ns(fault.after_ns)} after {fault.trigger}"
-    if fault.trigger is not None and fault.from_ns:
-        when += f" (counted from {human_ns(fault.from_ns + fault.wait_ns)})"
-    nodes = "" if ignores_target(fault) else ", ".join(targets) or _in_words(fault.target)
-    nodes = f"process {fault.process} of {nodes}" if fault.process else nodes
-    shown = {
-        name: human_ns(int(value)) if name.endswith("_ns") else value for name, value in fault_params(fault).items()
-    }
+    nodes = ""
+    if not ignores_target(fault):
+        nodes = ", ".join(targets) or _in_words(fault.target)
+    if fault.process:
+        nodes = f"process {fault.process} of {nodes}"
+    shown = {}
+    for name, value in fault_params(fault).items():
+        shown[name] = human_ns(int(value)) if name.endswith("_ns") else value
     parts = [kind.sentence.format(targets=nodes, **shown).strip()]
-    if fault.kind == VERIFY:
-        if fault.duration_ns > 0:
-            parts.append(f"within {human_ns(fault.duration_ns)}")
-    elif fault.until is not None:
-        linger = f"{human_ns(fault.linger_ns)} after " if fault.linger_ns else ""
-        limit = f", at most {human_ns(fault.duration_ns)}" if fault.duration_ns > 0 else ""
-        parts.append(f"until {linger}{fault.until}{limit}")
-    elif fault.duration_ns > 0:
-        parts.append(f"for {human_ns(fault.duration_ns)}")
-    else:
-        parts.append("until the end" if fault.duration_ns < 0 else "(healed at once)")
+    if how_long := _how_long(fault):
+        parts.append(how_long)
     more = [
         f"{name} {shown[name]}"
         for name, value in fault.params.items()
@@ -62,7 +52,32 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     ]
     if more:
         parts.append(f"[{', '.join(more)}]")
-    return f"#{index} {when}: {' '.join(parts)}"
+    return f"#{index} {_when(fault)}: {' '.join(parts)}"
+
+
+def _when(fault: Fault) -> str:
+    if fault.after_ns:
+        when = f"{human_ns(fault.after_ns)} after {fault.trigger}"
+    elif fault.at_ns is not None:
+        when = f"at {human_ns(fault.at_ns)}"
+    else:
+        when = f"when {fault.trigger}"
+    if fault.trigger is not None and fault.from_ns:
+        when += f" (counted from {human_ns(fault.from_ns + fault.wait_ns)})"
+    return when
+
+
+def _how_long(fault: Fault) -> str:
+    duration = human_ns(fault.duration_ns)
+    if fault.kind == VERIFY:
+        return f"within {duration}" if fault.duration_ns > 0 else ""
+    if fault.until is not None:
+        linger = f"{human_ns(fault.linger_ns)} after " if fault.linger_ns else ""
+        limit = f", at most {duration}" if fault.duration_ns > 0 else ""
+        return f"until {linger}{fault.until}{limit}"
+    if fault.duration_ns > 0:
+        return f"for {duration}"
+    return "until the end" if fault.duration_ns < 0 else "(healed at once)"
 
 
 def _in_words(target: str) -> str:

@@ -49,15 +49,24 @@ def faults(
     draw: st.DrawFn, plan: Plan, *, kinds: Sequence[str] = tuple(KINDS_AND_WEIGHTS), triggers: bool = True
 ) -> Fault:
     """Generate one fault that is valid in ``plan`` and lasts up to eight election timeouts."""
-    changeable = plan.cluster.deployment == "collapsed" and plan.heal == "all"
-    kind = KINDS[draw(st.sampled_from([kind for kind in kinds if kind != "members" or changeable]))]
+    members_can_change = plan.cluster.deployment == "collapsed" and plan.heal == "all"
+    allowed = [name for name in kinds if name != "members" or members_can_change]
+    kind = KINDS[draw(st.sampled_from(allowed))]
     triggered = triggers and draw(st.booleans())
-    length_ms = draw(st.integers(1 if kind.lasts else 0, 8 * timeout_ns(plan) // MILLISECOND))
+    shortest_ms = 1 if kind.lasts else 0
+    length_ms = draw(st.integers(shortest_ms, 8 * timeout_ns(plan) // MILLISECOND))
+    target = draw(targets(plan.cluster, it=triggered))
+    at_ns = None
+    trigger = None
+    if triggered:
+        trigger = draw(trigger_texts(plan.cluster))
+    else:
+        at_ns = draw(st.integers(0, plan.duration_ns // MILLISECOND - 1)) * MILLISECOND
     return Fault(
         kind.name,
-        draw(targets(plan.cluster, it=triggered)),
-        at_ns=None if triggered else draw(st.integers(0, plan.duration_ns // MILLISECOND - 1)) * MILLISECOND,
-        trigger=draw(trigger_texts(plan.cluster)) if triggered else None,
+        target,
+        at_ns=at_ns,
+        trigger=trigger,
         duration_ns=length_ms * MILLISECOND,
         params=draw(st.fixed_dictionaries({}, optional=_parameters(plan, kind.params))),
     )

@@ -157,10 +157,8 @@ def _descendants(pid: int) -> list[int]:
 
 
 if __name__ == "__main__":
-    stutterer = Stutterer(
-        *(int(sys.argv[1]), sys.argv[2], float(sys.argv[3]), int(sys.argv[4]), int(sys.argv[5])),
-        tree=sys.argv[6:] == ["tree"],
-    )
+    victim, start, running, period_ns, parent, *options = sys.argv[1:]
+    stutterer = Stutterer(int(victim), start, float(running), int(period_ns), int(parent), tree=options == ["tree"])
     line = "\n" + stutterer.report(stutterer.run()) + "\n"
     try:
         os.write(1, line.encode())

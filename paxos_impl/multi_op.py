@@ -77,7 +77,8 @@ def number(found: Any) -> int:
 
 
 def reads_too_much(result: list[Any]) -> bool:
-    lists = (found for found in result[1] if type(found) is list)
+    _, results = result
+    lists = (found for found in results if type(found) is list)
     characters = sum(len(text) for texts in lists for text in texts if text)
     return characters > MAX_READ_CHARACTERS
 
@@ -85,17 +86,20 @@ def reads_too_much(result: list[Any]) -> bool:
 def problem_with_multi(command: Command) -> str | None:
     """Why the MultiOp is invalid, or None."""
     guard, lists = command.expected, command.value
-    if not _is_list(lists) or len(lists) != 2 or not _is_list(guard) or not all(map(_is_list, lists)):
+    has_two_lists = _is_list(lists) and len(lists) == 2 and all(map(_is_list, lists))
+    if not has_two_lists or not _is_list(guard):
         return f"a multi has a guard and two lists of operations, not {reprlib.repr([guard, lists])}"
-    operations = [*lists[0], *lists[1]]
+    then_list, else_list = lists
+    operations = [*then_list, *else_list]
     if len(guard) + len(operations) > MAX_PARTS:
         return f"a multi has at most {MAX_PARTS} tests and operations, not {len(guard) + len(operations)}"
     for known, parts in ((TESTS, guard), (OPERATIONS, operations)):
         for part in parts:
-            kind, key, value = part if _is_list(part) and len(part) == 3 else ("", None, None)
+            is_triple = _is_list(part) and len(part) == 3
+            kind, key, value = part if is_triple else ("", None, None)
             if kind not in known or type(key) is not str:
                 return f"a part of a multi is [{' or '.join(known)}, key, value], not {reprlib.repr(part)}"
-            if not _fits(kind, key, value):
+            if not _fits(kind, value):
                 return f"the value of {kind} in a multi cannot be {reprlib.repr(value)}"
     return None
 
@@ -104,9 +108,11 @@ def _is_list(value: Any) -> bool:
     return isinstance(value, list | tuple)
 
 
-def _fits(f: str, _: str, value: Any) -> bool:
+def _fits(f: str, value: Any) -> bool:
     if f == "epoch":
         return type(value) is int and value >= 0
     if f in ("add", "at-least"):
         return type(value) is int and abs(value) <= MAX_OPERAND
-    return value is None or type(value) is str or (f in ("is", "not") and type(value) is int)
+    if type(value) is int:
+        return f in ("is", "not")
+    return value is None or type(value) is str

@@ -4,6 +4,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from typing import NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -100,13 +101,15 @@ def log_grids(model: RunModel) -> list[Slots]:
     for name, pattern in model.declared.agreement.items():
         found = claims(model.logs, pattern)
         keys = list(dict.fromkeys(key for _, key, _ in found))
-        keys = sorted(keys, key=int) if all(key.isdecimal() for key in keys) else keys
+        if all(key.isdecimal() for key in keys):
+            keys.sort(key=int)
         columns = {key: index for index, key in enumerate(keys)}
         ids: dict[str, int] = {}
-        rows = [
-            (line.source, columns[key], ids.setdefault(line.source if value is None else value, len(ids)))
-            for line, key, value in found
-        ]
+        rows = []
+        for line, key, value in found:
+            claimed = line.source if value is None else value
+            value_id = ids.setdefault(claimed, len(ids))
+            rows.append((line.source, columns[key], value_id))
         table = pd.DataFrame(rows, columns=["agent", "slot", "value_id"])
         grid = _grid(table, sorted(set(table["agent"])), {}, list(ids).__getitem__, name, keys.__getitem__)
         if grid:
@@ -132,10 +135,10 @@ def _grid(
         return None
     value = table["value_id"].to_numpy(np.int64)
     known_value = np.full(size, -1, dtype=np.int64)
-    known_value[slot[::-1] - first] = value[::-1]
+    known_value[slot[::-1] - first] = value[::-1]  # reversed, so that the earliest value of each slot wins
     bad_slots = np.unique(slot[value != known_value[slot - first]])
     names = [name for name in agents if name in set(table["agent"])]
-    per_cell = -(-size // MAX_CELLS)
+    per_cell = (size + MAX_CELLS - 1) // MAX_CELLS
     learners = []
     for name in names:
         state = np.full(size, STATES.index("gap"), dtype=np.int8)
@@ -175,16 +178,24 @@ def _values_in_slot(table: pd.DataFrame, slot: int, describe: Callable[[int], st
     return tuple((joined(agents.unique().tolist()), describe(int(str(value_id)))) for value_id, agents in groups)
 
 
+class _Term(NamedTuple):
+    agent: str
+    ballot: Ballot
+    begin_ns: int
+    end_ns: int
+
+
 def leaders(model: RunModel) -> Leaders:
     """Find the leaderships in the trace. Those that overlap on different agents are *duels*."""
-    terms = sorted(_terms(model), key=lambda term: term[2])
+    terms = sorted(_terms(model), key=lambda term: term.begin_ns)
     duelling: set[int] = set()
     duels = 0
-    for index, (name, _, _, end) in enumerate(terms):
-        overlapping = range(index + 1, bisect_left(terms, end, key=lambda term: term[2]))
-        rivals = [other for other in overlapping if terms[other][0] != name]
-        duels += len(rivals)
-        duelling.update([index, *rivals] if rivals else ())
+    for index, term in enumerate(terms):
+        first_later = bisect_left(terms, term.end_ns, key=lambda other: other.begin_ns)
+        rivals = [other for other in range(index + 1, first_later) if terms[other].agent != term.agent]
+        if rivals:
+            duels += len(rivals)
+            duelling.update([index, *rivals])
     scale = (WIDTH - GUTTER) / model.duration_ns
     leaderships = []
     for index, (name, ballot, begin, end) in enumerate(terms[:MAX_LEADERSHIPS]):
@@ -196,13 +207,13 @@ def leaders(model: RunModel) -> Leaders:
         Attempt(item.agent, GUTTER + item.time_ns * scale, ballot_name(item.event.ballot), item.time_ns)
         for item in began[:MAX_LEADERSHIPS]
     )
-    active = {term[0] for term in terms} | {item.agent for item in began}
+    active = {term.agent for term in terms} | {item.agent for item in began}
     lanes = tuple(name for name in model.agents if name in active)
     return Leaders(lanes, tuple(leaderships), len(terms), duels, attempts, len(began))
 
 
-def _terms(model: RunModel) -> Iterator[tuple[str, Ballot, int, int]]:
-    """(agent, ballot, begin, end) of each leadership."""
+def _terms(model: RunModel) -> Iterator[_Term]:
+    # Every edge ends the agent's term, and one with a ballot begins the next.
     edges = [
         (item.time_ns, item.agent, item.event.ballot if item.event.kind == "leader" else None)
         for item in model.protocol
@@ -210,10 +221,10 @@ def _terms(model: RunModel) -> Iterator[tuple[str, Ballot, int, int]]:
     ]
     for fault, begin_ns, _ in model.fault_spans(0, model.duration_ns):
         edges += [(begin_ns, name, None) for name in fault.targets if takes_down(fault.kind)]
-    leading: dict[str, tuple[Ballot, int]] = {}
+    leading: dict[str, _Term] = {}
     for time_ns, name, ballot in sorted(edges, key=lambda edge: edge[0]):
         if name in leading:
-            yield name, *leading.pop(name), time_ns
+            yield leading.pop(name)._replace(end_ns=time_ns)
         if ballot is not None:
-            leading[name] = (ballot, time_ns)
-    yield from ((name, *term, model.duration_ns) for name, term in leading.items())
+            leading[name] = _Term(name, ballot, time_ns, model.duration_ns)
+    yield from leading.values()

@@ -62,23 +62,32 @@ def compare_runs(model: RunModel, baseline: RunModel) -> Comparison:
 
 
 def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
-    rows: list[tuple[str, Callable[[RunModel], float | None], Callable[[float | None], str]]] = [
-        ("operations", lambda run: len(run.operations), count),
-        ("succeeded", lambda run: len(run.succeeded) / len(run.operations) if len(run.operations) else None, share),
-        ("successes per second", lambda run: len(run.succeeded) * 1e9 / run.duration_ns, count),
-        *[(f"latency {name}", lambda run, at=quantile: _quantile(run, at), _span) for quantile, name in QUANTILES[:3]],
-        ("available windows", lambda run: run.availability.share, share),
-        ("time in outages", lambda run: run.availability.outage_ns, _span),
-        ("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), count),
-        ("recovery after a heal, median", lambda run: censored_quantile(run.recovery_times, 0.5), _span),
-        ("never recovered", lambda run: run.recovery_times.count(None), count),
-        ("leaderships", lambda run: leaders(run).total, count),
-    ]
-    found = []
-    for name, measure, formatted in rows:
-        before, after = measure(baseline), measure(model)
-        found.append(Figure(name, formatted(before), formatted(after), _change(before, after)))
-    return tuple(found)
+    def compare(
+        name: str, measure: Callable[[RunModel], float | None], formatted: Callable[[float | None], str]
+    ) -> Figure:
+        before = measure(baseline)
+        after = measure(model)
+        return Figure(name, formatted(before), formatted(after), _change(before, after))
+
+    return (
+        compare("operations", lambda run: len(run.operations), count),
+        compare("succeeded", _success_share, share),
+        compare("successes per second", lambda run: len(run.succeeded) * 1e9 / run.duration_ns, count),
+        compare("latency p50", lambda run: _quantile(run, 0.5), _span),
+        compare("latency p90", lambda run: _quantile(run, 0.9), _span),
+        compare("latency p99", lambda run: _quantile(run, 0.99), _span),
+        compare("available windows", lambda run: run.availability.share, share),
+        compare("time in outages", lambda run: run.availability.outage_ns, _span),
+        compare("faults that took effect", lambda run: sum(fault.landed for fault in run.faults), count),
+        compare("recovery after a heal, median", lambda run: censored_quantile(run.recovery_times, 0.5), _span),
+        compare("never recovered", lambda run: run.recovery_times.count(None), count),
+        compare("leaderships", lambda run: leaders(run).total, count),
+    )
+
+
+def _success_share(model: RunModel) -> float | None:
+    total = len(model.operations)
+    return len(model.succeeded) / total if total else None
 
 
 def _quantile(model: RunModel, at: float) -> float | None:
@@ -100,8 +109,9 @@ def _change(before: float | None, after: float | None) -> str:
 
 def _chart(model: RunModel, baseline: RunModel) -> Chart | None:
     """Latency quantiles of both runs on one logarithmic scale; None if neither has a success."""
-    pairs = [(name, _quantile(baseline, at), _quantile(model, at)) for at, name in QUANTILES]
-    known = [value for _, *pair in pairs for value in pair if value is not None]
+    before = [_quantile(baseline, at) for at, _ in QUANTILES]
+    after = [_quantile(model, at) for at, _ in QUANTILES]
+    known = [value for value in before + after if value is not None]
     if not known:
         return None
     low = max(1_000.0, min(known))
@@ -115,10 +125,10 @@ def _chart(model: RunModel, baseline: RunModel) -> Chart | None:
         part = (math.log10(max(value, low)) - first) / (last - first)
         return CHART_GUTTER + (CHART_WIDTH - CHART_GUTTER - 20) * part
 
-    rows = tuple(
-        QuantileRow(name, 16 + CHART_ROW * row, x(before), x(after), f"{name}: {_span(before)}, now {_span(after)}")
-        for row, (name, before, after) in enumerate(pairs)
-    )
-    powers = range(math.ceil(first), math.floor(last) + 1)
-    ticks = tuple((x(10.0**power) or 0.0, span(10.0**power)) for power in powers)
-    return Chart(CHART_ROW * len(rows) + 30, rows, ticks)
+    rows = []
+    for row, (_, name) in enumerate(QUANTILES):
+        title = f"{name}: {_span(before[row])}, now {_span(after[row])}"
+        rows.append(QuantileRow(name, 16 + CHART_ROW * row, x(before[row]), x(after[row]), title))
+    powers_of_ten = [10.0**power for power in range(math.ceil(first), math.floor(last) + 1)]
+    ticks = tuple((x(value) or 0.0, span(value)) for value in powers_of_ten)
+    return Chart(CHART_ROW * len(rows) + 30, tuple(rows), ticks)

@@ -36,9 +36,18 @@ class Scope:
     @property
     def fault_only_ranges(self) -> str:
         """The line ranges that ran only under faults. A range continues across lines without code."""
-        runs = groupby(enumerate(self.fault_only), lambda item: item[1][0] - item[0])
-        spans = ([number for _, (_, number) in run] for _, run in runs)
-        return ", ".join(f"{span[0]}–{span[-1]}" if len(span) > 1 else str(span[0]) for span in spans)
+        spans: list[list[int]] = []
+        previous_index = None
+        for index, number in self.fault_only:
+            if previous_index != index - 1:
+                spans.append([])
+            spans[-1].append(number)
+            previous_index = index
+        return ", ".join(map(_range_text, spans))
+
+
+def _range_text(numbers: list[int]) -> str:
+    return f"{numbers[0]}–{numbers[-1]}" if len(numbers) > 1 else str(numbers[0])
 
 
 @dataclass
@@ -77,9 +86,10 @@ def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> P
             functions[function, file] = Scope(name.rpartition("/")[2], place, size)
         for part in (total, packages[package_of[file]], files[file], functions[function, file]):
             part.lines += 1
-            part.reached += index in reached
-            if index in reached and index not in without_faults:
-                part.fault_only.append((index, number))
+            if index in reached:
+                part.reached += 1
+                if index not in without_faults:
+                    part.fault_only.append((index, number))
     never_ran = (part for (function, _), part in functions.items() if function not in ran and part.size)
     fault_only = (part for part in functions.values() if part.fault_only)
     return Program(
@@ -95,20 +105,26 @@ def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> P
 def _packages(outline: Outline) -> list[str]:
     """The directory of each file, without the part that only says where the program was built."""
     directories = [_DEPENDENCY.sub("", posixpath.dirname(path)) for path in outline.files]
-    root = posixpath.dirname(posixpath.commonpath([one for one in directories if one.startswith("/")] or ["/"]))
+    absolute = [directory for directory in directories if directory.startswith("/")]
+    root = posixpath.dirname(posixpath.commonpath(absolute)) if absolute else "/"
     return [one.removeprefix(root).lstrip("/") or outline.program for one in directories]
 
 
 def summary_line(directory: Path) -> str:
     """Such as "9,914 of 30,693 lines of etcd (32%), 1,530 only under faults"; empty if nothing was measured."""
     coverage = read_coverage(directory)
-    totals = [] if coverage.partial else [(one.total, one.unit) for one in programs(coverage)]
-    texts = [
-        f"{total.reached:,} of {total.lines:,} {unit}s of {total.name} ({total.share:.0%})"
-        + (f", {len(total.fault_only):,} only under faults" if total.fault_only else "")
-        for total, unit in totals
-    ]
-    return "; ".join(texts[:2]) + (f"; {len(texts) - 2} more in the report" if len(texts) > 2 else "")
+    if coverage.partial:
+        return ""
+    texts = []
+    for program in programs(coverage):
+        total = program.total
+        text = f"{total.reached:,} of {total.lines:,} {program.unit}s of {total.name} ({total.share:.0%})"
+        if total.fault_only:
+            text += f", {len(total.fault_only):,} only under faults"
+        texts.append(text)
+    if len(texts) > 2:
+        texts[2:] = [f"{len(texts) - 2} more in the report"]
+    return "; ".join(texts)
 
 
 def section(directory: Path) -> dict[str, object] | None:
@@ -129,18 +145,31 @@ def lcov(coverage: Coverage) -> Iterator[str]:
     for program in coverage.programs.values():
         outline = program.outline()
         reached = from_bits(program.reached)
-        for file, indexes in groupby(range(len(outline.lines)), lambda index: outline.lines[index].file):  # noqa: B023
-            counts = {outline.lines[index]: int(index in reached) for index in indexes if outline.lines[index].number}
-            functions: dict[str, list[tuple[int, int]]] = defaultdict(list)
-            for line, count in counts.items():
-                function = outline.functions[line.function]
-                if function.size:
-                    functions[function.name.replace(",", ";")].append((line.number, count))
-            ran = {name: max(count for _, count in lines) for name, lines in functions.items()}
-            if counts:
-                yield from ("TN:", f"SF:{' '.join(outline.files[file].splitlines())}")
-                yield from (f"FN:{lines[0][0]},{name}" for name, lines in functions.items())
-                yield from (f"FNDA:{count},{name}" for name, count in ran.items())
-                yield from (f"FNF:{len(ran)}", f"FNH:{sum(ran.values())}")
-                yield from (f"DA:{line.number},{count}" for line, count in counts.items())
-                yield from (f"LF:{len(counts)}", f"LH:{sum(counts.values())}", "end_of_record")
+        files = [line.file for line in outline.lines]
+        for file, indexes in groupby(range(len(files)), key=files.__getitem__):
+            numbered = [index for index in indexes if outline.lines[index].number]
+            if numbered:
+                yield from _lcov_record(outline, outline.files[file], numbered, reached)
+
+
+def _lcov_record(outline: Outline, path: str, indexes: list[int], reached: set[int]) -> Iterator[str]:
+    """The record of one source file, whose lines are at these indexes of the outline."""
+    line_hits = {outline.lines[index]: int(index in reached) for index in indexes}
+    first_lines: dict[str, int] = {}
+    function_hits: dict[str, int] = defaultdict(int)
+    for line, hits in line_hits.items():
+        function = outline.functions[line.function]
+        if function.size:
+            name = function.name.replace(",", ";")
+            first_lines.setdefault(name, line.number)
+            function_hits[name] |= hits
+    yield "TN:"
+    yield f"SF:{' '.join(path.splitlines())}"
+    yield from (f"FN:{number},{name}" for name, number in first_lines.items())
+    yield from (f"FNDA:{hits},{name}" for name, hits in function_hits.items())
+    yield f"FNF:{len(function_hits)}"
+    yield f"FNH:{sum(function_hits.values())}"
+    yield from (f"DA:{line.number},{hits}" for line, hits in line_hits.items())
+    yield f"LF:{len(line_hits)}"
+    yield f"LH:{sum(line_hits.values())}"
+    yield "end_of_record"

@@ -82,7 +82,7 @@ def classify_lines(model: RunModel, violation: Violation, lines: list[LogLine]) 
     evidence = {(event["time_ns"], event["node"], event["text"][:100]) for event in quoted}
     events = {(line.time_ns, line.text) for found in model.log_events.values() for line in found}
     mentioned = value_pattern(model, violation)
-    shapes = [" ".join(_NUMBERS.sub("", line.text[:200]).split()[:_SHAPE_WORDS]) for line in lines]
+    shapes = [_shape(line.text) for line in lines]
     counts = Counter(shapes)
 
     def weight(line: LogLine, shape: str) -> str:
@@ -96,6 +96,12 @@ def classify_lines(model: RunModel, violation: Violation, lines: list[LogLine]) 
     return [weight(line, shape) for line, shape in zip(lines, shapes, strict=True)]
 
 
+def _shape(text: str) -> str:
+    """The first words of a line, without numbers."""
+    words = _NUMBERS.sub("", text[:200]).split()
+    return " ".join(words[:_SHAPE_WORDS])
+
+
 def value_pattern(model: RunModel, violation: Violation) -> re.Pattern[str]:
     """A pattern that matches the values of the violation's operations, as whole words."""
     words: set[str] = set()
@@ -103,4 +109,6 @@ def value_pattern(model: RunModel, violation: Violation) -> re.Pattern[str]:
         value = model.operations["value"][row]
         parts = value[-2:] if isinstance(value, list | tuple) else [value]
         words |= {one for one in parts if isinstance(one, str) and one}
-    return re.compile("|".join(rf"(?<![A-Za-z0-9]){re.escape(word)}(?![0-9])" for word in sorted(words)) or "(?!)")
+    if not words:
+        return re.compile("(?!)")  # matches nothing
+    return re.compile("|".join(rf"(?<![A-Za-z0-9]){re.escape(word)}(?![0-9])" for word in sorted(words)))

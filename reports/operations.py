@@ -77,20 +77,27 @@ def operation_diagram(model: RunModel, violation: Violation) -> OperationDiagram
     begin = min(invoke[row] for row in numbers)
     end = max(invoke[row] if outcome[row] == "info" else ended[row] for row in numbers)
     margin = max(1_000, (end - begin) // 12)
-    begin, end = max(0, begin - margin), end + margin
+    begin = max(0, begin - margin)
+    end += margin
     keys = set(table["key"][list(numbers)])
     same_keys = [row for row, key in enumerate(table["key"].tolist()) if key in keys and row not in numbers]
     others = [row for row in same_keys if ended[row] >= begin and invoke[row] <= end]
-    others.sort(key=lambda row: (outcome[row] != "ok", min(abs(invoke[row] - invoke[one]) for one in numbers)))
+
+    def distance_ns(row: int) -> int:
+        return min(abs(invoke[row] - invoke[named]) for named in numbers)
+
+    others.sort(key=lambda row: (outcome[row] != "ok", distance_ns(row)))  # successful and near ones first
     drawn = sorted([*numbers, *others[:MAX_CONTEXT]], key=lambda row: invoke[row])
 
     def x(time_ns: int) -> float:
-        return GUTTER + (WIDTH - GUTTER) * (min(max(time_ns, begin), end) - begin) / (end - begin)
+        clamped_ns = min(max(time_ns, begin), end)
+        return GUTTER + (WIDTH - GUTTER) * (clamped_ns - begin) / (end - begin)
 
     lanes, context = _context(model, violation, begin, end, x)
     bars = []
     for row in drawn:
-        op, y = table.iloc[row], _y(len(lanes))
+        op = table.iloc[row]
+        y = _y(len(lanes))
         text = operation_text(op["f"], op["key"], op["value"], answered=outcome[row] == "ok")
         client = f"client {client_name(int(op['process']))}"
         node = model.node_name(int(op["node"]))
@@ -140,12 +147,14 @@ def _context(
     if terms:
         lanes.append(("leader", _y(0)))
     named = {event["fault"]: event.get("suspect", False) for event in violation.events if event["kind"] == "fault"}
+    # Suspects come first, then the other faults that the violation names, then the rest.
     spans = sorted(model.fault_spans(begin, end), key=lambda span: -named.get(span[0].index, -1))
     for fault, start, until in sorted(spans[:MAX_FAULTS], key=lambda span: span[1]):
         y = _y(len(lanes))
         label = shown(fault_name(fault), 60)
         title = shown(fault.describe, 200)
-        left, width = x(start), max(3.0, x(until) - x(start))
+        left = x(start)
+        width = max(3.0, x(until) - left)
         lanes.append(("fault", y))
         bars.append(ContextBar(left, y, width, label, _label_x(left, label), title, device(fault.kind)))
     return lanes, bars
@@ -156,7 +165,8 @@ def time_ticks(begin_ns: int, end_ns: int) -> list[tuple[int, str]]:
     rough = max(1.0, (end_ns - begin_ns) / 6)
     power = 10 ** math.floor(math.log10(rough))
     step = int(next(factor * power for factor in (1, 2, 5, 10) if factor * power >= rough))
-    times = range(-(-begin_ns // step) * step, end_ns + 1, step)
+    first = (begin_ns + step - 1) // step * step
+    times = range(first, end_ns + 1, step)
     if step >= 1_000_000:
         decimals = max(0, 9 - math.floor(math.log10(step)))
         return [(time, f"{time / 1e9:.{decimals}f} s") for time in times]
@@ -169,7 +179,8 @@ def time_ticks(begin_ns: int, end_ns: int) -> list[tuple[int, str]]:
 def operation_rows(model: RunModel, violation: Violation) -> dict[int, int]:
     """Row of the operations table -> its number in the explanation, from 1."""
     numbers: dict[int, int] = {}
-    for fields in [event for event in violation.events if event.get("kind") == "operation"] or violation.operations:
+    explained = [event for event in violation.events if event.get("kind") == "operation"]
+    for fields in explained or violation.operations:
         process, seq = fields.get("process"), fields.get("seq")
         if isinstance(process, int) and isinstance(seq, int) and (process, seq) in model.commands:
             numbers.setdefault(model.commands[process, seq], len(numbers) + 1)
@@ -182,5 +193,6 @@ def operation_text(f: object, key: object, value: object, answered: bool = True)
     if f == "read":
         return f"{name} → {shown(value, 32)}" if answered else name
     if f == "cas" and isinstance(value, list | tuple) and len(value) == 2:
-        return f"{name}: {shown(value[0], 24)} → {shown(value[1], 24)}"
+        expected, new = value
+        return f"{name}: {shown(expected, 24)} → {shown(new, 24)}"
     return name if value is None else f"{name} = {shown(value, 32)}"

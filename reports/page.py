@@ -224,10 +224,10 @@ def _findings(
     wanted = leading.rule if leading else ""
     if model.shrink:
         wanted = model.shrink.rule
-    ordered = sorted(groups.items(), key=lambda item: item[0][1] != wanted)
+    ordered = sorted(groups, key=lambda check_and_rule: check_and_rule[1] != wanted)
     drawn_slots: dict[int, str] = {}
-    for index, ((check, _), group) in enumerate(ordered[:rules]):
-        violation, *others = group
+    for index, (check, rule) in enumerate(ordered[:rules]):
+        violation, *others = groups[check, rule]
         drawn = index < MAX_DIAGRAMS
         same_slot = "" if violation.slot is None else drawn_slots.get(violation.slot, "")
         draw = wire_diagram if model.is_black_box else diagram
@@ -256,8 +256,10 @@ def _findings(
 def _fault_before(model: RunModel, time_ns: int) -> str:
     """``kill of r0, over for 158 ms``: the last fault that ended before ``time_ns``, when none is active; "" if none did."""
     over = [(fault, end_ns) for fault, _, end_ns in model.fault_spans(0, time_ns) if fault.end_ns is not None]
-    fault, end_ns = max(over, key=lambda pair: pair[1], default=(None, 0))
-    return f"{fault_name(fault)}, over for {wording.span(time_ns - end_ns)}" if fault else ""
+    if not over:
+        return ""
+    fault, end_ns = max(over, key=lambda pair: pair[1])
+    return f"{fault_name(fault)}, over for {wording.span(time_ns - end_ns)}"
 
 
 def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
@@ -268,9 +270,11 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     """The key figures, as (name, value, explanation)."""
     total = len(model.operations)
     latency = model.succeeded["latency_ns"]
-    rows = [("operations", wording.count(total), f"{wording.share(len(latency) / total if total else None)} succeeded")]
+    success_share = len(latency) / total if total else None
+    rows = [("operations", wording.count(total), f"{wording.share(success_share)} succeeded")]
     if len(latency):
-        p50, p99 = (wording.span(float(latency.quantile(at))) for at in (0.5, 0.99))
+        p50 = wording.span(float(latency.quantile(0.5)))
+        p99 = wording.span(float(latency.quantile(0.99)))
         rows.append(("latency p50", p50, f"p99 {p99}"))
     else:
         rows.append(("latency p50", "—", "no success"))

@@ -81,7 +81,9 @@ def evidence_text(evidence: dict[str, Any], limit: int = 400) -> str:
         if isinstance(value, dict):
             text = f"({evidence_text(value, limit)})"
         elif isinstance(value, list) and all(isinstance(item, str | int) for item in value):
-            text = joined([shown(item, 24) for item in value[:8]]) + (" …" if len(value) > 8 else "")
+            text = joined([shown(item, 24) for item in value[:8]])
+            if len(value) > 8:
+                text += " …"
         elif isinstance(value, int) and not isinstance(value, bool):
             text = span(value) if name.endswith("_ns") else f"{value:,}"
         else:
@@ -124,10 +126,34 @@ class Coverage:
     not_tested: tuple[tuple[str, str], ...] = ()
 
 
-def coverage(model: RunModel) -> Coverage:
+def _outcomes_by_function(model: RunModel) -> tuple[tuple[str, tuple[int, ...]], ...]:
     totals = Counter(zip(model.operations["f"], model.operations["outcome"], strict=True))
-    names = sorted({name for name, _ in totals})
-    functions = tuple((shown(name, 24), tuple(totals[name, outcome] for outcome in OUTCOMES)) for name in names)
+    rows = []
+    for function in sorted({function for function, _ in totals}):
+        counts = tuple(totals[function, outcome] for outcome in OUTCOMES)
+        rows.append((shown(function, 24), counts))
+    return tuple(rows)
+
+
+def _successes_during_faults(model: RunModel) -> int:
+    done = model.completions_ns("ok")
+    inside = np.zeros(len(done), dtype=np.bool_)
+    for fault, begin_ns, end_ns in model.fault_spans(0, model.duration_ns):
+        if fault.index >= 0:  # not the final faults
+            inside |= (done >= begin_ns) & (done <= end_ns)
+    return int(inside.sum())
+
+
+def _coverage_points(model: RunModel) -> tuple[str, ...]:
+    points = []
+    for check in model.checks:
+        names = check.stats.get("situations")
+        if isinstance(names, list | tuple):
+            points += [shown(str(name), 40) for name in names[:MAX_KEYS]]
+    return tuple(points)
+
+
+def coverage(model: RunModel) -> Coverage:
     landed = [fault for fault in model.faults if fault.landed]
     kinds = list(dict.fromkeys(fault.kind for fault in model.faults))
     cells, empty = [], []
@@ -138,15 +164,9 @@ def coverage(model: RunModel) -> Coverage:
         if spared:
             empty.append(f"{shown(kind, 24)} never hit {joined(spared, 'or')}")
     results = model.results
-    done = model.completions_ns("ok")
-    inside = np.zeros(len(done), dtype=np.bool_)
-    for fault, begin_ns, end_ns in model.fault_spans(0, model.duration_ns):
-        inside |= (fault.index >= 0) & (done >= begin_ns) & (done <= end_ns)
-    reported = (check.stats.get("situations") for check in model.checks)
-    points = (found for found in reported if isinstance(found, list | tuple))
     return Coverage(
-        functions=functions,
-        inside=int(inside.sum()),
+        functions=_outcomes_by_function(model),
+        inside=_successes_during_faults(model),
         planned=len(model.faults),
         landed=len(landed),
         agents=model.agents,
@@ -156,16 +176,16 @@ def coverage(model: RunModel) -> Coverage:
         checks=tuple(model.checks),
         not_tested=_by_reason(results.not_tested) if results else (),
         counts=tuple(_counts(results.counts))[:MAX_KEYS] if results else (),
-        situations=tuple(shown(str(name), 40) for names in points for name in names[:MAX_KEYS]),
+        situations=_coverage_points(model),
     )
 
 
 def _by_reason(missing: dict[str, str]) -> tuple[tuple[str, str], ...]:
     """(fault kinds, why they were unavailable)"""
-    return tuple(
-        (shown(", ".join(kind for kind in missing if missing[kind] == why), 200), shown(why, 400))
-        for why in dict.fromkeys(missing.values())
-    )
+    kinds_by_reason: dict[str, list[str]] = {}
+    for kind, why in missing.items():
+        kinds_by_reason.setdefault(why, []).append(kind)
+    return tuple((shown(", ".join(kinds), 200), shown(why, 400)) for why, kinds in kinds_by_reason.items())
 
 
 _IN_THE_TABLE = ("by_type", "by_f", "operations")
@@ -203,7 +223,8 @@ def _flat(data: dict[str, Any], prefix: str = "") -> list[tuple[str, str]]:
         elif isinstance(value, int | float) and not isinstance(value, bool):
             rows.append((label, f"{value:,}"))
         else:
-            rows.append((label, shown(value if isinstance(value, str) else json.dumps(value, default=repr), 200)))
+            text = value if isinstance(value, str) else json.dumps(value, default=repr)
+            rows.append((label, shown(text, 200)))
     return rows
 
 
@@ -215,7 +236,8 @@ def file_rows(model: RunModel) -> list[tuple[str, str, str]]:
         name = path.name
         if path.is_dir():
             inside = [item for item in path.rglob("*") if item.is_file()]
-            sizes = f"{count(len(inside), 'file')}, {_size(sum(item.stat().st_size for item in inside))}"
+            total_bytes = sum(item.stat().st_size for item in inside)
+            sizes = f"{count(len(inside), 'file')}, {_size(total_bytes)}"
             rows.append((f"{name}/", sizes, purposes.get(name, FOLDERS.get(name, ""))))
         elif not name.endswith(".tmp") and name != PAGE_STYLE:
             size = 0 if name in OWN_OUTPUT else path.stat().st_size

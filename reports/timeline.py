@@ -8,6 +8,7 @@ Rules
 """
 
 import base64
+import math
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,7 +17,7 @@ import numpy.typing as npt
 
 from harness.record.availability import Availability
 from harness.record.rows import client_name
-from reports.lanes import Bar, event_lanes, fault_lanes, shaded
+from reports.lanes import Bar, Lane, event_lanes, fault_lanes, shaded
 from reports.model import OUTCOMES, RunModel
 from reports.statistics import windowed_quantiles
 from reports.wording import joined, shown
@@ -67,49 +68,60 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
 
     Times in ``points`` are in units of ``unit_us``, which is 1 µs unless the run is longer than 71 minutes.
     """
+    lanes = fault_lanes(model.all_faults, model.duration_ns)
+    return {
+        "duration_us": model.duration_ns / 1e3,
+        "window_us": model.window_ns / 1e3,
+        "points": _points(model, chosen),
+        "quantiles": _latency_quantiles(model),
+        "throughput": {outcome: _rounded(model.throughput(outcome), 2) for outcome in OUTCOMES},
+        "windows": len(model.availability.tried),
+        "availability": [_availability_data(kind, one) for kind, one in model.availability_by_kind.items()],
+        "lanes": [_lane_data(lane) for lane in (*lanes, *event_lanes(model))],
+        "shaded": {name: (np.array(spans) // 1000).tolist() for name, spans in shaded(lanes).items()},
+    }
+
+
+def _points(model: RunModel, chosen: Sample) -> dict[str, Any]:
+    """The sampled operations, as columns."""
     part = model.operations.iloc[chosen.rows]
     functions, function_ids = np.unique(part["f"].to_numpy(dtype=object).astype(str), return_inverse=True)
     keys, key_ids = _names(part["key"].tolist())
     clients, client_ids = np.unique(part["process"].to_numpy(np.int64), return_inverse=True)
     outcome = part["outcome"].cat.codes.to_numpy(np.int64)
-    ok = model.succeeded
-    starts_ns = ok["intended_ns"].to_numpy(np.int64)
-    latency_ms = ok["latency_ns"].to_numpy(np.float64) / 1e6
-    quantiles = windowed_quantiles(starts_ns, latency_ms, model.duration_ns, model.window_ns, (0.5, 0.95, 0.99))
-    lanes = fault_lanes(model.all_faults, model.duration_ns)
-    unit_ns = 1000 * max(1, -(-model.duration_ns // (1000 * (2**32 - 1))))
+    longest_ns = 1000 * (2**32 - 1)  # what 32 bits hold in microseconds
+    unit_ns = 1000 * max(1, math.ceil(model.duration_ns / longest_ns))
     return {
-        "duration_us": model.duration_ns / 1e3,
-        "window_us": model.window_ns / 1e3,
-        "points": {
-            "unit_us": unit_ns // 1000,
-            "count": len(part),
-            "total": chosen.total,
-            "time": _base64_column(part["intended_ns"].to_numpy() // unit_ns, np.uint32),
-            "latency": _base64_column(part["latency_ns"].to_numpy() // unit_ns, np.uint32),
-            "outcome": _base64_column(outcome, np.uint8),
-            "f": _base64_column(np.minimum(function_ids, 255), np.uint8),
-            "key": _base64_column(key_ids, np.uint16),
-            "client": _base64_column(client_ids, np.uint16),
-            "seq": _base64_column(part["seq"].to_numpy(), np.uint32),
-            "functions": [shown(name, 16) for name in functions[:256]],
-            "keys": keys,
-            "clients": [client_name(process) for process in clients.tolist()],
-            "outcomes": list(OUTCOMES),
-        },
-        "quantiles": {
-            name: [None if value != value else round(value, 3) for value in row.tolist()]
-            for name, row in zip(("p50", "p95", "p99"), quantiles, strict=True)
-        },
-        "throughput": {one: [round(rate, 2) for rate in model.throughput(one).tolist()] for one in OUTCOMES},
-        "windows": len(model.availability.tried),
-        "availability": [_availability_data(kind, one) for kind, one in model.availability_by_kind.items()],
-        "lanes": [
-            {"kind": shown(lane.kind, 16), "device": lane.device, "bars": [_bar_data(bar) for bar in lane.bars]}
-            for lane in (*lanes, *event_lanes(model))
-        ],
-        "shaded": {name: (np.array(spans) // 1000).tolist() for name, spans in shaded(lanes).items()},
+        "unit_us": unit_ns // 1000,
+        "count": len(part),
+        "total": chosen.total,
+        "time": _base64_column(part["intended_ns"].to_numpy() // unit_ns, np.uint32),
+        "latency": _base64_column(part["latency_ns"].to_numpy() // unit_ns, np.uint32),
+        "outcome": _base64_column(outcome, np.uint8),
+        "f": _base64_column(np.minimum(function_ids, 255), np.uint8),
+        "key": _base64_column(key_ids, np.uint16),
+        "client": _base64_column(client_ids, np.uint16),
+        "seq": _base64_column(part["seq"].to_numpy(), np.uint32),
+        "functions": [shown(name, 16) for name in functions[:256]],
+        "keys": keys,
+        "clients": [client_name(process) for process in clients.tolist()],
+        "outcomes": list(OUTCOMES),
     }
+
+
+def _latency_quantiles(model: RunModel) -> dict[str, list[float | None]]:
+    starts_ns = model.succeeded["intended_ns"].to_numpy(np.int64)
+    latency_ms = model.succeeded["latency_ns"].to_numpy(np.float64) / 1e6
+    p50, p95, p99 = windowed_quantiles(starts_ns, latency_ms, model.duration_ns, model.window_ns, (0.5, 0.95, 0.99))
+    return {"p50": _rounded(p50, 3), "p95": _rounded(p95, 3), "p99": _rounded(p99, 3)}
+
+
+def _rounded(values: npt.NDArray[Any], decimals: int) -> list[float | None]:
+    return [None if math.isnan(value) else round(value, decimals) for value in values.tolist()]
+
+
+def _lane_data(lane: Lane) -> dict[str, Any]:
+    return {"kind": shown(lane.kind, 16), "device": lane.device, "bars": [_bar_data(bar) for bar in lane.bars]}
 
 
 def _availability_data(kind: str, found: Availability) -> dict[str, Any]:
@@ -126,11 +138,13 @@ def _bar_data(bar: Bar) -> dict[str, Any]:
 
 
 def _base64_column(values: npt.NDArray[Any], kind: type[np.unsignedinteger[Any]]) -> str:
-    top = np.iinfo(kind).max
-    return base64.b64encode(np.clip(values, 0, top).astype(np.dtype(kind).newbyteorder("<")).tobytes()).decode()
+    little_endian = np.dtype(kind).newbyteorder("<")
+    clipped = np.clip(values, 0, np.iinfo(kind).max)
+    return base64.b64encode(clipped.astype(little_endian).tobytes()).decode()
 
 
 def _names(values: list[Any]) -> tuple[list[str], npt.NDArray[np.int64]]:
+    """The distinct keys as text, and each value's index among them."""
     index_of: dict[Any, int] = {}
     ids = [index_of.setdefault(value, len(index_of)) for value in values]
     names = [shown(value, 24) for value in list(index_of)[:MAX_NAMES]]

@@ -20,7 +20,11 @@ def exit_evidence(code: int | None, lines: list[str], bug_line: str, process: st
     """``lines``: the last ``BUG_LINES`` of the program's output. ``process``: its name, if the node runs several."""
     evidence: Evidence = {"code": code, "said": "\n".join(lines[-EXIT_OUTPUT_LINES:])}
     bugs = [line for line in lines if bug_line and re.search(bug_line, line)]
-    return evidence | ({"bug": bugs[-1]} if bugs else {}) | ({"process": process} if process else {})
+    if bugs:
+        evidence["bug"] = bugs[-1]
+    if process:
+        evidence["process"] = process
+    return evidence
 
 
 def shell_code(code: int) -> int:

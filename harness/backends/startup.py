@@ -63,7 +63,10 @@ class SetUp:
 
     def record_exit(self, kind: str, node: str, evidence: Evidence) -> None:
         """Record an exit. If a node's first process fails, the start has failed, even if other processes remain."""
-        (self.ended if kind == "exit" or evidence.get("code") else self.background).setdefault(node, evidence)
+        if kind == "exit" or evidence.get("code"):
+            self.ended.setdefault(node, evidence)
+        else:
+            self.background.setdefault(node, evidence)
 
     def not_started(self, error: Exception) -> UserError:
         """Return the error for a program that could not be executed, usually because it is not installed."""
@@ -76,10 +79,13 @@ class SetUp:
 
     def all_listen(self) -> bool:
         """Whether every node listens on a TCP port that others can reach, or some node has exited."""
-        return bool(self.ended) or all(
-            any(address in (node.address, *ANYWHERE) for address, _ in self.backend.listening(node.name))
-            for node in self.backend.cluster.nodes
-        )
+        if self.ended:
+            return True
+        for node in self.backend.cluster.nodes:
+            addresses = {address for address, _ in self.backend.listening(node.name)}
+            if addresses.isdisjoint((node.address, *ANYWHERE)):
+                return False
+        return True
 
     def settled(self) -> bool:
         """Whether start-up is over: all nodes are up and one serves clients, or it is clear that this will not happen."""
@@ -97,18 +103,20 @@ class SetUp:
             return
         self._report_s = time.monotonic() + REPORT_S
         waiting = [name for name, state in self.backend.clients.nodes.items() if state not in ("ready", "refuses")]
-        for name in waiting[:1]:
-            if error := self._last_error(name):
-                print(f"note: {name} is not ready yet; its last error: {error}", file=sys.stderr)
-                self._report_s = math.inf
+        error = self._last_error(waiting[0]) if waiting else ""
+        if error:
+            print(f"note: {waiting[0]} is not ready yet; its last error: {error}", file=sys.stderr)
+            self._report_s = math.inf
 
     def _last_error(self, node: str, process: str = "") -> str:
         """Return the last line of the node's logs that looks like an error, or ""."""
         logs = sorted(self.logs.glob(f"{node}.{process}*.log"))
         recent = (line for log in logs for line in last_lines(log, ERROR_LINES))
         lines = [line for line in recent if ERROR.search(line) and not INFO.search(line)]
-        fatal = [line for line in lines if FATAL.search(line)]
-        return _printable((fatal or lines)[-1].strip()) if lines else ""
+        if not lines:
+            return ""
+        most_severe = [line for line in lines if FATAL.search(line)] or lines
+        return _printable(most_severe[-1].strip())
 
     def must_be_ready(self) -> None:
         """Raises UserError with what is wrong, and what to do about it."""
@@ -242,7 +250,8 @@ def listening(pid: int) -> list[tuple[str, int]]:
             if state == TCP_LISTEN:
                 address, port = local.split(":")
                 words = [int(address[at : at + 8], 16) for at in range(0, len(address), 8)]
-                endpoints.append((socket.inet_ntop(family, struct.pack(f"={len(words)}I", *words)), int(port, 16)))
+                packed = struct.pack(f"={len(words)}I", *words)
+                endpoints.append((socket.inet_ntop(family, packed), int(port, 16)))
     return endpoints
 
 

@@ -102,7 +102,8 @@ def _workload_spec(name: str, options: dict[str, Any], note: Callable[[str], Non
 
 def _faults(options: dict[str, Any], seed: int, duration_ns: int, note: Callable[[str], None]) -> list[Fault]:
     """Alternate between an interval without faults and an interval with one fault."""
-    kinds = [one.strip() for one in (options["nemesis"] or "").split(",") if one.strip() not in ("", "none")]
+    words = [word.strip() for word in (options["nemesis"] or "").split(",")]
+    kinds = [word for word in words if word not in ("", "none")]
     for kind in kinds:
         if kind not in FAULTS:
             raise UserError(f"--nemesis {kind}{did_you_mean(kind, FAULTS)}: the choices are {', '.join(FAULTS)}")
@@ -110,18 +111,18 @@ def _faults(options: dict[str, Any], seed: int, duration_ns: int, note: Callable
     if options["node_count"] == 1 and on_links:
         note(f"--nemesis {','.join(on_links)} has no effect on a single node")
         kinds = [kind for kind in kinds if kind not in on_links]
+    if not kinds:
+        return []
     draw = stream(f"{seed}/maelstrom")
     interval_ns = min(int(options["nemesis_interval"] * 1e9), duration_ns // 3)
     faults = []
     last_ns = duration_ns - interval_ns // 2  # a later fault would be too short to have an effect
-    if kinds:
-        for at_ns in range(interval_ns, last_ns, 2 * interval_ns):
-            kind = choice(draw, kinds)
-            shape = choice(draw, PARTITIONS)
-            params: Any = {"shape": shape} if kind == "partition" and options["node_count"] > 2 else {}
-            on_messages = KINDS[kind].device == "link" and kind != "partition"
-            lasts_ns = min(interval_ns, duration_ns - at_ns)
-            faults.append(
-                Fault(kind, "all" if on_messages else "one", at_ns=at_ns, duration_ns=lasts_ns, params=params)
-            )
+    for at_ns in range(interval_ns, last_ns, 2 * interval_ns):
+        kind = choice(draw, kinds)
+        shape = choice(draw, PARTITIONS)
+        params: Any = {"shape": shape} if kind == "partition" and options["node_count"] > 2 else {}
+        on_messages = KINDS[kind].device == "link" and kind != "partition"
+        target = "all" if on_messages else "one"
+        lasts_ns = min(interval_ns, duration_ns - at_ns)
+        faults.append(Fault(kind, target, at_ns=at_ns, duration_ns=lasts_ns, params=params))
     return faults

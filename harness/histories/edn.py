@@ -16,7 +16,14 @@ from harness.checkers.linearizability.history import Truth, freeze
 from harness.histories.events import FormatError, decode_utf8
 
 CHUNK_BYTES = 1 << 20
-TOKEN = re.compile(r'#\{|#_|[{}\[\]()]|"(?:[^"\\]|\\.)*"?|;[^\n]*|\\.[^\s,{}\[\]()";]*|[^\s,{}\[\]()";\\]+', re.DOTALL)
+TOKEN = re.compile(
+    r"#\{|#_|[{}\[\]()]"  # a bracket, or the discard mark
+    r'|"(?:[^"\\]|\\.)*"?'  # a string, perhaps cut off
+    r"|;[^\n]*"  # a comment
+    r'|\\.[^\s,{}\[\]()";]*'  # a character
+    r'|[^\s,{}\[\]()";\\]+',  # any other atom
+    re.DOTALL,
+)
 _CLOSERS = {"{": "}", "[": "]", "(": ")", "#{": "}"}
 _NUMBER = re.compile(r"([+-]?)(?:(0|[1-9]\d*)|0[xX]([\da-fA-F]+)|0([0-7]+)|(\d\d?)[rR](\w+))N?$")
 _SPECIAL = frozenset({"##Inf", "##-Inf", "##NaN"})
@@ -105,8 +112,16 @@ def parse(tokens: list[str], at: int) -> tuple[Any, int]:
         raise ParseError(at, f"a {token!r} that closes nothing")
     if token not in _CLOSERS:
         after = _skip_prefixes(tokens, at)
-        return (parse_atom(token), at + 1) if after == at else parse(tokens, after)
-    closer, count = _CLOSERS[token], len(tokens)
+        if after > at:
+            return parse(tokens, after)
+        return parse_atom(token), at + 1
+    return _parse_collection(tokens, at)
+
+
+def _parse_collection(tokens: list[str], at: int) -> tuple[Any, int]:
+    token = tokens[at]
+    closer = _CLOSERS[token]
+    count = len(tokens)
     items: list[Any] = []
     at += 1
     while at < count and (inner := tokens[at]) != closer:
@@ -124,8 +139,10 @@ def parse(tokens: list[str], at: int) -> tuple[Any, int]:
             items.append(freeze(item) if type(item) is dict and not is_map_value else item)
     if at == count:
         raise Incomplete
+    if token == "#{":
+        return frozenset(items), at + 1
     if token != "{":
-        return (frozenset(items) if token == "#{" else tuple(items)), at + 1
+        return tuple(items), at + 1
     if len(items) % 2:
         raise ParseError(at, "a map with an odd number of forms")
     return dict(zip(items[0::2], items[1::2], strict=True)), at + 1
@@ -135,8 +152,10 @@ def _skip_prefixes(tokens: list[str], at: int) -> int:
     """Skip the prefixes of a form: a discarded form, metadata (``^:m``, ``^{…}``), or a tag (including ``#`` of ``#"…"``)."""
     token = tokens[at]
     if token in ("#_", "^"):
-        return parse(tokens, at + 1)[1]
-    if token[0] == "^" or (token[0] == "#" and token not in _SPECIAL and token[1:2] not in ("{", "'")):
+        _, after = parse(tokens, at + 1)
+        return after
+    is_tag = token[0] == "#" and token not in _SPECIAL and token[1:2] not in ("{", "'")
+    if is_tag or token[0] == "^":
         return at + 1
     return at
 

@@ -13,7 +13,11 @@ from harness.checkers.linearizability.history import UNKNOWN
 from harness.histories.events import Event, FunctionNames
 from harness.histories.frozen_types import Frozen
 
-_FIELD = re.compile(r"(:[\w.-]+) (:?)(\[[^\"{}]*?\](?=[,} ]+(?::|$))|[^\s,\[\]{}\"]+)")
+_FIELD = re.compile(
+    r"(?P<name>:[\w.-]+) "
+    r"(?P<colon>:?)"  # if the value is a keyword
+    r"(?P<value>\[[^\"{}]*?\](?=[,} ]+(?::|$))|[^\s,\[\]{}\"]+)"  # a vector, or one token
+)
 _STEPS = (":append", ":r", ":w", ":read", ":write", ":send", ":poll")
 _TYPES: dict[str, Any] = {
     "type": Literal["invoke", "ok", "fail", "info"],
@@ -33,14 +37,12 @@ class Layout:
         self.replacements = exchanges
         absent = [name for name in Event.__struct_fields__ if name not in fields]
         defaults = {"line": 0, "seen": UNKNOWN}
-        struct = msgspec.defstruct(
-            "EdnEvent",
-            [(name, _TYPES.get(name, Any)) for name in fields] + [(name, Any, defaults.get(name)) for name in absent],
-            array_like=True,
-            gc=False,
-        )
-        self.decoder = msgspec.json.Decoder(struct)
-        self.fits = re.compile("".join(rf"{re.escape(edn)}:?[^,\"{{}}]*+" for edn, _ in exchanges[:-1]) + r"\}$").match
+        columns: list[Any] = [(name, _TYPES.get(name, Any)) for name in fields]
+        columns += [(name, Any, defaults.get(name)) for name in absent]
+        self.decoder = msgspec.json.Decoder(msgspec.defstruct("EdnEvent", columns, array_like=True, gc=False))
+        any_value = r":?[^,\"{}]*+"
+        pattern = "".join(re.escape(edn) + any_value for edn, _ in exchanges[:-1])
+        self.fits = re.compile(pattern + r"\}$").match
         """Whether a line may have this layout."""
 
     @classmethod
@@ -52,27 +54,38 @@ class Layout:
         names[f":{key_field or 'key'}"] = "key"
         replacements: list[tuple[str, str]] = []
         fields: list[str] = []
-        at, quote = 0, ""
+        keywords: set[str] = set()  # the fields whose value is a keyword, and so becomes a string
+        at = 0
+        quote = ""
         for found in _FIELD.finditer(line):
-            between = line[at : found.start(3)]
-            if found.start() - at > 2 or (at and found.start() == at) or between in dict(replacements):
+            is_first = not fields
+            gap = found.start() - at
+            between = line[at : found.start("value")]
+            if gap > 2 or (gap == 0 and not is_first) or between in dict(replacements):
                 return None
-            opening_quote = '"' if found[2] else ""
-            replacements.append((between, f"{quote},{opening_quote}" if at else f"[{opening_quote}"))
-            fields.append(names.get(found[1], f"other_{len(fields)}"))
-            at, quote = found.end(), opening_quote
-        if line[at:] != "}" or not {"type", "f", "process", "value"} <= set(fields) or len(set(fields)) < len(fields):
+            field = names.get(found["name"], f"other_{len(fields)}")
+            separator = "[" if is_first else f"{quote},"  # also closes the previous value
+            quote = '"' if found["colon"] else ""
+            if quote:
+                keywords.add(field)
+            replacements.append((between, separator + quote))
+            fields.append(field)
+            at = found.end()
+        is_complete = line[at:] == "}" and {"type", "f", "process", "value"} <= set(fields)
+        has_duplicates = len(set(fields)) < len(fields)
+        if not is_complete or has_duplicates:
             return None
-        keywords = {name for name, (_, json) in zip(fields, replacements, strict=True) if json.endswith('"')}
         if not {"type", "f"} <= keywords or "value" in keywords:
             return None
-        return cls([*replacements, ("}\n", f"{quote}]\n")], fields)
+        replacements.append(("}\n", f"{quote}]\n"))
+        return cls(replacements, fields)
 
     def events(self, text: str, names: FunctionNames) -> list[Event] | None:
         """Parse ``text``, which consists of whole lines, into events. Returns None if any line has a different layout."""
         if '"' in text or "\\" in text:
             return None
-        text += "" if text.endswith("\n") else "\n"
+        if not text.endswith("\n"):
+            text += "\n"
         lines = text.count("\n")
         for edn, json in self.replacements:
             text = text.replace(edn, json)

@@ -7,7 +7,7 @@ once the lease is revoked. Range reads and reads at old revisions are skipped.
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.histories import native
@@ -16,6 +16,20 @@ from harness.histories.pairing import Block, in_blocks
 from harness.histories.task import ReadTask
 
 _SIGNATURE = re.compile(r'"Input"\s*:\s*\{\s*"Type"\s*:\s*"(txn|range|leaseGrant|leaseRevoke|defragment|compact)"')
+
+
+class Request(NamedTuple):
+    """An operation on one key."""
+
+    f: str
+    key: str
+    argument: Any = None
+    result: Any = None
+    may_happen: bool = False
+    """Whether its outcome is unknown, whatever the reply says."""
+    applied: bool | None = None
+    seen: Any = UNKNOWN
+    """The value that a failed compare-and-set found."""
 
 
 def matches(head: str) -> bool:
@@ -32,15 +46,14 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
         output = row.get("Output") or {}
         indeterminate = bool(output.get("Error") or output.get("ClientError") or output.get("Persisted"))
         requests = translator.requests(row["Input"], output, indeterminate=indeterminate)
-        skipped += not requests
+        if not requests:
+            skipped += 1
         client = row.get("ClientId", row.get("ClientID", position))
-        for number, (f, key, argument, result, details) in enumerate(requests):
+        for number, op in enumerate(requests):
             process = f"{client}.{number}" if number else client
-            unknown = indeterminate or details.get("may_happen", False)
-            events.append(Event("invoke", process, f, argument, line, row["Call"], key))
-            seen = details.get("seen", UNKNOWN)
-            type_ = "info" if unknown else "ok"
-            events.append(Event(type_, process, f, result, line, row["Return"], key, details.get("applied"), seen))
+            type_ = "info" if indeterminate or op.may_happen else "ok"
+            events.append(Event("invoke", process, op.f, op.argument, line, row["Call"], op.key))
+            events.append(Event(type_, process, op.f, op.result, line, row["Return"], op.key, op.applied, op.seen))
     if skipped:
         task.note(f"{skipped} requests were skipped because they do not read or change a single key")
     yield from in_blocks(events)
@@ -48,9 +61,17 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
 
 def _value_or_hash(value: Any) -> Any:
     """Return the value, or its hash if the report stores only that, as it does for long values."""
-    if isinstance(value, Mapping):
-        return value.get("Value") or (f"#{value['Hash']}" if value.get("Hash") else value.get("Value", ""))
-    return value
+    if not isinstance(value, Mapping):
+        return value
+    if value.get("Hash") and not value.get("Value"):
+        return f"#{value['Hash']}"
+    return value.get("Value", "")
+
+
+def _list_at(record: Mapping[str, Any], outer: str, inner: str) -> list[Any]:
+    """``record[outer][inner]``, or an empty list if either is missing or null."""
+    part = record.get(outer) or {}
+    return part.get(inner) or []
 
 
 def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
@@ -59,7 +80,8 @@ def _operation(operation: Mapping[str, Any]) -> tuple[str, str, Any]:
     part = operation.get(kind.capitalize()) or operation
     if kind in ("range", "get"):
         is_range = part.get("End") or part.get("WithPrefix")
-        return ("unsupported" if is_range else "read"), part.get("Start", part.get("Key", "")), None
+        f = "unsupported" if is_range else "read"
+        return f, part.get("Start", part.get("Key", "")), None
     f = {"put": "write", "delete": "delete"}.get(kind, "unsupported")
     return f, part.get("Key", ""), _value_or_hash(part.get("Value"))
 
@@ -69,29 +91,25 @@ def _values_by_revision(rows: list[Mapping[str, Any]]) -> dict[tuple[str, int], 
     found: dict[tuple[str, int], Any] = {}
     for row in rows:
         output = row.get("Output") or {}
-        transaction = row["Input"].get("Txn") or {}
         answer = output.get("Txn") or {}
-        steps = transaction.get("OperationsOnFailure" if answer.get("Failure") else "OperationsOnSuccess") or []
-        for f, key, value in map(_operation, steps if output.get("Revision") else ()):
-            if f == "write":
-                found[key, output["Revision"]] = value
+        branch = "OperationsOnFailure" if answer.get("Failure") else "OperationsOnSuccess"
+        if revision := output.get("Revision"):
+            for f, key, value in map(_operation, _list_at(row["Input"], "Txn", branch)):
+                if f == "write":
+                    found[key, revision] = value
         for pair in _reply_pairs(output):
             found[pair["Key"], pair["ModRevision"]] = _value_or_hash(pair["Value"])
     return found
 
 
 def _reply_pairs(output: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
-    yield from (output.get("Range") or {}).get("KVs") or ()
-    yield from _result_pairs((output.get("Txn") or {}).get("Results") or ())
+    yield from _list_at(output, "Range", "KVs")
+    yield from _result_pairs(_list_at(output, "Txn", "Results"))
 
 
 def _result_pairs(results: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
     for result in results:
-        yield from result.get("KVs") or (result.get("RangeResponse") or {}).get("KVs") or ()
-
-
-Request = tuple[str, str, Any, Any, dict[str, Any]]
-"""(function, key, argument, result, details). Details: ``may_happen`` (outcome unknown), a cas's ``applied`` and ``seen``."""
+        yield from result.get("KVs") or _list_at(result, "RangeResponse", "KVs")
 
 
 class _Translator:
@@ -102,7 +120,7 @@ class _Translator:
         self.leased: dict[Any, dict[str, None]] = {}
         """For each lease id, every key that was ever attached to the lease."""
         for row in rows:
-            for step in (row["Input"].get("Txn") or {}).get("OperationsOnSuccess") or ():
+            for step in _list_at(row["Input"], "Txn", "OperationsOnSuccess"):
                 put = step.get("Put") or step
                 if put.get("LeaseID"):
                     self.leased.setdefault(put["LeaseID"], {})[put.get("Key", "")] = None
@@ -112,32 +130,36 @@ class _Translator:
             part = request["Range"]
             if part.get("End") or part.get("Revision"):
                 return []  # a range read, or a read at an old revision
-            return [("read", part["Start"], None, _first_value(_reply_pairs(output)), {})]
+            return [Request("read", part["Start"], result=_first_value(_reply_pairs(output)))]
         if request.get("LeaseRevoke"):
             keys = self.leased.get(request["LeaseRevoke"].get("LeaseID"), {})
-            return [("delete", key, None, None, {"may_happen": True}) for key in keys]
-        transaction = request.get("Txn") or {}
-        conditions = transaction.get("Conditions") or []
-        steps = transaction.get("OperationsOnSuccess") or []
-        on_failure = transaction.get("OperationsOnFailure") or []
+            return [Request("delete", key, may_happen=True) for key in keys]
+        conditions = _list_at(request, "Txn", "Conditions")
+        steps = _list_at(request, "Txn", "OperationsOnSuccess")
+        on_failure = _list_at(request, "Txn", "OperationsOnFailure")
         answer = output.get("Txn") or {}
         if len(conditions) == 1 and len(steps) == 1:
             f, key, value = _operation(steps[0])
             if conditions[0].get("Key") == key and f in ("write", "delete"):
-                return [self._compare_and_set(key, None if f == "delete" else value, conditions[0], on_failure, answer)]
+                new = None if f == "delete" else value
+                return [self._compare_and_set(key, new, conditions[0], on_failure, answer)]
         if indeterminate and conditions:
-            return _per_key((steps + on_failure), [], may_happen=True)
-        return _per_key(on_failure if answer.get("Failure") else steps, answer.get("Results") or [])
+            return _per_key(steps + on_failure, [], may_happen=True)
+        executed = on_failure if answer.get("Failure") else steps
+        return _per_key(executed, answer.get("Results") or [])
 
     def _compare_and_set(
         self, key: str, new: Any, condition: Mapping[str, Any], on_failure: list[Any], answer: Mapping[str, Any]
     ) -> Request:
         revision = condition.get("ExpectedRevision") or 0
         expected = self.values.get((key, revision), f"revision {revision}") if revision else None
-        details: dict[str, Any] = {"applied": not answer.get("Failure")}
-        if answer.get("Failure") and len(on_failure) == 1 and _operation(on_failure[0])[:2] == ("read", key):
-            details["seen"] = _first_value(_result_pairs(answer.get("Results") or ()))
-        return "cas", key, (expected, new), (expected, new), details
+        applied = not answer.get("Failure")
+        seen: Any = UNKNOWN
+        if not applied and len(on_failure) == 1:
+            f, read_key, _ = _operation(on_failure[0])
+            if f == "read" and read_key == key:
+                seen = _first_value(_result_pairs(answer.get("Results") or ()))
+        return Request("cas", key, (expected, new), (expected, new), applied=applied, seen=seen)
 
 
 def _per_key(steps: list[Any], results: list[Any], *, may_happen: bool = False) -> list[Request]:
@@ -145,10 +167,11 @@ def _per_key(steps: list[Any], results: list[Any], *, may_happen: bool = False) 
     found: dict[str, Request] = {}
     for position, step in enumerate(steps):
         f, key, value = _operation(step)
-        if f == "unsupported" or (f == "read" and (key in found or position >= len(results))):
-            continue
-        answer = _first_value(_result_pairs(results[position : position + 1])) if f == "read" else value
-        found[key] = f, key, value, answer, {"may_happen": may_happen}
+        if f in ("write", "delete"):
+            found[key] = Request(f, key, argument=value, result=value, may_happen=may_happen)
+        elif f == "read" and key not in found and position < len(results):
+            result = _first_value(_result_pairs([results[position]]))
+            found[key] = Request(f, key, result=result, may_happen=may_happen)
     return list(found.values())
 
 

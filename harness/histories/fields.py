@@ -25,16 +25,14 @@ def _timestamp_names(words: str) -> str:
     """Timestamp names: ``start`` -> ``startat starttime … start started``. The most ambiguous come last."""
     stems = words.split()
     past = [f"{word}d" if word.endswith("e") else f"{word}ed" for word in stems]
-    return " ".join([name + end for end in ("at", "time", "timestamp", "ts", "on", "") for name in [*stems, *past]])
+    endings = ("at", "time", "timestamp", "ts", "on", "")
+    return " ".join(name + ending for ending in endings for name in stems + past)
 
 
-_RESULT_NAMES = " ".join(
-    ["result output out response res answer returned"]
-    + [
-        word + end
-        for end in ("value", "val")
-        for word in ["return", "returned", "read", "result", "output", "response", "observed", "actual"]
-    ]
+_RESULT_NAMES = (
+    "result output out response res answer returned "
+    "returnvalue returnedvalue readvalue resultvalue outputvalue responsevalue observedvalue actualvalue "
+    "returnval returnedval readval resultval outputval responseval observedval actualval"
 )
 
 
@@ -82,9 +80,11 @@ _IN_REPLY = {
 _SHARED_ROLES = ("result", "ok", "error", "applied")
 """Roles that several fields can share."""
 _CONTEXT = re.compile(
-    r"(mod|create|raft|log|commit|cluster|member)?(node|server|host|hostname|replica|endpoint|addr|address|peer|leader|target|port|url|region|zone|dc|shard|partition"
-    r"|attempt|retry|retries|redirect|term|epoch|revision|rev|version|lsn|offset|slot|ttl|size|bytes|seed|run|test|trace|span"
-    r"|level|model|logger|tag|label|comment|note|final|intended|consistency|debug|uuid|inreplyto)s?(id|name|count|no|index)?"
+    r"(mod|create|raft|log|commit|cluster|member)?"
+    r"(node|server|host|hostname|replica|endpoint|addr|address|peer|leader|target|port|url|region|zone|dc|shard"
+    r"|partition|attempt|retry|retries|redirect|term|epoch|revision|rev|version|lsn|offset|slot|ttl|size|bytes|seed"
+    r"|run|test|trace|span|level|model|logger|tag|label|comment|note|final|intended|consistency|debug|uuid|inreplyto)"
+    r"s?(id|name|count|no|index)?"
     r"|(cluster|member|msg|message|req|request|op|txn|tx|correlation|client|thread|session)?id|(log|commit|raft)index"
 )
 """Names of fields that say where and how an operation ran, and never what it returned."""
@@ -163,7 +163,8 @@ def is_context(name: str) -> bool:
     """Whether the name alone shows that the field is metadata (a time, an id, a host), not a value or an outcome."""
     word = leaf(name)
     measured = ROLE_BY_NAME.get(word) in (*TIMES, "process", "index", "id") and word not in _AMBIGUOUS_TIME_NAMES
-    return measured or without_unit(name)[1] is not None or _CONTEXT.fullmatch(word) is not None
+    _, unit = without_unit(name)
+    return measured or unit is not None or _CONTEXT.fullmatch(word) is not None
 
 
 def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | None = None) -> Fields:
@@ -179,10 +180,13 @@ def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | N
     shared = {name for role in ("ok", "applied", "seen") for name in fields.all(role)}
     chosen = set(names)
     for role, column in _candidates(columns):
-        if column in taken and not (role in ("result", "value") and column in shared and role not in names):
+        may_also_hold_value = role in ("result", "value") and column in shared and role not in names
+        if column in taken and not may_also_hold_value:
             continue
-        shareable = role in _SHARED_ROLES or ("." in str(column) and role in ("value", "key"))
-        is_filled = role in names and (not shareable or (role in chosen and role == "result"))
+        is_nested = "." in str(column)
+        shareable = role in _SHARED_ROLES or (is_nested and role in ("value", "key"))
+        is_users_result = role == "result" and role in chosen
+        is_filled = is_users_result or (role in names and not shareable)
         if is_filled or not _fits(role, column, rows):
             continue
         taken.add(column)
@@ -202,14 +206,15 @@ def infer_fields(rows: Sequence[Mapping[str, Any]], given: Mapping[str, str] | N
 def _explicit_fields(columns: list[str], given: Mapping[str, str]) -> Fields:
     fields = Fields({}, {})
     for role_name, listed in given.items():
-        role = IGNORE if role_name == IGNORE else ROLE_BY_NAME.get(without_unit(role_name)[0])
+        role_word, role_unit = without_unit(role_name)
+        role = IGNORE if role_name == IGNORE else ROLE_BY_NAME.get(role_word)
         if role is None:
             raise ValueError(
                 f"--fields {role_name}={listed}: no such role; the roles are {', '.join([*ROLES, IGNORE])}"
             )
         wanted = [listed] if listed in columns else listed.split("+")
         for column in wanted:
-            matches = [name for name in columns if name == column or normalize_name(name) == normalize_name(column)][:1]
+            matches = [name for name in columns if normalize_name(name) == normalize_name(column)][:1]
             if role == IGNORE:
                 matches += [name for name in columns if str(name).startswith(f"{column}.")]
             if not matches:
@@ -217,7 +222,8 @@ def _explicit_fields(columns: list[str], given: Mapping[str, str]) -> Fields:
                 raise ValueError(f"--fields {role_name}={column}: no such field; the fields are {available}")
             if role == IGNORE or fields.names.setdefault(role, matches[0]) != matches[0]:
                 fields.more.setdefault(role, []).extend(matches)
-            unit = without_unit(role_name)[1] or without_unit(matches[0])[1]
+            _, column_unit = without_unit(matches[0])
+            unit = role_unit or column_unit
             if unit is not None:
                 fields.units[role] = unit
     return fields
@@ -233,7 +239,8 @@ def _candidates(columns: list[str]) -> Iterator[tuple[str, str]]:
             whole.setdefault(word, []).append(name)
         outer, dot, _ = str(name).partition(".")
         if dot:
-            (in_reply if normalize_name(outer) in REPLIES else elsewhere).setdefault(leaf(name), []).append(name)
+            nested = in_reply if normalize_name(outer) in REPLIES else elsewhere
+            nested.setdefault(leaf(name), []).append(name)
     for named, roles in ((whole, ROLES), (in_reply, _IN_REPLY), (elsewhere, ROLES)):
         for role, spellings in roles.items():
             for spelling in spellings.split():
@@ -252,17 +259,14 @@ def note_unused(fields: Fields, rows: Iterable[Mapping[str, Any]], note: Callabl
         note(f"not used: {', '.join(unused[:8])}{more} (use --fields to say what a field means)")
 
 
-EVENT_TYPES: dict[str, str] = {
-    name: type_
-    for type_, names in {
-        "invoke": "invoke invocation invoked call called start started begin request req ask asked issue",
-        "ok": "ok return returned end ended finish finished complete completed completion response resp reply done success",
-        "fail": "fail failed failure rejected refused aborted abort",
-        "info": "info unknown timeout timedout crash crashed indeterminate maybe ambiguous error unavailable deadlineexceeded "
-        "cancelled canceled disconnected lost noresponse noanswer",
-    }.items()
-    for name in names.split()
+_TYPE_SPELLINGS = {
+    "invoke": "invoke invocation invoked call called start started begin request req ask asked issue",
+    "ok": "ok return returned end ended finish finished complete completed completion response resp reply done success",
+    "fail": "fail failed failure rejected refused aborted abort",
+    "info": "info unknown timeout timedout crash crashed indeterminate maybe ambiguous error unavailable "
+    "deadlineexceeded cancelled canceled disconnected lost noresponse noanswer",
 }
+EVENT_TYPES: dict[str, str] = {name: type_ for type_, names in _TYPE_SPELLINGS.items() for name in names.split()}
 """Maps an event type in the file to Jepsen's type. Errors map to ``info``, since the operation may have taken effect."""
 
 
@@ -285,7 +289,10 @@ def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
             return not empty and all(is_time(value) for value in values[:100])
         return not any(isinstance(value, (bool, Mapping, list, tuple)) for value in values)
     if role in ("found", "seen"):
-        return all(isinstance(value, (bool, Truth)) for value in values) is (role == "found") or not values
+        are_flags = all(isinstance(value, (bool, Truth)) for value in values)
+        if role == "found":
+            return are_flags
+        return not values or not are_flags
     if role == "ok":
         if leaf(column) not in _FLAGS and any(str(value) in ("0", "1") for value in values):
             return False  # a status of 0 means success to some programs and failure to others
@@ -300,7 +307,10 @@ def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:
         left, _, right = map(str.strip, pair.partition("="))
         if not left or not right:
             raise ValueError(f"{option} {pair}: expected NAME=OTHER, such as {option} start=call_ms,op=kind")
-        if left in found and option != "--fields" and found[left] != right:
+        if left not in found:
+            found[left] = right
+        elif option == "--fields":
+            found[left] += f"+{right}"
+        elif found[left] != right:
             raise ValueError(f"{option}: {left} is given twice, as {found[left]} and as {right}")
-        found[left] = f"{found[left]}+{right}" if left in found and option == "--fields" else right
     return found

@@ -82,20 +82,37 @@ def is_flat(rows: Iterable[Record]) -> bool:
     return True
 
 
+def _values_are_requests(rows: Sequence[Record]) -> bool:
+    """Whether the field ``value`` always holds a map such as ``{"key": "x", "value": 1}``."""
+    has_key = False
+    for row in rows:
+        value = row.get("value")
+        if value is None:
+            continue
+        if not isinstance(value, Mapping):
+            return False
+        parts = set(map(normalize_name, value))
+        if not parts <= _REQUEST_PARTS:
+            return False
+        if parts & {"key", "k"}:
+            has_key = True
+    return has_key
+
+
 class _Flattener:
     def __init__(self, rows: Sequence[Record], names: FunctionNames, given: Iterable[str]) -> None:
         self.nested = rows
         self.names = names
         self.given = {name for listed in given for name in listed.split("+")}
+        """The fields that the user named."""
         self.paths = {name[:at] for name in self.given for at, letter in enumerate(name) if letter == "."}
-        values = [row["value"] for row in rows if row.get("value") is not None]
-        maps = [set(map(normalize_name, value)) for value in values if isinstance(value, Mapping)]
-        are_requests = len(maps) == len(values) and all(parts <= _REQUEST_PARTS for parts in maps)
-        if are_requests and any(parts & {"key", "k"} for parts in maps):
+        """The maps that must be flattened: ``a`` and ``a.b``, if the user named ``a.b.c``."""
+        if _values_are_requests(rows):
             self.paths.add("value")
         self.documents: set[frozenset[Any]] = set()
         """The sets of keys of the maps that are written as values."""
         self.registers = False
+        """Whether any record is a write, an append or a compare-and-set."""
 
     def rows(self) -> list[Record]:
         """Flatten the records, requests first: a map in a reply that has the same keys as a written map is a value."""
@@ -105,7 +122,8 @@ class _Flattener:
             if {self.names[word] for word in words} & {"write", "cas", "append"}:
                 self.registers = True
                 maps = (value for name, value in row.items() if isinstance(value, Mapping) and leaf(name) in _DATA)
-                self.documents.update(() if _is_completion(row) else map(frozenset, maps))
+                if not _is_completion(row):
+                    self.documents.update(map(frozenset, maps))
         return [self.flatten(row, "", replies=True) for row in flat]
 
     def flatten(self, record: Record, prefix: str, *, replies: bool) -> dict[str, Any]:
@@ -128,12 +146,14 @@ class _Flattener:
         function: Any = next(iter(inner), None)
         if word in _TAGGED_FUNCTION_FIELDS and len(inner) == 1 and self.names[function] in KNOWN_FUNCTIONS:
             arguments = self.flatten({"args": inner[function]}, "", replies=False)
-            return {"op" if word in _REQUESTS else path: function} | arguments
+            function_field = "op" if word in _REQUESTS else path
+            return {function_field: function} | arguments
         if word in _REQUESTS:
-            data = word not in ("input", "request") and not parts & _REQUEST_PARTS
+            is_data = word not in ("input", "request") and parts.isdisjoint(_REQUEST_PARTS)
         else:
-            data = word in _DATA and not (word in ("payload", "data") and parts <= _REQUEST_PARTS)
-        if (data or word in _ERRORS) and path not in self.paths:
+            wraps_request = word in ("payload", "data") and parts <= _REQUEST_PARTS
+            is_data = word in _DATA and not wraps_request
+        if (is_data or word in _ERRORS) and path not in self.paths:
             return {path: inner}
         return self.flatten(inner, f"{path}.", replies=False)
 
@@ -154,22 +174,34 @@ class _Flattener:
         named_by_user = path in self.paths or any(f"{path}.{tag}" in self.given for tag in inner)
         if len(inner) == 1 and not named_by_user:
             ((tag, content),) = inner.items()
-            tag, word = str(tag), normalize_name(tag)
-            if word in ("ok", "some") and (tag != "ok" or not is_flag(content)):
-                return self.flatten({path: content}, "", replies=True)
-            if word in ("err", "error") and tag[0].isupper():
-                return {f"{path}.{tag}": content or tag}
-            looks_like_variant = content is None or (tag[:1].isupper() and isinstance(content, Mapping))
-            variant = looks_like_variant and word not in _STATUS | _CONTENTS | _DATA | REPLIES
-            if variant or (word not in _STATUS | _CONTENTS and outcome_of(tag, self.names.own) not in (None, "ok")):
-                fields = content if isinstance(content, Mapping) else {}
-                return {f"{path}.type": tag} | self.flatten(fields, f"{path}.", replies=True)
+            variant = self.variant(path, str(tag), content)
+            if variant is not None:
+                return variant
         return self.flatten(inner, f"{path}.", replies=True)
+
+    def variant(self, path: str, tag: str, content: Any) -> dict[str, Any] | None:
+        """Flatten the reply ``{tag: content}`` as a tagged union. None if the tag is an ordinary field."""
+        word = normalize_name(tag)
+        is_success_flag = tag == "ok" and is_flag(content)
+        if word in ("ok", "some") and not is_success_flag:  # {"Ok": 5}
+            return self.flatten({path: content}, "", replies=True)
+        if word in ("err", "error") and tag[0].isupper():  # {"Err": "timeout"}
+            return {f"{path}.{tag}": content or tag}
+        if word in _STATUS | _CONTENTS:
+            return None
+        looks_like_variant = content is None or (tag[:1].isupper() and isinstance(content, Mapping))
+        names_failure = outcome_of(tag, self.names.own) not in (None, "ok")
+        if names_failure or (looks_like_variant and word not in _DATA | REPLIES):  # {"NotLeader": {"hint": 2}}
+            fields = content if isinstance(content, Mapping) else {}
+            return {f"{path}.type": tag} | self.flatten(fields, f"{path}.", replies=True)
+        return None
 
 
 def _is_completion(row: Record) -> bool:
-    types = (EVENT_TYPES.get(normalize_name(row[name])) for name in row if leaf(name) in ("type", "event", "phase"))
-    return next(filter(None, types), "invoke") != "invoke"
+    for name, value in row.items():
+        if leaf(name) in ("type", "event", "phase") and normalize_name(value) in EVENT_TYPES:
+            return EVENT_TYPES[normalize_name(value)] != "invoke"
+    return False
 
 
 def _unpack_steps(rows: list[Record], name: str) -> list[Record]:
@@ -197,14 +229,21 @@ def _step(step: Any) -> list[Any] | None:
     if len(step) == 1 and canonical[function] in KNOWN_FUNCTIONS and isinstance(step[function], Mapping):
         step = {"f": function, **step[function]}
     words = {normalize_name(name): name for name in step}
-    found = []
-    for extra_names, role in (("t type", "f"), ("x", "key"), ("version result", "value")):
-        at = next((words[word] for word in [role, *ROLES[role].split(), *extra_names.split()] if word in words), None)
-        if at is None and role != "value":
-            return None
-        found.append(None if at is None else step[at])
-    function = canonical[found[0]]
-    return [function, *found[1:]] if function in ("read", "write", "append") else None
+
+    def field_for(role: str, *extra_spellings: str) -> Any:
+        spellings = [role, *ROLES[role].split(), *extra_spellings]
+        return next((words[word] for word in spellings if word in words), None)
+
+    f_field = field_for("f", "t", "type")
+    key_field = field_for("key", "x")
+    value_field = field_for("value", "version", "result")
+    if f_field is None or key_field is None:
+        return None
+    function = canonical[step[f_field]]
+    if function not in ("read", "write", "append"):
+        return None
+    value = None if value_field is None else step[value_field]
+    return [function, step[key_field], value]
 
 
 def _field_named(row: Record, names: tuple[str, ...]) -> str | None:

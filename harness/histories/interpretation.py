@@ -1,6 +1,7 @@
 """Interpret a history: parse its initial value, and find other interpretations under which an illegal history is legal."""
 
 import shlex
+from collections.abc import Iterable
 from typing import Any
 
 import msgspec
@@ -55,12 +56,14 @@ def _other_initial_values(history: History, part: History, model: Model, result:
         unknown.level = model.level
     if not check(part, unknown, steps=steps).legal:
         return []
+    has_several_keys = len({op.key for op in history.ops}) > 1
     for value in _observed_values(part)[:20]:
-        if check(part, type(model)(value), steps=steps).legal:
-            if len({op.key for op in history.ops}) > 1 and not check(history, type(model)(value), steps=steps).legal:
-                what = f"key {result.key} began with {show_value(value)}"
-                return [f"{what}, and other keys with different values (--init any)"]
-            return [f"it began with {show_value(value)} (--init {shlex.quote(show_value(value))})"]
+        if not check(part, type(model)(value), steps=steps).legal:
+            continue
+        shown = show_value(value)
+        if has_several_keys and not check(history, type(model)(value), steps=steps).legal:
+            return [f"key {result.key} began with {shown}, and other keys with different values (--init any)"]
+        return [f"it began with {shown} (--init {shlex.quote(shown)})"]
     return ["the keys had initial values (--init any)"]
 
 
@@ -82,7 +85,8 @@ def nil_read_as_unknown(op: Op) -> Op:
 def _observed_values(history: History) -> list[Any]:
     """The values that were observed, the earliest first."""
     seen: dict[Any, None] = {}
-    for op in sorted((op for op in history.ops if not op.pending), key=lambda op: op.ret):
+    completed = [op for op in history.ops if not op.pending]
+    for op in sorted(completed, key=lambda op: op.ret):
         if op.f == "read":
             seen[freeze(op.result)] = None
         elif op.f == "cas" and isinstance(op.value, tuple) and op.value:
@@ -94,21 +98,24 @@ def _observed_values(history: History) -> list[Any]:
 
 def unify_numbers_and_strings(history: History) -> History | None:
     """If integers are written but strings are read (1 and "1"), or the reverse, convert all to integers. Otherwise None."""
-    written_types = {type(item) for op in history.ops if op.f != "read" for item in _items(op.value)}
-    read_types = {type(item) for op in history.ops if op.f == "read" for item in _items(op.result)}
+    written_types = _item_types(op.value for op in history.ops if op.f != "read")
+    read_types = _item_types(op.result for op in history.ops if op.f == "read")
     if (written_types, read_types) not in (({int}, {str}), ({str}, {int})):
         return None
     ops = [replace(op, value=_as_number(op.value), result=_as_number(op.result)) for op in history.ops]
-    if any(type(item) is str for op in ops for item in (*_items(op.value), *_items(op.result))):
+    if str in _item_types(op.value for op in ops) | _item_types(op.result for op in ops):
         return None
     note = "numbers are written but strings are read, or the reverse; they count as the same"
     return replace(history, ops=ops, notes=[*history.notes, note])
 
 
-def _items(value: Any) -> tuple[Any, ...]:
-    """The items of a collection, or a single value as one item, leaving out None and UNKNOWN."""
-    items = tuple(value) if isinstance(value, (tuple, frozenset)) else (value,)
-    return tuple(item for item in items if item is not None and item is not UNKNOWN)
+def _item_types(values: Iterable[Any]) -> set[type]:
+    """The types of the values or, for collections, of their items. None and UNKNOWN are left out."""
+    types: set[type] = set()
+    for value in values:
+        items = value if isinstance(value, (tuple, frozenset)) else (value,)
+        types.update(type(item) for item in items if item is not None and item is not UNKNOWN)
+    return types
 
 
 def _as_number(value: Any) -> Any:

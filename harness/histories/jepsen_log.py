@@ -21,7 +21,11 @@ from harness.histories.pairing import Block, client_events_of, in_blocks
 from harness.histories.task import ReadTask
 
 LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]++(.*\S))?\s*$")
+"""An event: its process, type, function and the rest of the line."""
 _ROW = re.compile(r'"?(\d+|:?nemesis)(?:\.0+|E\+0+)?"?([;,\t|])"?:(?:invoke|ok|fail|info)\b')
+"""The start of an event that a spreadsheet has saved: its process and the separator."""
+_TYPES = (":invoke", ":ok", ":fail", ":info")
+_PROCESS = re.compile(r"\d+|:?nemesis")
 _CELL = re.compile(r'\t"(?=[^\t]*"")[^\t]+"\s*(?:\t|$)|^"')
 """A quoted spreadsheet cell, with inner quotes doubled. Strings that Jepsen wrote have no doubled quotes."""
 _COLOURS = re.compile(r"\x1b\[[\d;]*m")
@@ -37,15 +41,19 @@ def matches(head: str) -> bool:
         return False
     if is_json(lines[0]) or any(LINE.search(_original_line(line)) for line in lines):
         return True
-    return lines[0][0] not in '{[(#;^"' and "jepsen" in head
+    looks_like_data = lines[0][0] in '{[(#;^"'
+    return "jepsen" in head and not looks_like_data
 
 
 def _original_line(line: str) -> str:
     """The line as Jepsen wrote it, even if a spreadsheet saved it as a table row."""
     row = _ROW.match(line)
-    if row is None or (row[2] == "\t" and not _CELL.search(line)):
-        return _COLOURS.sub("", line) if "\x1b" in line else line
-    return "\t".join([row[1], *next(csv.reader([line], delimiter=row[2]))[1:]])
+    if row is not None:
+        process, separator = row.groups()
+        if separator != "\t" or _CELL.search(line):
+            _, *cells = next(csv.reader([line], delimiter=separator))
+            return "\t".join([process, *cells])
+    return _COLOURS.sub("", line) if "\x1b" in line else line
 
 
 def is_json(line: str) -> bool:
@@ -80,10 +88,10 @@ def _events(file: BinaryIO, task: ReadTask) -> Iterator[Event]:
             if _LOOKS_LIKE_OPERATION.search(text):
                 task.skip_if_last_line(raw, number, "expected process, type, function and value, separated by tabs")
             continue
-        rest = found[4] or ""
+        first_process, first_type, first_f, rest = found.groups(default="")
         if len(rest) > MAX_VALUE_BYTES:
             raise task.error(number, VALUE_TOO_LARGE)
-        words = [found[1], f":{found[2]}", f":{found[3]}", *TOKEN.findall(rest)]
+        words = [first_process, f":{first_type}", f":{first_f}", *TOKEN.findall(rest)]
         for process, type_, f, tokens in _split_events(words):
             if not process.isdigit():
                 yield Event("info", NEMESIS, f, None, number)
@@ -99,14 +107,19 @@ def _events(file: BinaryIO, task: ReadTask) -> Iterator[Event]:
 
 def _split_events(tokens: list[str]) -> Iterator[tuple[str, str, str, list[str]]]:
     """(process, type, function, remaining tokens) of each event on a line; concurrent writers can put several on one."""
-    starts, depth = [0], 0
+    starts = [0]
+    depth = 0
     for at in range(3, len(tokens) - 2):
-        depth += (tokens[at] in ("[", "(", "{", "#{")) - (tokens[at] in ("]", ")", "}"))
-        if not depth and tokens[at + 1] in _TYPES and tokens[at + 2][0] == ":" and _PROCESS.fullmatch(tokens[at]):
+        if tokens[at] in ("[", "(", "{", "#{"):
+            depth += 1
+        elif tokens[at] in ("]", ")", "}"):
+            depth -= 1
+        elif depth == 0 and _begins_event(*tokens[at : at + 3]):
             starts.append(at)
     for start, end in itertools.pairwise([*starts, len(tokens)]):
-        yield tokens[start], tokens[start + 1][1:], tokens[start + 2][1:], tokens[start + 3 : end]
+        process, type_, f = tokens[start : start + 3]
+        yield process, type_.removeprefix(":"), f.removeprefix(":"), tokens[start + 3 : end]
 
 
-_TYPES = (":invoke", ":ok", ":fail", ":info")
-_PROCESS = re.compile(r"\d+|:?nemesis")
+def _begins_event(process: str, type_: str, f: str) -> bool:
+    return type_ in _TYPES and f.startswith(":") and _PROCESS.fullmatch(process) is not None

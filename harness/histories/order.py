@@ -6,7 +6,7 @@ order was used.
 
 import itertools
 from collections.abc import Iterable, Iterator
-from typing import Literal
+from typing import Any, Literal
 
 from harness.histories.events import NEMESIS, Event
 from harness.histories.pairing import Block, Clock
@@ -24,7 +24,7 @@ class OrderTracker:
         """False once the range of the indices is too small for all of them to be distinct."""
         self.first_inversion = ""
         """A message that says where the order first ran backwards."""
-        self._time = self._index = -(1 << 200)
+        self._time = self._index = -(1 << 200)  # the last ones seen; at first, below any real one
 
     def watch(self, blocks: Iterable[Block]) -> Iterator[Block]:
         for block in blocks:
@@ -36,25 +36,27 @@ class OrderTracker:
         if not events:
             return
         if self.has_times:
-            times = [event.time for event in events]
+            times: list[Any] = [event.time for event in events]
             if None in times:
                 self.has_times = all(event.time is not None or event.process == NEMESIS for event in events)
             elif self.times_ascend:
-                self.times_ascend = self._ascend(times, self._time, block, "times")  # type: ignore[arg-type]
-                self._time = times[-1]  # type: ignore[assignment]
+                self.times_ascend = self._ascend(times, self._time, block, "times")
+                self._time = times[-1]
         if self.has_indices:
-            indices = [event.index for event in events]
+            indices: list[Any] = [event.index for event in events]
             if None in indices:
                 self.has_indices = all(event.index is not None or event.process == NEMESIS for event in events)
             elif self.indices_ascend:
-                self.indices_ascend = self._ascend(indices, self._index, block, "indices")  # type: ignore[arg-type]
-                self.distinct = self.distinct and indices[-1] - indices[0] >= len(indices) - 1  # type: ignore[operator]
-                self._index = indices[-1]  # type: ignore[assignment]
+                self.indices_ascend = self._ascend(indices, self._index, block, "indices")
+                if indices[-1] - indices[0] < len(indices) - 1:
+                    self.distinct = False
+                self._index = indices[-1]
 
     def _ascend(self, numbers: list[int], last: int, block: Block, what: str) -> bool:
         if numbers[0] >= last and sorted(numbers) == numbers:
             return True
-        at = next((at for at, (one, two) in enumerate(itertools.pairwise([last, *numbers])) if two < one), 0)
+        descends = [later < earlier for earlier, later in itertools.pairwise([last, *numbers])]
+        at = descends.index(True)
         line = block.line + at if block.line else block.events[at].line
         self.first_inversion = self.first_inversion or f"line {line}: the {what} run backwards"
         return False

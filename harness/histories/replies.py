@@ -28,7 +28,9 @@ def _are_statuses(numbers: list[int], written: set[Any]) -> bool:
     distinct = set(numbers)
     if not 1 < len(distinct) <= MAX_STATUS_VALUES or distinct <= written:
         return False
-    return len(distinct) < len(numbers) or 0 in distinct or (200 in distinct and all(map(is_http_status, distinct)))
+    some_repeat = len(distinct) < len(numbers)
+    like_http = 200 in distinct and all(map(is_http_status, distinct))
+    return some_repeat or 0 in distinct or like_http
 
 
 class ReplyParser:
@@ -53,28 +55,27 @@ class ReplyParser:
                 stated = max(stated, tag, key=BY_SPECIFICITY.index)
                 result = second
         status = self.status_in(result, f)
-        if is_flag(result) and f == "read" and result not in self.written and self.fields.get(row, "value") is not None:
+        has_separate_value = f == "read" and self.fields.get(row, "value") is not None
+        if has_separate_value and is_flag(result) and result not in self.written:
             status = "ok" if result else "no"
         outcome = max([stated, status or "ok", *self._outcomes(row, f, line)], key=BY_SPECIFICITY.index)
-        if (
-            outcome == "ok"
-            and status is None
-            and f in RETURN_STATUS
-            and none_if_blank(result) not in (None, (), argument)
-        ):
+        lacks_status = f in RETURN_STATUS and status is None
+        if outcome == "ok" and lacks_status and none_if_blank(result) not in (None, (), argument):
             self._expect_data(row, name, f, argument, result, line)
         seen = self.fields.get(row, "seen")
         seen = UNKNOWN if seen is None else frozen(seen)
         if f == "cas" and outcome in ("ok", "missing", "differed"):
             explicit = is_flag(result) or self.fields.get(row, "applied") is not None
-            return Reply("ok", None, outcome == "ok" and (seen is UNKNOWN or explicit or seen in argument), seen)
+            applied = outcome == "ok" and (seen is UNKNOWN or explicit or seen in argument)
+            return Reply("ok", applied=applied, seen=seen)
         if outcome == "missing" and f in ("read", "delete"):
             return Reply("ok", UNKNOWN if f == "read" else None)
         if outcome != "ok":
             return self._unsuccessful(outcome, f, seen)
         if f == "append" and type(result) is int and result != argument and name in self.fields.all("result"):
-            seen = result
-        return Reply("ok", None if status or f in RETURN_STATUS else result, None, seen)
+            seen = result  # the list's new length
+        answer = None if status or f in RETURN_STATUS else result
+        return Reply("ok", answer, seen=seen)
 
     def is_value(self, result: Any) -> bool:
         if is_flag(result):
@@ -82,6 +83,7 @@ class ReplyParser:
         return result is not None and not self.status_in(result, "read")
 
     def status_in(self, result: Any, f: str) -> Outcome | None:
+        """The outcome that a result such as ``true`` or ``"timeout"`` stands for. None if the result is data."""
         if is_flag(result) and (f in RETURN_STATUS or f in ("acquire", "release")):
             if result:
                 return "ok"
@@ -135,7 +137,9 @@ class ReplyParser:
                 shared = name in fields.all("result") or name in fields.all("value")
                 if word is None or (shared and not result_is_status):
                     continue
-                meaning = outcome_of(word, user_names) or ("ok" if self.task.names[str(word)] == f else None)
+                meaning = outcome_of(word, user_names)
+                if not meaning and self.task.names[str(word)] == f:  # the reply repeats the function
+                    meaning = "ok"
                 if meaning is None and not errors:
                     raise self._unknown_word(name, word, line)
                 if is_http_status(word) and meaning == "info":
@@ -161,7 +165,7 @@ class ReplyParser:
             return Reply("fail", seen=seen)
         if outcome == "no" and f == "cas":
             if fails == "differed":
-                return Reply("ok", None, False, seen)
+                return Reply("ok", applied=False, seen=seen)
             self.task.unclear_cas = fails is None
         if outcome != "info":
             self.task.note(

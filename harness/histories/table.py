@@ -23,6 +23,7 @@ from harness.histories.times import UNITS
 
 SEPARATORS = (",", ";", "\t", "|")
 MAX_HEADER_LINE = 30
+_MIN_KNOWN_COLUMNS = 3
 _KNOWN = frozenset(name for names in ROLES.values() for name in names.split()) | frozenset(ROLES)
 _MARKDOWN_RULE = re.compile(r"\s*(:?-{2,}:?)?\s*$")
 """A cell of the separator row (``---``) below a Markdown table header."""
@@ -34,7 +35,8 @@ def header(text: str, task: ReadTask | None = None) -> tuple[int, str] | None:
     """(index of the header line, separator); None if the first lines have no header."""
     lines = text[: 1 << 20].splitlines()[:MAX_HEADER_LINE]
     given = {str(name).lower() for name in task.fields.values()} if task else set()
-    best: tuple[int, int, str] | None = None
+    best = None
+    most_known = _MIN_KNOWN_COLUMNS - 1
     for at, line in enumerate(lines):
         for separator in SEPARATORS:
             if separator not in line:
@@ -44,9 +46,10 @@ def header(text: str, task: ReadTask | None = None) -> tuple[int, str] | None:
             except csv.Error:
                 continue
             known = {cell for cell in cells if without_unit(cell)[0] in _KNOWN or cell.lower() in given}
-            if len(known) >= 3 and (best is None or len(known) > best[0]):
-                best = len(known), at, separator
-    return _unknown_header(lines) if best is None else best[1:]
+            if len(known) > most_known:
+                most_known = len(known)
+                best = (at, separator)
+    return best or _unknown_header(lines)
 
 
 _NAME = re.compile(r"[^\W\d][\w .()/-]*$")
@@ -55,11 +58,14 @@ _NAME = re.compile(r"[^\W\d][\w .()/-]*$")
 def _unknown_header(lines: list[str]) -> tuple[int, str] | None:
     """Take the first line as the header if it has only names and the next row has as many cells."""
     rows = [line for line in lines if line.strip()]
+    if len(rows) < 2:
+        return None
+    first, second = rows[:2]
     for separator in SEPARATORS:
-        if len(rows) > 1 and rows[0].count(separator) == rows[1].count(separator) >= 2:
-            names = [name.strip(' "') for name in rows[0].split(separator)]
+        if first.count(separator) == second.count(separator) >= 2:
+            names = [name.strip(' "') for name in first.split(separator)]
             if all(map(_NAME.match, names)):
-                return lines.index(rows[0]), separator
+                return lines.index(first), separator
     return None
 
 
@@ -71,14 +77,25 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
     yield from records.blocks(_rows(file, task), task)
 
 
-def _rows(file: BinaryIO, task: ReadTask) -> Iterator[records.Row]:
-    text = decode_utf8(file.read(), task.path, hint="; save it as CSV UTF-8, or name its code page: --encoding cp1252")
+def _require_header(text: str, task: ReadTask) -> tuple[int, str]:
+    """Like ``header``, but after any number of blank lines. Raises FormatError if there is none."""
     blank = text.count("\n", 0, len(text) - len(text.lstrip()))
     found = header(text.split("\n", blank)[-1], task)
     if found is None:
         what = "expected a header line with the names of the columns, such as client,op,key,value,start,end"
         raise task.error(1, what)
-    at, separator = found[0] + blank, found[1]
+    at, separator = found
+    return at + blank, separator
+
+
+def _is_filler(cells: list[str]) -> bool:
+    is_empty = all(cell.strip().lower() in NULL_WORDS for cell in cells)
+    return is_empty or all(map(_MARKDOWN_RULE.match, cells))
+
+
+def _rows(file: BinaryIO, task: ReadTask) -> Iterator[records.Row]:
+    text = decode_utf8(file.read(), task.path, hint="; save it as CSV UTF-8, or name its code page: --encoding cp1252")
+    at, separator = _require_header(text, task)
     start = sum(len(line) + 1 for line in text.split("\n")[:at])
     reader = csv.reader(io.StringIO(text[start:]), delimiter=separator)
     names = [name.strip() for name in next(reader)]
@@ -95,13 +112,15 @@ def _rows(file: BinaryIO, task: ReadTask) -> Iterator[records.Row]:
         if cells is None:
             return
         line = at + reader.line_num
-        if all(cell.strip().lower() in NULL_WORDS for cell in cells) or all(map(_MARKDOWN_RULE.match, cells)):
+        if _is_filler(cells):
             continue
-        if line == at + 2 and _are_units(cells):
+        follows_header = line == at + 2
+        if follows_header and _are_units(cells):
             units = map(_unit, cells)
             names = [f"{name}_{unit}" if unit else name for name, unit in zip(names, units, strict=False)]
             continue
-        if len(cells) > len(names) and any(cell.strip() for cell in cells[len(names) :]):
+        surplus = cells[len(names) :]
+        if any(cell.strip() for cell in surplus):
             what = f"{len(cells)} cells in {len(names)} columns; a cell that contains {separator!r} must be quoted"
             raise task.error(row_line, what)
         if [cell.strip() for cell in cells] == names:

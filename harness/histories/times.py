@@ -18,10 +18,14 @@ UNITS = {
 _NUMBER = re.compile(r"([+-]?(?:\d+(?:[.,]\d*)?|[.,]\d+)(?:[eE][+-]?\d+)?)\s*([a-zµμ]*)$", re.IGNORECASE)
 _DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(h|ms|min|m|ns|us|µs|μs|s)")
 _DATE = re.compile(
-    r"(?:(\d{4})[-/.](\d\d?)[-/.](\d\d?)[T\s_]+)?(\d\d?):(\d\d)(?::(\d\d))?(?:[.,:](\d+))?\s*(Z|UTC|GMT|[+-]\d\d:?\d\d)?$",
+    r"(?:(\d{4})[-/.](\d\d?)[-/.](\d\d?)[T\s_]+)?"  # year, month, day
+    r"(\d\d?):(\d\d)(?::(\d\d))?(?:[.,:](\d+))?"  # hour, minute, second, fraction
+    r"\s*(Z|UTC|GMT|[+-]\d\d:?\d\d)?$",  # zone
     re.IGNORECASE,
 )
 _AMBIGUOUS_DATE = re.compile(r"\d\d?[./-]\d\d?[./-]\d{2,4}\b")
+_YEAR_2010_NS = 126 * 10**16
+_YEAR_2040_NS = 221 * 10**16
 
 
 def ns_per_unit(values: Iterable[Any], unit: int | None = None) -> int:
@@ -36,8 +40,8 @@ def ns_per_unit(values: Iterable[Any], unit: int | None = None) -> int:
         return 1
     largest = max(amounts)
     if largest >= 10**14:
-        return 10**3
-    return 10**6 if largest >= 10**11 else 10**9
+        return UNITS["us"]
+    return UNITS["ms"] if largest >= 10**11 else UNITS["s"]
 
 
 _COMMA_AND_THREE_DIGITS = re.compile(r"[+-]?[1-9]\d{0,2},\d{3}$")
@@ -54,7 +58,7 @@ def date_scale(values: Iterable[Any]) -> int | None:
     """The nanoseconds per unit that make all the values Unix times between 2010 and 2040; None if no unit does."""
     amounts = _amounts(values)
     for scale in (1, 10**3, 10**6, 10**9):
-        if amounts and min(amounts) * scale >= 126 * 10**16 and max(amounts) * scale <= 221 * 10**16:
+        if amounts and min(amounts) * scale >= _YEAR_2010_NS and max(amounts) * scale <= _YEAR_2040_NS:
             return scale
     return None
 
@@ -103,8 +107,10 @@ def to_ns(value: Any, scale: int = 1) -> int:
         return round(amount * scale)
     text = _text(value)
     number = _NUMBER.match(text)
-    if number is not None and number[2].lower() in UNITS:
-        return round(Fraction(number[1].replace(",", ".")) * UNITS[number[2].lower()])
+    if number is not None:
+        digits, unit = number.groups()
+        if unit.lower() in UNITS:
+            return round(Fraction(digits.replace(",", ".")) * UNITS[unit.lower()])
     pieces = _DURATION_PART.findall(text)
     if pieces and "".join(map("".join, pieces)) == text:  # as Go writes durations: 1m2.5s
         return round(sum(Fraction(amount) * UNITS[unit] for amount, unit in pieces))
@@ -130,11 +136,13 @@ def _date(text: str) -> int:
         raise ValueError(f"{text!r} is not a time; expected a number or 2024-02-01T10:00:00.123Z")
     year, month, day, hour, minute, second, fraction, zone = found.groups()
     try:
-        date = datetime.date(int(year or 1970), int(month or 1), int(day or 1)).toordinal() - 719163
+        date = datetime.date(int(year or 1970), int(month or 1), int(day or 1))
     except ValueError as error:
         raise ValueError(f"{text!r} is not a valid date: {error}") from None
-    seconds = date * 86400 + int(hour) * 3600 + int(minute) * 60 + int(second or 0)
+    days = (date - datetime.date(1970, 1, 1)).days
+    seconds = days * 86400 + int(hour) * 3600 + int(minute) * 60 + int(second or 0)
     if zone and zone[0] in "+-":
         offset = int(zone[1:3]) * 3600 + int(zone[-2:]) * 60
         seconds -= offset if zone[0] == "+" else -offset
-    return seconds * 10**9 + int((fraction or "0")[:9].ljust(9, "0"))
+    nine_digits = (fraction or "")[:9].ljust(9, "0")
+    return seconds * 10**9 + int(nine_digits)

@@ -55,7 +55,18 @@ class Success(NamedTuple):
 
     def get(self, name: str) -> Any:
         value = none_if_blank(self.completion.get(name))
-        return frozen(none_if_blank(self.invocation.get(name)) if value is None else value)
+        if value is None:
+            value = none_if_blank(self.invocation.get(name))
+        return frozen(value)
+
+
+class _Suspect(NamedTuple):
+    """An unknown field that could change the verdict."""
+
+    name: str
+    example: Success
+    roles: list[str]
+    """What it could mean, the likeliest first."""
 
 
 def reject_ambiguous_fields(
@@ -65,11 +76,14 @@ def reject_ambiguous_fields(
     written = set()
     if unknown:
         written = {op.argument for op in successes if op.f in WRITES} - {None}
-    suspects = [(name, *suspect) for name in unknown for suspect in _could_be_value(name, successes, written)]
-    suspects += [(name, *suspect) for name in unknown for suspect in _could_be_outcome(name, successes, fields)]
+    suspects: list[_Suspect] = []
+    for name in unknown:
+        suspects += _could_be_value(name, successes, written)
+    for name in unknown:
+        suspects += _could_be_outcome(name, successes, fields)
     if suspects:
         name, example, roles = suspects[0]
-        others = [other for other in dict.fromkeys(suspect[0] for suspect in suspects) if other != name]
+        _, *others = dict.fromkeys(suspect.name for suspect in suspects)
         also = f"\nThe same applies to: {', '.join(others[:8])}" if others else ""
         raise task.error(example.line, ask_for_role(name, example.get(name), roles) + also)
     writes = [op for op in successes if op.f in WRITES and op.f != "add"]  # a counter's add needs no amount
@@ -87,7 +101,7 @@ def ask_for_role(name: str, example: Any, roles: Sequence[str], *, required: boo
     return f"the field {name!r} (here: {show_value(example)}) could change the verdict. Say what it means:{lines}"
 
 
-def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) -> Iterator[tuple[Success, list[str]]]:
+def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) -> Iterator[_Suspect]:
     filled = [op for op in successes if op.get(name) is not None]
     only_reads = all(op.f == "read" for op in filled)
     non_flags = [op for op in filled if not is_flag(op.get(name))]
@@ -96,12 +110,13 @@ def _could_be_value(name: str, successes: Sequence[Success], written: set[Any]) 
         if is_context(name) and not (role == "result" and only_reads):
             continue
         if role == "result" and (is_context(name) or not only_reads):
+            # Such a field is only suspect where it holds a value that somebody wrote.
             lacking = [op for op in lacking if op.get(name) in written]
         if lacking and all(op.lacks_value for op in successes if op.f in functions):
-            yield lacking[0], [role]
+            yield _Suspect(name, lacking[0], [role])
 
 
-def _could_be_outcome(name: str, successes: Sequence[Success], fields: Fields) -> Iterator[tuple[Success, list[str]]]:
+def _could_be_outcome(name: str, successes: Sequence[Success], fields: Fields) -> Iterator[_Suspect]:
     keyed = "key" in fields.names
     if keyed and all(op.completion.get(name) in (None, op.invocation.get(name)) for op in successes):
         return  # the field was set before the operation ran, so it is not an outcome
@@ -111,24 +126,28 @@ def _could_be_outcome(name: str, successes: Sequence[Success], fields: Fields) -
     failure_word = next((value for value in groups if isinstance(value, str) and _FAILURE.search(value)), None)
     if failure_word is not None and len(groups) > 1:
         is_status = outcome_of(failure_word, {}) and None not in groups
-        yield groups[failure_word][0], ["ok", "error"] if is_status else ["error", "ok"]
+        roles = ["ok", "error"] if is_status else ["error", "ok"]
+        yield _Suspect(name, groups[failure_word][0], roles)
     elif not is_context(name) and _forms_groups(groups, len(successes), keyed):
         sparse = groups.pop(None, None) is not None
         rarest = min(reversed(groups.values()), key=len)[0]
-        yield rarest, _likely_roles(name, groups, rarest.get(name), sparse=sparse, keyed=keyed)
+        yield _Suspect(name, rarest, _likely_roles(name, groups, rarest.get(name), sparse=sparse, keyed=keyed))
 
 
 def _forms_groups(groups: dict[Any, list[Success]], count: int, keyed: bool) -> bool:
     """Whether a field sorts the operations into groups, as a status or a key would."""
     if len(groups) < 2:
         return Truth.FALSE in groups and any(one.f == "cas" for one in groups[Truth.FALSE])
-    if None in groups or (not keyed and 2 * len(groups) <= count):
+    could_be_key = not keyed and 2 * len(groups) <= count
+    if None in groups or could_be_key:
         return True
-    words = all(not re.search(r"\d", str(value)) for value in groups)
-    return len(groups) <= MAX_STATUS_VALUES and (len(groups) < count or words)
+    some_repeat = len(groups) < count
+    are_words = all(not re.search(r"\d", str(value)) for value in groups)
+    return len(groups) <= MAX_STATUS_VALUES and (some_repeat or are_words)
 
 
 def _likely_roles(name: str, groups: dict[Any, list[Success]], rarest: Any, *, sparse: bool, keyed: bool) -> list[str]:
+    """The roles to suggest. ``groups``: the operations by the field's value. ``sparse``: some lack the field."""
     functions = {one.f for group in groups.values() for one in group}
     flags = all(map(is_flag, groups))
     if "cas" in functions and (len(functions) == 1 or (flags and len(groups) == 1)):

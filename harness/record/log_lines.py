@@ -64,9 +64,12 @@ class LogFile:
             return rows
         first = next((position for position, (_, text) in enumerate(rows) if text == marker), 0)
         # Older runs stamped start-up lines with a different time origin: keep their spacing and end them at 0.
-        shift = max(0.0, float(rows[first - 1][0])) if first else 0.0
+        shift = 0.0
+        if first:
+            last_stamp, _ = rows[first - 1]
+            shift = max(0.0, float(last_stamp))
         start_up = [(f"{float(stamp) - shift:.9f}", text) for stamp, text in rows[:first]]
-        return start_up + [row for row in rows[first:] if row[1] != marker]
+        return start_up + [(stamp, text) for stamp, text in rows[first:] if text != marker]
 
     def _line(self, stamp: str, text: str) -> LogLine:
         time_ns = round(float(stamp) * 1e9) + self._offset_ns
@@ -108,7 +111,8 @@ def last_lines(path: Path, count: int) -> list[str]:
     if not path.is_file():
         return []
     with path.open("rb") as file:
-        file.seek(max(0, file.seek(0, os.SEEK_END) - count * LONGEST_LINE // 64))
+        size = file.seek(0, os.SEEK_END)
+        file.seek(max(0, size - count * 1024))  # allow a kilobyte for each line
         text = file.read().decode("utf-8", "replace")
     lines = [STAMP.sub("", line, count=1) for line in text.splitlines()]
     return [line for line in lines if line != LOAD_BEGINS][-count:]

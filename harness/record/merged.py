@@ -33,16 +33,22 @@ def merged(run: RecordedRun, say_value: Formatter, say_chosen: Formatter) -> lis
 
 def _client_events(run: RecordedRun, format_value: Formatter) -> Iterator[Event]:
     for row in run.history():
-        request = f"{row.f} {row.key}".strip()
-        value = "" if row.value is None and row.f != "read" else f" {format_value(row.value)}"
-        if row.type == "invoke":
-            what = f"invokes: {request}{'' if row.value is None else value}"
-        elif row.type == "ok":
-            what = f"ok: {request}{value}{'' if row.applied is None else f', applied: {row.applied}'}"
-        else:
-            outcome = "failed, did not happen" if row.type == "fail" else "unknown, may have happened"
-            what = f"{outcome}: {request}{f' ({row.error})' if row.error else ''}"
-        yield Event(row.time_ns, f"client {client_name(row.process)}", what, row)
+        yield Event(row.time_ns, f"client {client_name(row.process)}", _operation_text(row, format_value), row)
+
+
+def _operation_text(row: Operation, format_value: Formatter) -> str:
+    text = f"{row.f} {row.key}".strip()
+    if row.type not in ("invoke", "ok"):
+        outcome = "failed, did not happen" if row.type == "fail" else "unknown, may have happened"
+        return f"{outcome}: {text} ({row.error})" if row.error else f"{outcome}: {text}"
+    is_read_result = row.type == "ok" and row.f == "read"
+    if row.value is not None or is_read_result:
+        text += f" {format_value(row.value)}"
+    if row.type == "invoke":
+        return f"invokes: {text}"
+    if row.applied is not None:
+        text += f", applied: {row.applied}"
+    return f"ok: {text}"
 
 
 def _fault_events(run: RecordedRun) -> Iterator[Event]:
@@ -54,7 +60,10 @@ def _fault_events(run: RecordedRun) -> Iterator[Event]:
 
 def load_began_ns(run: RecordedRun) -> int | None:
     """The recorded timestamp at which the load began (time 0 of the run), or None if the record lacks it."""
-    return next((int(row.evidence["began_ns"]) for row in run.faults() if (row.fault, row.kind) == (-1, "load")), None)
+    for row in run.faults():
+        if row.fault == -1 and row.kind == "load":
+            return int(row.evidence["began_ns"])
+    return None
 
 
 def _log_events(run: RecordedRun) -> Iterator[Event]:
@@ -69,12 +78,19 @@ def _node_events(run: RecordedRun, format_slot: Formatter) -> Iterator[Event]:
     for part in parts:
         for (name, _), rows in run.agent_events(part).items():
             for row in rows:
-                ballot = "" if row.ballot is None else f" ballot {row.ballot[0]}.{row.ballot[1]}"
-                slot = f" slot {row.slot}" if row.slot else ""
-                value = "" if row.value is None else f": {format_slot(row.value)}"
-                what = row.kind
-                extra = "" if row.extra is None or row.value is not None else f"  {row.extra}"
-                if row.kind == "message" and isinstance(row.extra, dict):
-                    what = "{name} {source} → {target} {fate}:".format_map(row.extra)
-                    extra = ""
-                yield Event(row.time_ns, name, f"{what}{ballot}{slot}{value}{extra}", row, row.slot or None)
+                yield Event(row.time_ns, name, _step_text(row, format_slot), row, row.slot or None)
+
+
+def _step_text(row: AgentEvent, format_slot: Formatter) -> str:
+    is_message = row.kind == "message" and isinstance(row.extra, dict)
+    text = "{name} {source} → {target} {fate}:".format_map(row.extra) if is_message else row.kind
+    if row.ballot is not None:
+        round_, node = row.ballot
+        text += f" ballot {round_}.{node}"
+    if row.slot:
+        text += f" slot {row.slot}"
+    if row.value is not None:
+        text += f": {format_slot(row.value)}"
+    elif row.extra is not None and not is_message:
+        text += f"  {row.extra}"
+    return text

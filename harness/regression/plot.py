@@ -111,13 +111,16 @@ def _draw_row(panel: Axes, index: int, row: Finding, low: float, high: float) ->
                    edgecolor=QUIET, hatch="////", linewidth=0.5)  # fmt: skip
     shown = row.pairs[:MAX_DOTS]
     inside = [min(max(ratio, low), high) for ratio in shown]
+    # Scatter the dots vertically in a fixed pattern, so that equal ratios do not hide each other.
     heights = [index + 0.3 * (((number * 7) % 11) / 5 - 1) * 0.8 for number in range(len(shown))]
     panel.plot(inside, heights, linestyle="", marker=".", markersize=3.5, color=QUIET, alpha=0.45)
     if row.interval is None:
         return
-    ends = [min(max(end, low), high) for end in (row.interval.low, row.interval.ratio, row.interval.high)]
+    left, middle, right = (
+        min(max(end, low), high) for end in (row.interval.low, row.interval.ratio, row.interval.high)
+    )
     floor = 1.0 + row.interval.floor
     panel.plot([floor, floor], [index - 0.42, index + 0.42], color=INK, linestyle=":", linewidth=1.6)
-    panel.plot([ends[0], ends[2]], [index, index], color=colour, linewidth=3, solid_capstyle="butt")
-    panel.plot([ends[1]], [index], marker=DECISION_MARKERS[row.decision], markersize=8, color=colour,
-               markeredgecolor="white")  # fmt: skip
+    panel.plot([left, right], [index, index], color=colour, linewidth=3, solid_capstyle="butt")
+    marker = DECISION_MARKERS[row.decision]
+    panel.plot([middle], [index], marker=marker, markersize=8, color=colour, markeredgecolor="white")

@@ -51,9 +51,11 @@ INSTEAD_OF = {"processes": "command", "client_command": "connect"}
 
 def has_hook(system: System | type[System], name: str) -> bool:
     class_ = system if isinstance(system, type) else type(system)
-    if name not in _own_members(class_) or (name in CALLED_ONCE and name in _referenced_names(class_)):
+    own = _own_members(class_)
+    if name not in own:
         return False
-    if INSTEAD_OF.get(name) in _own_members(class_) and name in _referenced_names(class_):
+    may_be_helper = name in CALLED_ONCE or INSTEAD_OF.get(name) in own
+    if may_be_helper and name in _referenced_names(class_):
         return False
     return _has_hook_signature(class_, name)
 
@@ -162,16 +164,12 @@ def _own_members(class_: type[System]) -> dict[str, Any]:
 
 def _referenced_names(class_: type[System]) -> set[str]:
     """The attribute names that the class's methods refer to. A method's own name (a ``super()`` call) does not count."""
-    functions = {
-        name: getattr(value, "__func__", getattr(value, "fget", value)) for name, value in _own_members(class_).items()
-    }
-    return {
-        used
-        for name, function in functions.items()
-        if inspect.isfunction(function)
-        for used in _names(function.__code__)
-        if used != name
-    }
+    used: set[str] = set()
+    for name, member in _own_members(class_).items():
+        function = getattr(member, "__func__", getattr(member, "fget", member))  # also in a class method or a property
+        if inspect.isfunction(function):
+            used |= set(_names(function.__code__)) - {name}
+    return used
 
 
 def _names(code: CodeType) -> Iterator[str]:

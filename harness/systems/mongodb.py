@@ -8,9 +8,15 @@ CONCERNS = {"majority": {"w": "majority", "readConcernLevel": "linearizable"}, "
 
 
 class MongoDB(System):
-    name, about, missing = "mongodb", "document database in C++, a replica set", "conda install -c conda-forge mongodb"
-    isolated, packages, settings = True, ("pymongo",), {"concern": tuple(CONCERNS)}
-    start_timeout_s, recovery_s, log_events = 90.0, 60.0, {"elected": "Transition to primary complete"}
+    name = "mongodb"
+    about = "document database in C++, a replica set"
+    missing = "conda install -c conda-forge mongodb"
+    isolated = True
+    packages = ("pymongo",)
+    settings = {"concern": tuple(CONCERNS)}  # noqa: RUF012
+    start_timeout_s = 90.0
+    recovery_s = 60.0
+    log_events = {"elected": "Transition to primary complete"}  # noqa: RUF012
 
     def command(self, node, cluster):
         return ["mongod", "--replSet=rs", "--bind_ip_all", "--dbpath=.", "--wiredTigerCacheSizeGB=0.25", "--quiet"]
@@ -36,7 +42,8 @@ class Client:
         self.close = mongo.close
 
     def read(self, key):
-        return (self._values.find_one({"_id": key}) or {}).get("value")
+        document = self._values.find_one({"_id": key})
+        return document.get("value") if document else None
 
     def write(self, key, value):
         self._values.replace_one({"_id": key}, {"value": value}, upsert=True)

@@ -7,8 +7,11 @@ from harness.systems.system import System
 
 
 class Ovsdb(System):
-    name, about, missing = "ovsdb", "database of Open vSwitch in C (Raft)", "apt install openvswitch-switch"
-    isolated, log_events = True, {"elected": "elected leader"}
+    name = "ovsdb"
+    about = "database of Open vSwitch in C (Raft)"
+    missing = "apt install openvswitch-switch"
+    isolated = True
+    log_events = {"elected": "elected leader"}  # noqa: RUF012
     settings = {"reads": ("writing", "local"), "disk_errors": ("yes", "no")}  # noqa: RUF012
     version_command = ("ovsdb-server", "--version")
     agreement = {"leader of term": r"term (?P<key>\d+): elected leader"}  # noqa: RUF012
@@ -25,8 +28,9 @@ class Ovsdb(System):
     def prepare(self, node, cluster):
         own = f"tcp:{node.address}:6643"
         first = f"tcp:{cluster.nodes[0].address}:6643"
-        how = ["join-cluster", "db", "db", own, first] if node.number else ["create-cluster", "db", "schema", own]
-        return [["ovsdb-tool", *how]]
+        if node.number == 0:
+            return [["ovsdb-tool", "create-cluster", "db", "schema", own]]
+        return [["ovsdb-tool", "join-cluster", "db", "db", own, first]]
 
     def command(self, node, cluster):
         return ["ovsdb-server", "-vsyslog:off", "--unixctl=none", "--remote=ptcp:6640", "./db"]
@@ -44,12 +48,15 @@ class Client:
     def read(self, key):
         return self.write(self._barrier, "", {"op": "select", "where": [["k", "==", key]]})
 
-    def write(self, key, value, *steps):  # runs the steps and the write in one transaction; returns the value selected
-        put = [{"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}}]
-        params = ["db", *({"table": "kv"} | step for step in (*steps, *(put if key else ())))]
+    def write(self, key, value, *steps):
+        """Run the steps and, if there is a key, the write in one transaction. Returns the value that was selected."""
+        if key:
+            steps += ({"op": "delete", "where": [["k", "==", key]]}, {"op": "insert", "row": {"k": key, "v": value}})
+        params = ["db", *({"table": "kv"} | step for step in steps)]
         self._connection.sendall(json.dumps({"id": 1, "method": "transact", "params": params}).encode())
         answer = self._connection.recv(65536)
         results = json.loads(answer)["result"]  # a partial answer raises, so the outcome is unknown
         if any("error" in result for result in results):
             raise OSError(results)
-        return next((row["v"] for row in results[0].get("rows", ())), None)
+        rows = results[0].get("rows")
+        return rows[0]["v"] if rows else None

@@ -11,24 +11,52 @@ USERS = {"superuser": {"username": "torture"}, "replication": {"username": "repl
 
 
 class Patroni(System):
-    name, about = "patroni", "PostgreSQL with automatic failover through etcd"
+    name = "patroni"
+    about = "PostgreSQL with automatic failover through etcd"
     missing = "apt install patroni python3-etcd etcd-server postgresql"
-    isolated, refuses_root, packages, settings = True, True, ("psycopg",), {"sync": ("strict", "off")}
-    start_timeout_s, recovery_s, failover_s = 300.0, 90.0, 25.0
-    log_events, version_command = {"promoted": "promoted self to leader"}, ("patroni", "--version")
+    isolated = True
+    refuses_root = True
+    packages = ("psycopg",)
+    settings = {"sync": ("strict", "off")}  # noqa: RUF012
+    start_timeout_s = 300.0
+    recovery_s = 90.0
+    failover_s = 25.0
+    log_events = {"promoted": "promoted self to leader"}  # noqa: RUF012
+    version_command = ("patroni", "--version")
 
     def processes(self, node, cluster):
         return {"patroni": ["patroni", "patroni.yml"], "etcd": etcd.Etcd().command(node, cluster)}
 
     def files(self, node, cluster):
-        api, sql = (dict.fromkeys(("listen", "connect_address"), f"{node.address}:{port}") for port in (8008, 5432))
-        sync = dict.fromkeys(("synchronous_mode", "synchronous_mode_strict"), self.setting("sync") == "strict")
-        dcs = {"ttl": 6, "loop_wait": 1, "retry_timeout": 2, "postgresql": {"use_pg_rewind": True}, **sync}
-        paths = {"data_dir": f"{node.folder}/pg", "bin_dir": postgresql.FOLDER, "pgpass": "/tmp/pgpass"}
-        server = {"pg_hba": ACCESS, "authentication": USERS, "parameters": {"unix_socket_directories": "/tmp"}}
-        config = {"scope": "pg", "name": node.name, "restapi": api, "postgresql": {**sql, **paths, **server}}
-        config["bootstrap"] = {"dcs": dcs}
-        config["etcd3"] = {"hosts": [f"{one.address}:{etcd.CLIENTS}" for one in cluster.nodes]}
+        api = f"{node.address}:8008"
+        sql = f"{node.address}:5432"
+        strict = self.setting("sync") == "strict"
+        config = {
+            "scope": "pg",
+            "name": node.name,
+            "restapi": {"listen": api, "connect_address": api},
+            "postgresql": {
+                "listen": sql,
+                "connect_address": sql,
+                "data_dir": f"{node.folder}/pg",
+                "bin_dir": postgresql.FOLDER,
+                "pgpass": "/tmp/pgpass",
+                "pg_hba": ACCESS,
+                "authentication": USERS,
+                "parameters": {"unix_socket_directories": "/tmp"},
+            },
+            "bootstrap": {
+                "dcs": {
+                    "ttl": 6,
+                    "loop_wait": 1,
+                    "retry_timeout": 2,
+                    "postgresql": {"use_pg_rewind": True},
+                    "synchronous_mode": strict,
+                    "synchronous_mode_strict": strict,
+                }
+            },
+            "etcd3": {"hosts": [f"{one.address}:{etcd.CLIENTS}" for one in cluster.nodes]},
+        }
         return {"patroni.yml": json.dumps(config)}
 
     def leader(self, cluster):

@@ -25,7 +25,8 @@ class _Steps(OnLinks):
         proposer is cut off from all acceptors."""
         agents = nodes.backend.agents()
         peer = next((view for view in agents if view.name == active.params["peer"]), None)
-        if peer is None or active.params["probability"] != 1 or active.params["limit"] or active.targets == [peer.id]:
+        loses_all = active.params["probability"] == 1 and not active.params["limit"]
+        if peer is None or not loses_all or active.targets == [peer.id]:
             return []
         roles = {view.id: view.role for view in agents}
         if len(active.targets) == 1:

@@ -4,6 +4,8 @@ Every kind of process and link fault occurs at least once, partitions in every s
 last 0.3 to 3 s; the pause after each episode lets the report measure recovery. The times are real time, and are not scaled.
 """
 
+from typing import NamedTuple
+
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample, stream
@@ -38,7 +40,14 @@ _WIDE_TARGETS = ("majority", "others", "all")
 _IDLE_TARGETS = ("one", "role:proposer")
 """Targets that may be an idle proposer, whose links carry only a few heartbeats per second."""
 _MIN_PROBABILITY = 0.3
-_Item = tuple[str, str, dict[str, Parameter]]
+
+
+class _Item(NamedTuple):
+    """A fault that has no time yet."""
+
+    kind: str
+    target: str
+    params: dict[str, Parameter]
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -80,9 +89,9 @@ def _episodes(plan: Plan, draw: Draw) -> list[Fault]:
 def _episode(draw: Draw, begin_ns: int, faulty_ns: int, items: list[_Item]) -> list[Fault]:
     """Overlapping faults, ordered so that each can take effect: link faults, cluster-wide partitions, slowdowns and pauses,
     crashes of few nodes, crashes of many."""
-    wide = [item for item in items if item[0] in _CRASH_KINDS and item[1] in _WIDE_TARGETS]
-    items = [(kind, "one", params) if (kind, target, params) in wide[1:] else (kind, target, params)
-             for kind, target, params in items]  # fmt: skip
+    wide_crashes = [item for item in items if item.kind in _CRASH_KINDS and item.target in _WIDE_TARGETS]
+    surplus = wide_crashes[1:]  # they would find their targets down
+    items = [item._replace(target="one") if item in surplus else item for item in items]
     apart_ns = min(_SPACING_NS, faulty_ns // (2 * len(items))) if items else 0
     slack_ns = max(0, faulty_ns - apart_ns * len(items) - _SHORTEST_LINK_NS)
     starts = sorted(stepped(int(draw() * slack_ns)) for _ in items)
@@ -107,28 +116,37 @@ def _order_in_episode(item: _Item) -> int:
 def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
     """List the faults to deal out to the episodes: each kind and target once, each partition shape, then random extras."""
     classic = plan.cluster.deployment == "classic"
-    roles = [f"role:{role}" for role in (("proposer", "acceptor", "learner") if classic else ("replica",))]
-    narrow = sample(draw, ["one", "leader", "minority", *roles], 9)
+    roles = ["role:proposer", "role:acceptor", "role:learner"] if classic else ["role:replica"]
+    narrow = ["one", "leader", "minority", *roles]
+    narrow = sample(draw, narrow, len(narrow))
     gentle = [kind.name for kind in KINDS.values() if kind.device in ("process", "link")]
     gentle = [kind for kind in gentle if kind not in (*_CRASH_KINDS, "partition")]
-    targets = sample(draw, [*narrow[len(_CRASH_KINDS) :], *_WIDE_TARGETS], 9)
+    targets = [*narrow[len(_CRASH_KINDS) :], *_WIDE_TARGETS]  # those that the crashes leave over
+    targets = sample(draw, targets, len(targets))
     while len(targets) < len(gentle):
         targets.append(choice(draw, (*narrow, *_WIDE_TARGETS)))
     pairs = [*zip(_CRASH_KINDS, narrow, strict=False), *zip(gentle, targets, strict=False)]
-    once = [(kind, target, _params(plan, draw, kind, target)) for kind, target in pairs]
-    shapes: list[_Item] = [
-        ("partition", choice(draw, ("one", "leader", "minority")), {"shape": shape})
-        for shape in ("isolate", "halves", "majority", "ring", "bridge")
-    ]
-    shapes += [("partition", "leader", {"shape": "one_way", "direction": direction}) for direction in ("deaf", "mute")]
-    first = sample(draw, [*once, shapes[0]], 99)
+    once = [_Item(kind, target, _params(plan, draw, kind, target)) for kind, target in pairs]
+    shapes = _partitions(draw)
+    once.append(shapes[0])
+    first = sample(draw, once, len(once))
     wanted = max(len(first), episodes * 2 + between(draw, 0, episodes))
     rest = sample(draw, shapes[1:], wanted - len(first))
     while len(first) + len(rest) < wanted:
         kind = choice(draw, (*_CRASH_KINDS, "pause", *_CRASH_KINDS, "pause", *gentle))
         target = choice(draw, (*narrow, *_WIDE_TARGETS))
-        rest.append((kind, target, _params(plan, draw, kind, target)))
+        rest.append(_Item(kind, target, _params(plan, draw, kind, target)))
     return [*first, *rest]
+
+
+def _partitions(draw: Draw) -> list[_Item]:
+    """One partition of each shape."""
+    symmetric = [
+        _Item("partition", choice(draw, ("one", "leader", "minority")), {"shape": shape})
+        for shape in ("isolate", "halves", "majority", "ring", "bridge")
+    ]
+    one_way = [_Item("partition", "leader", {"shape": "one_way", "direction": way}) for way in ("deaf", "mute")]
+    return symmetric + one_way
 
 
 def _params(plan: Plan, draw: Draw, kind: str, target: str) -> dict[str, Parameter]:

@@ -33,9 +33,8 @@ def _dependencies_of(classes: tuple[type, ...]) -> list[str]:
         needed += more
         names = names.union(*map(_used, more))
         more = [one for one in statements if one not in needed and names & _bound(one)]
-    return [
-        "".join(lines[_first_line(one) - 1 : one.end_lineno]) for one in statements if one in needed and one not in own
-    ]
+    dependencies = [one for one in statements if one in needed and one not in own]
+    return ["".join(lines[_first_line(one) - 1 : one.end_lineno]) for one in dependencies]
 
 
 def _is_docstring_or_import(one: ast.stmt) -> bool:

@@ -71,9 +71,10 @@ class CallPrinter:
 def _show(thread: Thread, kind: str, value: int, following: int = 0) -> str:
     with suppress(OSError):
         if kind == "s":
-            return repr(thread.read_path(value))[1:]
+            return repr(thread.read_path(value)).removeprefix("b")
         if kind == "b":
-            return f"{repr(thread.read(value, min(following, PREVIEW_BYTES)))[1:]}, {following}"
+            preview = thread.read(value, min(following, PREVIEW_BYTES))
+            return f"{repr(preview).removeprefix('b')}, {following}"
         if kind == "t":
             return f"{thread.read_ns(value) / 1e9:g} s"
     return str(signed(value)) if kind == "d" else hex(value & 2**64 - 1)

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import islice
 from types import GeneratorType
+from typing import NamedTuple
 
 from harness.backends.virtual import go_idle_threads, x86_64
 from harness.backends.virtual.calls import HANDLERS
@@ -28,9 +29,14 @@ from harness.backends.virtual.shortcuts import MAP_TABLE, SHORTCUT_HANDLERS
 from harness.backends.virtual.tracee import Thread, Waiting
 from harness.backends.virtual.waiting import takes_signal
 
-SHORT_MONITOR_SLEEP_NS, MONITOR_SLEEP_NS = 25_000_000, 100_000_000
-_MONITORS_FIRST_SLEEP_NS, _MILLISECOND, _RUNTIME_EVENTS = 20_000, 1_000_000, 128
-_NANOSLEEP, _EPOLL_PWAIT = x86_64.NUMBERS["nanosleep"], x86_64.NUMBERS["epoll_pwait"]
+SHORT_MONITOR_SLEEP_NS = 25_000_000
+MONITOR_SLEEP_NS = 100_000_000
+_MONITORS_FIRST_SLEEP_NS = 20_000
+_MILLISECOND = 1_000_000
+_RUNTIME_EVENTS = 128
+
+_NANOSLEEP = x86_64.NUMBERS["nanosleep"]
+_EPOLL_PWAIT = x86_64.NUMBERS["epoll_pwait"]
 _SYSCALL_FUNCTION = re.compile(rb"(syscall\.Syscall|(runtime/internal|internal/runtime)/syscall(/linux)?\.Syscall6)\0")
 _FUTEX_FUNCTION = re.compile(rb"runtime\.futex\0")
 _TABLE = re.compile(rb"[\xfb\xfa\xf0\xf1]\xff\xff\xff\0\0\x01\x08")
@@ -38,7 +44,11 @@ _STACK_CHECK = re.compile(rb"\x3b[\x61\x66]\x10(\x0f\x86)(....)", re.DOTALL)
 """cmp rsp, [g + 16]; jbe morestack"""
 _PADDING = re.compile(rb"(?<!\xeb)\xcc{%d}" % x86_64.STUB_BYTES)
 """Matches the int3 padding between functions. A 0xcc after 0xeb is skipped, since it could be the offset of a short jump."""
-_GO_1_2, _GO_1_16, _AT_ENTRY, _PROLOGUE_BYTES = 0xFB, 0xFA, 9, 32
+_GO_1_2 = 0xFB
+_GO_1_16 = 0xFA
+_AT_ENTRY = 9
+_PROLOGUE_BYTES = 32
+
 _patches: dict[tuple[int, int, int], list[tuple[int, bytes]]] = {}
 
 
@@ -128,11 +138,13 @@ def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:
     """Compute the patches, placing their stubs in the padding between functions. Unrecognized code is left unpatched."""
     sections = _sections(image)
     section = sections.get(b".gopclntab") or sections.get(b".data.rel.ro.gopclntab")
-    section = section or (b".go.buildinfo" in sections and sections.get(b".data.rel.ro")) or None
-    if section is None or b".text" not in sections or (table := _TABLE.search(image, section[1])) is None:
+    if section is None and b".go.buildinfo" in sections:
+        section = sections.get(b".data.rel.ro")
+    table = _TABLE.search(image, section.offset) if section else None
+    if table is None or b".text" not in sections:
         return []
-    text = sections[b".text"][0]
-    to_offset = sections[b".text"][1] - sections[b".text"][0]
+    text = sections[b".text"].address
+    to_offset = sections[b".text"].offset - text
     lock = b"runtime.lock2\0" if image.find(b"runtime.lock2\0", table.start()) > 0 else b"runtime.lock\0"
     check = None
     call = -1
@@ -162,21 +174,42 @@ def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:
     return [(offset - entry, code) for offset, code in patches.items() if offset >= 0]
 
 
-def _sections(image: mmap.mmap) -> dict[bytes, tuple[int, int]]:
-    """Name -> address and offset."""
-    table, size, count, names = struct.unpack_from("<Q10x3H", image, 40)
-    rows = [struct.unpack_from("<I12xQQ", image, table + size * number) for number in range(count)]
-    strings = rows[names][2] if names < count else 0
-    return {image[strings + row[0] : image.find(b"\0", strings + row[0])]: row[1:] for row in rows}
+class _Section(NamedTuple):
+    address: int
+    offset: int
+
+
+def _sections(image: mmap.mmap) -> dict[bytes, _Section]:
+    """The sections of an ELF file, by name."""
+    table, row_size, count, names_index = struct.unpack_from("<Q10x3H", image, 40)
+    rows = [struct.unpack_from("<I12xQQ", image, table + row_size * number) for number in range(count)]
+    strings = 0
+    if names_index < count:
+        _, _, strings = rows[names_index]
+    sections = {}
+    for name_offset, address, offset in rows:
+        start = strings + name_offset
+        name = image[start : image.find(b"\0", start)]
+        sections[name] = _Section(address, offset)
+    return sections
 
 
 def _functions(image: mmap.mmap, table: int, text: int) -> Iterator[tuple[int, int, int]]:
     """Yield each function's name offset, start and end address, from the table that even stripped programs have."""
     header = struct.unpack_from("<8Q", image, table + 8)
-    word, base, names, rows, records = {
-        _GO_1_2: ("Q", 0, 0, 16, 0),
-        _GO_1_16: ("Q", 0, header[2], header[6], header[6]),
-    }.get(image[table], ("I", header[2] or text, header[3], header[7], header[7]))
+    # The header is Go's `pcHeader`. `names`, `rows` and `records` are offsets from its start.
+    word, base = "Q", 0
+    if image[table] == _GO_1_2:
+        names = records = 0
+        rows = 16
+    elif image[table] == _GO_1_16:
+        names = header[2]
+        rows = records = header[6]
+    else:  # addresses have 32 bits, and are relative to the text section
+        word = "I"
+        base = header[2] or text
+        names = header[3]
+        rows = records = header[7]
     size = struct.calcsize(word)
     for number in range(header[0]):
         start, record, end = struct.unpack_from(f"<3{word}", image, table + rows + 2 * size * number)

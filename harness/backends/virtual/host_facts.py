@@ -81,12 +81,15 @@ def _process_file(pid: int, name: str, state: str, processors: int) -> str | Non
     if name == "maps":  # without devices and inodes
         return re.sub(r"^(\S+ \S+ \S+) \S+ (0 ?|\d+ )", r"\1 00:00 0 ", text, flags=re.MULTILINE)
     if name == "status":
-        text = _SWITCHES.sub(r"\g<1>0", _MEMORY_SIZES.sub(r"\1   25600 kB", text))
+        text = _MEMORY_SIZES.sub(r"\1   25600 kB", text)
+        text = _SWITCHES.sub(r"\g<1>0", text)
+        text = re.sub(r"State:\t[^Z].*", f"State:\t{state}", text)
         allowed = f"Cpus_allowed:\t{2**processors - 1:x}\nCpus_allowed_list:\t{_processor_list(processors)}"
-        return re.sub(r"Cpus_allowed:\t.*\n.*", allowed, re.sub(r"State:\t[^Z].*", f"State:\t{state}", text))
+        return re.sub(r"Cpus_allowed:\t.*\n.*", allowed, text)
     head, _, tail = text.rpartition(") ")
     fields = tail.split()
-    fields[0] = "Z" if fields[0] == "Z" else state
+    if fields[0] != "Z":  # a zombie stays one
+        fields[0] = state
     fields[6:17] = ["0"] * 9 + ["20", "0"]  # flags, faults, times, priority
     fields[19:22] = [str(BOOT_NS // 10**7 + pid), str(100 << 20), "6400"]  # start time, virtual and resident size
     fields[32] = fields[36] = fields[39] = "0"  # wait channel, processor, I/O delay
@@ -109,10 +112,11 @@ def _processor_list(count: int) -> str:
 def _statistics(thread: Thread) -> str:
     count = thread.machine.virtual.processors
     boot_s = (thread.machine.clock.epoch_ns - BOOT_NS) // 10**9
-    idle = [("cpu ", count), *((f"cpu{number}", 1) for number in range(count))]
-    return "".join(f"{name} 0 0 0 {100_000 * share} 0 0 0 0 0 0\n" for name, share in idle) + (
-        f"intr 0\nctxt 0\nbtime {boot_s}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"
-    )
+    idle_ticks = 100_000
+    lines = [f"cpu  0 0 0 {idle_ticks * count} 0 0 0 0 0 0"]
+    lines += [f"cpu{number} 0 0 0 {idle_ticks} 0 0 0 0 0 0" for number in range(count)]
+    lines += ["intr 0", "ctxt 0", f"btime {boot_s}", "processes 1", "procs_running 1", "procs_blocked 0"]
+    return "\n".join(lines) + "\n"
 
 
 @cache
@@ -138,22 +142,31 @@ def _memory(thread: Thread) -> str:
     return "".join(f"{name}: {one} kB\n" for name, one in sizes.items()) + "Hugepagesize: 2048 kB\n"
 
 
+def _hostname(thread: Thread) -> str:
+    image = thread.machine.image
+    name = image.hostname if image else thread.machine.name
+    return f"{name}\n"
+
+
+def _boot_id(thread: Thread) -> str:
+    machine = thread.machine
+    return boot_id(machine.scheduler.seed, machine.name, machine.boots) + "\n"
+
+
+def _random_uuid(thread: Thread) -> str:
+    return f"{uuid.UUID(bytes=thread.machine.entropy.randbytes(16), version=4)}\n"
+
+
 _COMPUTED: dict[str, Callable[[Thread], str]] = {
     **{f"/proc/net/{name}": partial(table, *kind) for name, kind in TABLES.items()},
     f"/sys/class/net/{DEVICE}/address": lambda thread: mac_address(thread.machine.address).hex(":") + "\n",
     "/etc/machine-id": lambda thread: boot_id(0, thread.machine.name, -1).replace("-", "") + "\n",
     "/etc/hosts": _hosts,
-    "/etc/hostname": lambda thread: (
-        f"{thread.machine.image.hostname if thread.machine.image else thread.machine.name}\n"
-    ),
+    "/etc/hostname": _hostname,
     "/proc/cpuinfo": lambda thread: _processors(thread.machine.virtual.processors),
     "/proc/meminfo": _memory,
     "/proc/stat": _statistics,
-    str(BOOT_ID): lambda thread: (
-        boot_id(thread.machine.scheduler.seed, thread.machine.name, thread.machine.boots) + "\n"
-    ),
+    str(BOOT_ID): _boot_id,
     "/proc/uptime": lambda thread: f"{thread.machine.monotonic() / 1e9:.2f} 0.00\n",
-    "/proc/sys/kernel/random/uuid": lambda thread: (
-        f"{uuid.UUID(bytes=thread.machine.entropy.randbytes(16), version=4)}\n"
-    ),
+    "/proc/sys/kernel/random/uuid": _random_uuid,
 }

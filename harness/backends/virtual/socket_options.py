@@ -17,11 +17,27 @@ RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_RCVBUF)
 MIN_BUFFERS = {SEND_BUFFER: 4608, RECEIVE_BUFFER: 2304}
 MAX_BUFFER = 4 << 20
 """net.core.rmem_max and wmem_max. They are fixed, so that the host's settings cannot affect a run."""
-UNSUPPORTED = {(SOL_SOCKET, 57), (SOL_SOCKET, 60), (SOL_SOCKET, 71), (IPPROTO_TCP, 31)}
-UNSUPPORTED |= {(IPPROTO_UDP, 103), (IPPROTO_UDP, 104)}
-"""SO_COOKIE and SO_NETNS_COOKIE differ between runs. SO_ZEROCOPY, TCP_ULP, UDP_SEGMENT and UDP_GRO change what a send means."""
-_UNCHECKED = {(SOL_SOCKET, name) for name in (25, 26, 50, 51, 52, 62)}
-_UNCHECKED |= {(IPPROTO_IP, 32), (IPPROTO_IP, 50), (IPPROTO_IPV6, 17)}
+UNSUPPORTED = {
+    # These differ between runs.
+    (SOL_SOCKET, 57),  # SO_COOKIE
+    (SOL_SOCKET, 71),  # SO_NETNS_COOKIE
+    # These change what a send means.
+    (SOL_SOCKET, 60),  # SO_ZEROCOPY
+    (IPPROTO_TCP, 31),  # TCP_ULP
+    (IPPROTO_UDP, 103),  # UDP_SEGMENT
+    (IPPROTO_UDP, 104),  # UDP_GRO
+}
+_UNCHECKED = {
+    (SOL_SOCKET, 25),  # SO_BINDTODEVICE
+    (SOL_SOCKET, 26),  # SO_ATTACH_FILTER
+    (SOL_SOCKET, 50),  # SO_ATTACH_BPF
+    (SOL_SOCKET, 51),  # SO_ATTACH_REUSEPORT_CBPF
+    (SOL_SOCKET, 52),  # SO_ATTACH_REUSEPORT_EBPF
+    (SOL_SOCKET, 62),  # SO_BINDTOIFINDEX
+    (IPPROTO_IP, 32),  # IP_MULTICAST_IF
+    (IPPROTO_IP, 50),  # IP_UNICAST_IF
+    (IPPROTO_IPV6, 17),  # IPV6_MULTICAST_IF
+}
 """Options that name an interface, a packet filter or a descriptor of the node. The tracer's socket cannot validate them."""
 _FIRST_FIREWALL_OPTION = 64
 
@@ -37,33 +53,35 @@ class Options:
         """Linux doubles the size that a program asks for."""
         if key not in self.values:
             return default
-        return max(2 * min(int.from_bytes(self.values[key][:4], "little"), MAX_BUFFER), MIN_BUFFERS[key])
+        asked = int.from_bytes(self.values[key][:4], "little")
+        return max(2 * min(asked, MAX_BUFFER), MIN_BUFFERS[key])
 
     def set(self, key: Key, value: bytes) -> None:
         """Raises OSError."""
-        _ask_kernel(self._family, self._kind, ((key, value),), key, None)
+        _ask_kernel(self._family, self._kind, key, value, size=None)
         self.values[key] = value
 
     def get(self, key: Key, size: int) -> bytes:
         """Raises OSError."""
         if key in _UNCHECKED and key in self.values:
             return self.values[key][:size]
-        own = ((key, self.values[key]),) if key in self.values else ()
-        return _ask_kernel(self._family, self._kind, own, key, min(max(size, 1), 1024))[:size]
+        room = min(max(size, 1), 1024)
+        return _ask_kernel(self._family, self._kind, key, self.values.get(key), room)[:size]
 
 
 @lru_cache(256)
-def _ask_kernel(family: int, kind: int, settings: tuple[tuple[Key, bytes], ...], key: Key, size: int | None) -> bytes:
-    """Apply the settings to a new socket, and then read the option ``key`` unless ``size`` is None."""
-    if key in UNSUPPORTED or (key[0] == IPPROTO_IP and key[1] >= _FIRST_FIREWALL_OPTION):
+def _ask_kernel(family: int, kind: int, key: Key, value: bytes | None, size: int | None) -> bytes:
+    """On a new socket, set the option unless ``value`` is None, and then read it unless ``size`` is None."""
+    level, option = key
+    if key in UNSUPPORTED or (level == IPPROTO_IP and option >= _FIRST_FIREWALL_OPTION):
         raise OSError(errno.ENOPROTOOPT, "not simulated")
     if key in _UNCHECKED and size is None:
         return b""
     try:
         real = RawSocket(family, kind)
     except OSError:  # the host's kernel has no IPv6
-        return settings[0][1] if settings else bytes(4)
+        return bytes(4) if value is None else value
     with closing(real):
-        for setting, value in settings:
-            real.setsockopt(*setting, value)
-        return b"" if size is None else real.getsockopt(*key, size)
+        if value is not None:
+            real.setsockopt(level, option, value)
+        return b"" if size is None else real.getsockopt(level, option, size)

@@ -13,7 +13,8 @@ class Space:
     """The space accounting of one disk of ``size`` bytes. The callback ``inodes`` returns all inodes of the disk."""
 
     def __init__(self, volume: Volume, size: int, inodes: Callable[[], Iterable[Inode]]) -> None:
-        self._volume, self._inodes = volume, inodes
+        self._volume = volume
+        self._inodes = inodes
         self.size = size
         self.credit = 0
         """This many bytes can certainly be written before the space has to be counted again."""
@@ -60,10 +61,13 @@ class Space:
                 raise self.refusal()
             left -= high - low
         self.credit = left
-        self.ran_out &= left < self.size // 2
+        if left >= self.size // 2:
+            self.ran_out = False
         return length
 
     def refusal(self) -> OSError:
-        self._volume.refused += self._volume.full
-        self.ran_out |= not self._volume.full
+        if self._volume.full:
+            self._volume.refused += 1
+        else:
+            self.ran_out = True
         return OSError(errno.ENOSPC, "no space left")

@@ -26,6 +26,9 @@ _RECEIVE_TTL = 12
 _TIMESTAMP = 29
 _TIMESTAMP_NS = 35
 _HOPS = 64
+_CONTROL_AT = 32
+"""The offset of ``msg_control`` in ``struct msghdr``. Its length and the flags follow."""
+_CONTROL_HEADER = struct.Struct("qii")
 
 
 class Datagram(NamedTuple):
@@ -61,7 +64,8 @@ class UdpSocket(InetSocket):
 
     def shutdown(self, thread: Thread, fd: int, how: int) -> Result:
         """As on Linux, this wakes the readers even if it fails."""
-        self._writes &= how == socket.SHUT_RD
+        if how != socket.SHUT_RD:
+            self._writes = False
         with thread.process.borrowed(fd) as own_fd, as_socket(own_fd) as program_end:
             program_end.shutdown(how)
         return -errno.ENOTCONN if self.remote is None else 0
@@ -78,24 +82,30 @@ class UdpSocket(InetSocket):
 
     def send(self, thread: Thread, fd: int, data: bytes, address: Address | None) -> int:
         address = self.remote if address is None else destination(address)
-        if address is None or not address[1]:
-            return -errno.EDESTADDRREQ if address is None else -errno.EINVAL
+        if address is None:
+            return -errno.EDESTADDRREQ
+        ip, port = address
+        if not port:
+            return -errno.EINVAL
         if len(data) > MAX_DATAGRAM_BYTES:
             return -errno.EMSGSIZE
-        if error := self.take_error(thread, fd) or (0 if self._writes else errno.EPIPE):
+        if error := self.take_error(thread, fd):
             return -error
+        if not self._writes:
+            return -errno.EPIPE
         machine = self.machine
         network = self.network
         scheduler = self.machine.scheduler
-        target = self.route(address[0])
+        target = self.route(ip)
         if not self.local[1]:
             self.bind(self.local)
         machine.log_data(thread, data)
         delays = network.delays(machine, target)
-        source = (self.source_for(address[0]), self.local[1])
+        source = (self.source_for(ip), self.local[1])
         for delay_ns in delays:
             self._after(delay_ns, self._arrive, source, target, address, data)
-        network.record_message(scheduler.now, scheduler.now + min(delays) if delays else None, machine, target, data)
+        arrives_ns = scheduler.now + min(delays) if delays else None
+        network.record_message(scheduler.now, arrives_ns, machine, target, data)
         if machine.disk is not None:
             machine.disk.volume.risks.sent()
         scheduler.report(machine.number, "sent")
@@ -108,16 +118,29 @@ class UdpSocket(InetSocket):
         else:
             action(*arguments)
 
-    def _arrive(self, source: Address, target: Machine, address: Address, data: bytes) -> None:
+    def _receiver(self, source: Address, target: Machine, address: Address) -> InetSocket | None:
+        """Prefer a socket that is connected to the sender. With SO_REUSEPORT, the sender's port picks among equals."""
         found = [one for one in self.network.find(target, self.kind, address) if one.remote in (None, source)]
-        if found := [one for one in found if one.remote] or [one for one in found if one.local == found[0].local]:
-            receiver = found[source[1] % len(found) if found[0].option(socket.SOL_SOCKET, socket.SO_REUSEPORT) else -1]
+        if not found:
+            return None
+        connected = [one for one in found if one.remote]
+        best = connected or [one for one in found if one.local == found[0].local]
+        if best[0].option(SOL_SOCKET, socket.SO_REUSEPORT):
+            _, source_port = source
+            return best[source_port % len(best)]
+        return best[-1]
+
+    def _arrive(self, source: Address, target: Machine, address: Address, data: bytes) -> None:
+        receiver = self._receiver(source, target, address)
+        if receiver is not None:
             assert isinstance(receiver, UdpSocket)
             if receiver._queued_bytes < receiver.options.buffer_bytes(RECEIVE_BUFFER, BUFFER_BYTES):
                 receiver._queued_bytes += len(data) + OVERHEAD_BYTES
                 receiver.put(Datagram(self, source, address[0], target.wall(), data))
-        elif self.remote is not None and target.powered and (delays := self.network.delays(target, self.machine)):
-            self._after(delays[0], self._port_unreachable)
+        elif self.remote is not None and target.powered:
+            delays = self.network.delays(target, self.machine)
+            if delays:
+                self._after(delays[0], self._port_unreachable)
 
     def _port_unreachable(self) -> None:
         if not self.items:
@@ -144,16 +167,24 @@ class UdpSocket(InetSocket):
         size = thread.scatter(spans, datagram.data)
         self.write_address(thread, name, size_at, datagram.source)
         if header:
-            address, room = struct.unpack("qq", thread.read(header + 32, 16))
-            control = b""
-            cut = socket.MSG_TRUNC if size < len(datagram.data) else 0
-            for level, kind, data in self._control_messages(datagram):
-                length = min(16 + len(data), room - len(control))
-                cut |= socket.MSG_CTRUNC if length < 16 + len(data) else 0
-                if length >= 16:
-                    control += struct.pack("qii", length, level, kind) + data + bytes(-len(data) % 8)
-            thread.write(header + 40, struct.pack("qi", thread.scatter([(address, room)], control), cut))
+            self._write_control(thread, header, datagram, truncated=size < len(datagram.data))
         return len(datagram.data) if flags & socket.MSG_TRUNC else size
+
+    def _write_control(self, thread: Thread, header: int, datagram: Datagram, truncated: bool) -> None:
+        """Fill in the control messages and the flags of the ``struct msghdr`` at ``header``."""
+        address, room = struct.unpack("qq", thread.read(header + _CONTROL_AT, 16))
+        control = b""
+        flags = socket.MSG_TRUNC if truncated else 0
+        for level, kind, data in self._control_messages(datagram):
+            whole = _CONTROL_HEADER.size + len(data)
+            length = min(whole, room - len(control))
+            if length < whole:
+                flags |= socket.MSG_CTRUNC
+            if length >= _CONTROL_HEADER.size:
+                padding = bytes(-len(data) % 8)
+                control += _CONTROL_HEADER.pack(length, level, kind) + data + padding
+        written = thread.scatter([(address, room)], control)
+        thread.write(header + _CONTROL_AT + 8, struct.pack("qi", written, flags))
 
     def _control_messages(self, datagram: Datagram) -> list[tuple[int, int, bytes]]:
         """The level, type and data of the control messages that the program has asked for."""

@@ -74,7 +74,8 @@ class History(msgspec.Struct):
     """Whether clients may reconnect after a failure, which ends their session."""
 
     def only(self, key: Any) -> History:
-        ops, failed = ([op for op in some if op.key == key] for some in (self.ops, self.failed))
+        ops = [op for op in self.ops if op.key == key]
+        failed = [op for op in self.failed if op.key == key]
         return History(ops, failed, self.times_are_ns, final_from=self.final_from, reconnects=self.reconnects)
 
 
@@ -120,13 +121,16 @@ def show(op: Op) -> str:
     key = "" if op.key is None else f" {op.key}"
     argument = "" if op.value is None else f" {show_value(op.value)}"
     if op.f == "cas" and isinstance(op.value, tuple) and len(op.value) == 2:
-        argument = f" {show_value(op.value[0])} to {show_value(op.value[1])}"
+        expected, new = op.value
+        argument = f" {show_value(expected)} to {show_value(new)}"
     if op.pending:
         result = " (no answer)"
     elif op.f == "cas" and isinstance(op.result, tuple):
         result = "" if op.result[0] else f" (failed, found {show_value(op.result[1])})"
+    elif op.f != "read" and op.result in (None, UNKNOWN):
+        result = ""
     else:
-        result = "" if op.result in (None, UNKNOWN) and op.f != "read" else f" -> {show_value(op.result)}"
+        result = f" -> {show_value(op.result)}"
     return f"{op.f}{key}{argument}{result} by client {client_name(op.process)}"
 
 

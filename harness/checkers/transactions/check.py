@@ -55,7 +55,8 @@ def _check_by_dependencies(history: History, model: MultiRegister, initial: dict
     if weakest and not holds:
         holds = None if unsuitable else True
         if reason := uncommitted.violation(levels.found):
-            holds, levels.broken_by[level] = False, reason
+            holds = False
+            levels.broken_by[level] = reason
     if weakest:
         stats["levels"][READ_UNCOMMITTED] = holds
     claim = f"{len(history.ops)} transactions satisfy {model.level.replace('-', ' ')}"
@@ -68,7 +69,8 @@ def _check_by_dependencies(history: History, model: MultiRegister, initial: dict
         violated = describe_violated(levels)
         return Result(True, f"{claim}, but are {violated}" if violated else claim, NAME, stats=stats)
     why = "the search for an order of the writes used up its budget; raise it with --steps"
-    for key, ambiguity in list(unsuitable.items())[:1]:
+    if unsuitable:
+        key, ambiguity = next(iter(unsuitable.items()))
         why = f"key {show_value(key)} is ambiguous, because {ambiguity}. Write each value only once per key"
     return Result(None, f"cannot decide whether {claim}: {why}", NAME, "budget", stats=stats)
 

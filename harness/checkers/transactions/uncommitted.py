@@ -27,7 +27,9 @@ def violation(found: Dependencies, *, list_order: bool = True) -> Cycle | Anomal
             continue
         if not key.is_list:
             _add_register_edges(key, observed, graph)
-        elif (anomaly := _add_list_edges(key, observed, graph)) is not None and list_order:
+            continue
+        anomaly = _add_list_edges(key, observed, graph)
+        if anomaly is not None and list_order:
             return anomaly
     return shortest(graph, WRITES, nodes_behind_cycles(graph, WRITES))
 
@@ -43,10 +45,11 @@ def _add_list_edges(key: Key, observed: Observed, graph: Graph) -> Anomaly | Non
     committed = {value: number for value, number in key.writer.items() if not observed.ops[number].pending}
     first = tuple(key.first or ())
     reads: list[tuple[int, tuple[Any, ...]]] = []
-    for reader, version in (*key.reads, *key.shown):
-        if (version or ())[: len(first)] != first:
+    for reader, seen in (*key.reads, *key.shown):
+        version = seen or ()
+        if version[: len(first)] != first:
             return Anomaly("incompatible-order", (reader,), key.name, f"{key.name} began with {show_value(first)}")
-        reads.append((reader, tuple(value for value in version or () if value in committed)))
+        reads.append((reader, tuple(value for value in version if value in committed)))
     longest_reader, longest = max(reads, key=lambda read: len(read[1]), default=(-1, ()))
     for reader, version in reads:
         if version != longest[: len(version)]:
@@ -54,13 +57,14 @@ def _add_list_edges(key: Key, observed: Observed, graph: Graph) -> Anomaly | Non
             because = f"the committed elements of {key.name} were read as {versions}"
             return Anomaly("incompatible-order", tuple(dict.fromkeys((reader, longest_reader))), key.name, because)
     for before, value in pairwise((None, *longest)):
-        if key.earlier.get(value, before) != before and key.earlier[value] not in longest[: longest.index(value)]:
+        appended_before = key.earlier.get(value, before)
+        if appended_before != before and appended_before not in longest[: longest.index(value)]:
             because = f"{show_value(value)} appears in {key.name} without the element that was appended before it"
             return Anomaly("own-order", tuple(dict.fromkeys((committed[value], longest_reader))), key.name, because)
     writers = [committed[value] for value in longest]
     for one, other in pairwise(writers):
         if one != other:
             graph.edge(one, WW, other)
-    unread = dict.fromkeys(committed[value] for value in committed.keys() - set(longest))
+    unread = {committed[value] for value in committed.keys() - set(longest)}
     graph.all_to_all(writers[-1:], WW, sorted(unread))
     return None

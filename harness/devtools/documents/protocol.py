@@ -54,16 +54,21 @@ def rules_of(class_: type) -> list[Rule]:
 
 def source_of(text: str) -> str:
     """The papers and sections a text cites; empty if none."""
-    cited = [" ".join(match.split()).rstrip(".,") for match in _CITED.findall(text)]
-    for short, paper in PAPERS.items():
-        cited = [paper + one.removeprefix(short) if one.startswith(short) else one for one in cited]
+    cited = []
+    for match in _CITED.findall(text):
+        citation = " ".join(match.split()).rstrip(".,")
+        for short, paper in PAPERS.items():
+            if citation.startswith(short):
+                citation = paper + citation.removeprefix(short)
+        cited.append(citation)
     return "; ".join(dict.fromkeys(cited))
 
 
 def default_source(module: ModuleType) -> str:
     """The sources that the module's docstring cites on its "Rules" or "Source" line."""
     lines = (inspect.getdoc(module) or "").splitlines()
-    return "; ".join(filter(None, (source_of(line) for line in lines if line.startswith(("Rules", "Source")))))
+    sources = [source_of(line) for line in lines if line.startswith(("Rules", "Source"))]
+    return "; ".join(filter(None, sources))
 
 
 def page() -> str:

@@ -1,6 +1,7 @@
 """Generates ``docs/reference/kill-matrix.md`` from the recorded kill matrix."""
 
 import math
+from collections.abc import Sequence
 from statistics import median
 
 from harness.devtools.kill_matrix.page import BugRow, kill_matrix
@@ -14,24 +15,13 @@ def document(recorded: Recorded) -> str:
     portfolio = [row for row in recorded.rows if row.strategy == PORTFOLIO]
     matrix = kill_matrix(portfolio)
     bugs = matrix.bugs
-    medians = [math.inf if bug.schedules_median is None else bug.schedules_median for bug in bugs]
-    within = ", ".join(f"{sum(one <= limit for one in medians)} within {limit}" for limit in (1, 5, 20, 100))
-    longest = {row.mutant: row.most_schedules for row in portfolio}
-    sometimes = ", ".join(f"{bug.id} ({bug.killed} of {bug.trials})" for bug in bugs if 0 < bug.killed < bug.trials)
-    never = ", ".join(f"{bug.id} ({longest[bug.id]:,} schedules)" for bug in bugs if not bug.killed)
+    most_schedules = {row.mutant: row.most_schedules for row in portfolio}
     aimed = sum(strategy_for(PORTFOLIO, find(bug.id)) != PORTFOLIO for bug in bugs)
     quantiles = ("schedules: median", "p95", "events: median", "p95")
     columns = ("id", "bug", "family", "trials", "killed", *quantiles, "rule", "clients")
     harmless_table = markdown_table(
         ("id", "change", "why it is harmless", "schedules survived", "killed"),
         ((one.id, one.about, one.why, one.schedules, one.killed) for one in matrix.harmless),
-    )
-    strategy_table = markdown_table(
-        ("strategy", "bugs tried", "killed", "schedules to a kill (geometric mean)"),
-        (
-            (one.name, one.bugs, one.killed, "-" if one.typical is None else f"{one.typical:.1f}")
-            for one in kill_matrix(recorded.rows).strategies
-        ),
     )
     return f"""\
 # The kill matrix
@@ -41,9 +31,7 @@ each planted bug. A *trial* is one search with its own seeds, and a kill counts 
 code. *Rule* gives the rules that detected the bug, with their numbers of trials. *Clients* is the share of kills that are
 visible in the client history alone.
 
-{len(bugs)} planted bugs and pairs were measured, {sum(bug.killed == bug.trials for bug in bugs)} of them killed in every trial.
-The median bug takes {_number(median(medians)) if bugs else "-"} schedules. By median number of schedules: {within}.\
-{sometimes and f" Killed in some trials only: {sometimes}."}{never and f" Never killed: {never}."}
+{_totals(bugs)}{_misses(bugs, most_schedules)}
 
 The strategies were tuned with these bugs in view. The harness also reads each bug's code: the {aimed} bugs in optional features
 get three quarters of their plans from [the strategy for that feature](mutants.md#measure-many), which you could not choose for
@@ -58,7 +46,40 @@ These changes are harmless, so a kill would be a false alarm.
 {harmless_table}
 ## By strategy
 
-{strategy_table}"""
+{_strategy_table(recorded)}"""
+
+
+def _totals(bugs: Sequence[BugRow]) -> str:
+    always_killed = sum(bug.killed == bug.trials for bug in bugs)
+    medians = [math.inf if bug.schedules_median is None else bug.schedules_median for bug in bugs]
+    typical = _number(median(medians)) if bugs else "-"
+    within = []
+    for limit in (1, 5, 20, 100):
+        found = sum(schedules <= limit for schedules in medians)
+        within.append(f"{found} within {limit}")
+    return (
+        f"{len(bugs)} planted bugs and pairs were measured, {always_killed} of them killed in every trial.\n"
+        f"The median bug takes {typical} schedules. By median number of schedules: {', '.join(within)}."
+    )
+
+
+def _misses(bugs: Sequence[BugRow], most_schedules: dict[str, int]) -> str:
+    sometimes = [f"{bug.id} ({bug.killed} of {bug.trials})" for bug in bugs if 0 < bug.killed < bug.trials]
+    never = [f"{bug.id} ({most_schedules[bug.id]:,} schedules)" for bug in bugs if not bug.killed]
+    text = ""
+    if sometimes:
+        text += f" Killed in some trials only: {', '.join(sometimes)}."
+    if never:
+        text += f" Never killed: {', '.join(never)}."
+    return text
+
+
+def _strategy_table(recorded: Recorded) -> str:
+    rows = []
+    for strategy in kill_matrix(recorded.rows).strategies:
+        typical = "-" if strategy.typical is None else f"{strategy.typical:.1f}"
+        rows.append((strategy.name, strategy.bugs, strategy.killed, typical))
+    return markdown_table(("strategy", "bugs tried", "killed", "schedules to a kill (geometric mean)"), rows)
 
 
 def _cells(bug: BugRow) -> tuple[object, ...]:

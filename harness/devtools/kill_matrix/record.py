@@ -20,9 +20,11 @@ class Recorded(msgspec.Struct, frozen=True):
 
 def write_recorded(result: MatrixResult, path: Path, before: Recorded | None = None) -> None:
     """Write the matrix to ``path``. Rows of ``before`` are kept, unless ``result`` has one for the same strategy and bug."""
-    rows = {(row.strategy, row.mutant): row for row in (*(before.rows if before else ()), *result.rows)}
+    earlier = before.rows if before else ()
+    rows = {(row.strategy, row.mutant): row for row in earlier + result.rows}
     ordered = sorted(rows.values(), key=lambda row: (row.strategy != "portfolio", row.strategy, row.mutant))
-    path.write_bytes(msgspec.json.format(msgspec.json.encode(Recorded(1, tuple(ordered))), indent=1) + b"\n")
+    encoded = msgspec.json.encode(Recorded(schema_version=1, rows=tuple(ordered)))
+    path.write_bytes(msgspec.json.format(encoded, indent=1) + b"\n")
 
 
 def read_recorded(path: Path) -> Recorded:

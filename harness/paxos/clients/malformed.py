@@ -38,4 +38,6 @@ REQUESTS: tuple[tuple[str, str, Any, Any], ...] = (
 
 
 def malformed_request(address: int, seq: int, draw: Draw) -> Request:
-    return Request(Command(address << CLIENT_SERIAL_BITS | MALFORMED_SERIAL, seq, 1, *choice(draw, REQUESTS)))
+    client = address << CLIENT_SERIAL_BITS | MALFORMED_SERIAL
+    f, key, value, expected = choice(draw, REQUESTS)
+    return Request(Command(client, seq, 1, f, key, value, expected))

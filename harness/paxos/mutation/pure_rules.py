@@ -86,4 +86,7 @@ def _is_pure_call(called: ast.expr, found: FunctionType, class_: type, base: typ
     # A call into another component of the node, such as `self.quorums.voters()` or `self.local.members().at(slot)`.
     root, *path = ast.unparse(called.value).removesuffix("()").split(".")
     part = _CLASS_OF_FIELD.get(path[-1]) if root == "self" else None
-    return part is not None and _is_pure(inspect.getattr_static(part, called.attr, None), part, part, (*callers, found))
+    if part is None:
+        return False
+    method = inspect.getattr_static(part, called.attr, None)
+    return _is_pure(method, part, part, (*callers, found))

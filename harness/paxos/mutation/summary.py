@@ -75,7 +75,8 @@ def summarise(trials: Sequence[Trial], interrupted: bool = False, unfinished: Se
         if trial.mutant:
             grouped[trial.mutant, trial.strategy].append(trial)
     deciding = {trial.strategy for trial in (*trials, *unfinished)}
-    deciding = {"portfolio"} if "portfolio" in deciding else deciding
+    if "portfolio" in deciding:
+        deciding = {"portfolio"}
     survivors, killed_equivalents = [], []
     harmless = {name: is_equivalent(find(name)) for name, _ in grouped}
     for trial in repeatable:
@@ -83,18 +84,34 @@ def summarise(trials: Sequence[Trial], interrupted: bool = False, unfinished: Se
             if trial.killed:
                 killed_equivalents.append(f"{trial.label}: {trial.rule} at seed {trial.seed}")
         elif trial.mutant and not trial.killed and trial.strategy in deciding:
-            survivors.append(trial.label + (f": {sentence(trial.calls)}" if trial.calls else ""))
-    so_far = [
-        f"{one.label}: survived so far {sentence(one.calls) or f'{one.schedules} schedules'}" for one in unfinished
-    ]
-    clean = [(one.strategy, seed, rule) for one in (*trials, *unfinished) for seed, rule in one.clean_violations]
-    clean += [(trial.strategy, trial.seed, trial.rule) for trial in trials if not trial.mutant and trial.killed]
+            survivors.append(f"{trial.label}: {sentence(trial.calls)}" if trial.calls else trial.label)
     unfinished_counts = Counter((trial.mutant, trial.strategy) for trial in unfinished)
-    rows = tuple(_row(*key, group, unfinished_counts[key]) for key, group in grouped.items())
+    rows = [
+        _row(name, strategy, group, unfinished_counts[name, strategy]) for (name, strategy), group in grouped.items()
+    ]
     return MatrixResult(
-        tuple(trials), rows, tuple(survivors), tuple(killed_equivalents), tuple(dict.fromkeys(clean)), interrupted,
-        unfinished=tuple(so_far), unsteady=tuple(f"{one.label}: {one.unsteady}" for one in trials if one.unsteady),
-    )  # fmt: skip
+        trials=tuple(trials),
+        rows=tuple(rows),
+        survivors=tuple(survivors),
+        killed_equivalents=tuple(killed_equivalents),
+        clean_violations=_clean_violations(trials, unfinished),
+        interrupted=interrupted,
+        unfinished=tuple(map(_survived_so_far, unfinished)),
+        unsteady=tuple(f"{trial.label}: {trial.unsteady}" for trial in trials if trial.unsteady),
+    )
+
+
+def _survived_so_far(trial: Trial) -> str:
+    progress = sentence(trial.calls) or f"{trial.schedules} schedules"
+    return f"{trial.label}: survived so far {progress}"
+
+
+def _clean_violations(trials: Sequence[Trial], unfinished: Sequence[Trial]) -> tuple[tuple[str, int, str], ...]:
+    found = []
+    for trial in (*trials, *unfinished):
+        found += [(trial.strategy, seed, rule) for seed, rule in trial.clean_violations]
+    found += [(trial.strategy, trial.seed, trial.rule) for trial in trials if not trial.mutant and trial.killed]
+    return tuple(dict.fromkeys(found))
 
 
 def _row(name: str, strategy: str, trials: list[Trial], unfinished: int) -> MatrixRow:

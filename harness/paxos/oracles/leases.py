@@ -38,33 +38,42 @@ class Leases(BaseOracle):
             self.restarted_ns[agent] = time_ns
 
     def on_leased(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self.granted.setdefault(agent, {})[ballot[1]] = (ballot, time_ns)
+        _, holder = ballot
+        self.granted.setdefault(agent, {})[holder] = (ballot, time_ns)
 
     def on_promised(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
+        _, candidate = ballot
         for node, (led, since_ns) in self.granted.get(agent, {}).items():
-            if node != ballot[1] and time_ns - since_ns < self.lease_ns - ROUNDING_NS:
+            if node != candidate and time_ns - since_ns < self.lease_ns - ROUNDING_NS:
                 what = (
                     f"promises {show(ballot)} only {(time_ns - since_ns) / 1e6:.1f} ms after it granted the leader of "
                     f"{show(led)} a lease, which lasts at least {self.lease_ns / 1e6:.1f} ms on a correct clock"
                 )
                 self.sink.blame("lease/broken", agent, what, time_ns, other=node, ballot=ballot)
                 return
-        up_ns = time_ns - self.restarted_ns.get(agent, time_ns - self.lease_ns)
+        if agent not in self.restarted_ns:
+            return
+        up_ns = time_ns - self.restarted_ns[agent]
         if up_ns < self.lease_ns - ROUNDING_NS:
             what = f"promises {show(ballot)} {up_ns / 1e6:.1f} ms after its restart, when another node may still hold its lease"
             self.sink.blame("lease/after-restart", agent, what, time_ns, ballot=ballot)
 
     def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        """``extra``: [client, seq, "index" or "lease", read index]."""
-        if extra[2] != "lease":
+        client, seq, method, read_index = extra
+        if method != "lease":
             return
         since_ns = time_ns - self.lease_ns - ROUNDING_NS
-        grantors = [one for one, leases in self.granted.items() if leases.get(agent, (ballot, since_ns))[1] > since_ns]
-        if not self.electorate.is_quorum(max(extra[3], slot) + 1, sum(1 << one for one in grantors)):
+        grantors = 0  # a bit for each acceptor
+        for acceptor, leases in self.granted.items():
+            if agent in leases:
+                _, granted_ns = leases[agent]
+                if granted_ns > since_ns:
+                    grantors |= 1 << acceptor
+        if not self.electorate.is_quorum(max(read_index, slot) + 1, grantors):
             what = (
-                f"answers read {extra[1]} of client {extra[0]} at {show(ballot)} by lease, but only {len(grantors)} "
+                f"answers read {seq} of client {client} at {show(ballot)} by lease, but only {grantors.bit_count()} "
                 "acceptors (fewer than a quorum) have granted a lease that is still valid on a correct clock"
             )
             self.sink.blame("lease/not-granted", agent, what, time_ns, slot, ballot=ballot)

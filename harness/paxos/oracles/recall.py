@@ -39,11 +39,12 @@ class Recall:
             case "recovered":
                 return self.memory.is_missing(agent, ballot, slot, dict(extra or ()))
             case "recovered_round":
-                return bool(ballot[0] < self.ballots.highest_seen.get(agent, -1))
-            case "chosen" | "applied":
-                known = self.decisions.chosen.get(slot)
-                return known is not None and value is not None and known[0] is not value and known[0] != value
-            case "restored":
-                state = self.decisions.state.get(slot)
-                return state is not None and extra is not None and state[0] != extra
+                round_, _ = ballot
+                return bool(round_ < self.ballots.highest_seen.get(agent, -1))
+            case "chosen" | "applied" if value is not None and slot in self.decisions.chosen:
+                chosen, *_ = self.decisions.chosen[slot]
+                return chosen is not value and chosen != value
+            case "restored" if extra is not None and slot in self.decisions.state:
+                digest, *_ = self.decisions.state[slot]
+                return bool(digest != extra)
         return False

@@ -21,8 +21,10 @@ from nemesis.strategies.moves import BACK_NS, DOWN_NS, hop, hops, timeout_ns, wi
 
 _RUN = (3.0, 6.0)
 """Length of a run in election timeouts. The scenario takes one or two timeouts; its effects may come later."""
-_OVER_A_GAP, _WITHOUT_FIRST = 0.4, 0.2
-"""Shares of plans in which the second leader finds a gap, and the third is elected without the first leader's voters."""
+_OVER_A_GAP = 0.4
+"""The share of plans in which the second leader finds a gap."""
+_WITHOUT_FIRST = 0.2
+"""The share of plans in which the third leader is elected without the first leader's voters."""
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -38,11 +40,13 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
     """Return the faults for all three leaders. The contested slot is one of the first in the log."""
     proposers = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
-    first, second, other = (sample(draw, proposers, 3) * 3)[:3]
+    first, second, other = (sample(draw, proposers, 3) * 3)[:3]  # with fewer than three proposers, they repeat
     third = choice(draw, (first, second, other))
     slot = between(draw, 1, choice(draw, (2, 6)))
     first_accept = f"agent {first} sent_accept slot {slot}"
     second_accept = f"agent {second} sent_accept slot {slot}"
+
+    # The first leader reaches a minority, and the second is elected without it.
     without_second = [name for name in voters if name != second]
     reached_first = _reached(draw, first, without_second, between(draw, 1, len(voters) // 2))
     reached_second = _reached(draw, second, [name for name in voters if name not in reached_first], 1)
@@ -58,6 +62,8 @@ def scenario(plan: Plan, draw: Draw) -> list[Fault]:
         *force_election(plan, draw, second, quorum, first_accept, election_ns),
         *_reach_only(plan, draw, second, reached_second, second_accept),
     ]
+
+    # The second leader fails, and the third is elected by the voters that hold the two values.
     failure = _leader_fails(plan, draw, second, second_accept)
     back = reached_second if draw() < _WITHOUT_FIRST else [*reached_first, *reached_second]
     quorum = bare_quorum(plan, draw, third, [name for name in voters if name not in back])
@@ -99,6 +105,8 @@ def _leader_fails(plan: Plan, draw: Draw, leader: str, trigger: str) -> Fault:
     """The leader crashes or steps down, soon after its Accepts were sent."""
     kind = choice(draw, ("kill", "kill", "power", "clock_jump"))
     after_ns = hops(plan, draw, 2.0, 4.0)
-    length_ns = hops(plan, draw, 2.0, 4.0) if kind == "clock_jump" else DOWN_NS
-    params = {"offset_ns": 2 * timeout_ns(plan)} if kind == "clock_jump" else if_power(kind, "lost")
-    return inject(kind, f"agent:{leader}", trigger, length_ns, after_ns=after_ns, **params)
+    target = f"agent:{leader}"
+    if kind == "clock_jump":
+        length_ns = hops(plan, draw, 2.0, 4.0)
+        return inject(kind, target, trigger, length_ns, after_ns=after_ns, offset_ns=2 * timeout_ns(plan))
+    return inject(kind, target, trigger, DOWN_NS, after_ns=after_ns, **if_power(kind, "lost"))

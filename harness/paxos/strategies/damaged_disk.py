@@ -55,9 +55,11 @@ def with_lost_memory(plan: Plan) -> Plan:
     length_ns = timeouts(plan, draw, 0.0, 1.0)
     others_away = draw() < _OTHERS_AWAY and plan.duration_ns > timeout_ns(plan)
     leads = draw() < 0.25 and len(playing(plan.cluster, "proposer")) > 1
-    who, moment = ("proposer", choice(draw, _MOMENTS_OF_LEADERS)) if leads else ("acceptor", choice(draw, _MOMENTS))
+    who = "proposer" if leads else "acceptor"
+    moment = choice(draw, _MOMENTS_OF_LEADERS if leads else _MOMENTS)
     # Usually early, while there are few promises and leaders. A log with one record is a special case.
-    trigger = f"{ordinal(1 + int(60 * draw() ** 3))} {who} {moment}"
+    nth = 1 + int(60 * draw() ** 3)
+    trigger = f"{ordinal(nth)} {who} {moment}"
     if others_away:
         faults = _while_others_are_away(plan, draw, inject(kind, "it", 0, length_ns, **params))
     else:

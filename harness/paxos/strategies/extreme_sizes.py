@@ -37,7 +37,9 @@ def generate(seed: int, frame: Frame) -> Plan:
     timing = _timing(draw)
     full_list = draw() < _FULL_LIST and not (frame.limits or frame.workload)
     base = frame.base if frame.base.timing != Timing() else replace(frame.base, timing=timing)
-    plan = generate_by_name(name, seed, replace(frame, base=base, nodes=frame.nodes or (3 if full_list else nodes)))
+    if full_list:
+        nodes = 3
+    plan = generate_by_name(name, seed, replace(frame, base=base, nodes=frame.nodes or nodes))
     limits = _limits(plan.limits, draw)
     workload = _workload(plan.workload, draw)
     crowd = stream(f"{seed}/margins/crowd")
@@ -97,8 +99,10 @@ def _crowded(limits: Limits, workload: Workload, draw: Draw) -> tuple[Limits, Wo
 def _workload(workload: Workload, draw: Draw) -> Workload:
     mixed = draw() < 0.4
     mix = choice(draw, (workload.mix, dict(DEFAULT_MIX), _EVEN_MIX))
-    mix = mix if mixed else workload.mix
-    size = choice(draw, (workload.value_bytes, workload.value_bytes, 1, 512 if "append" in mix else 2000))
+    if not mixed:
+        mix = workload.mix
+    large = 512 if "append" in mix else 2000
+    size = choice(draw, (workload.value_bytes, workload.value_bytes, 1, large))
     return replace(workload, value_bytes=size, mix=mix, lists_apart=not mixed)
 
 

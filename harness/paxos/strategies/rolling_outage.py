@@ -4,6 +4,8 @@ No node sees everything: when one returns the next one leaves, and old answers a
 turn is next fails permanently. Some plans have few snapshots, so that nodes catch up from the log; others have many.
 """
 
+from itertools import cycle
+
 from msgspec.structs import replace
 
 from harness.paxos.strategies.script import Faults, Params, inject
@@ -21,16 +23,20 @@ def generate(seed: int, frame: Frame) -> Plan:
     page = choice(draw, (128, 512, 4096))
     plan = frame.with_limits(plan, snapshot_every=every, page_bytes=page)
     plan = replace(plan, heal=choice(draw, ("majority", plan.heal)))
-    order = sample(draw, playing(plan.cluster, "learner"), 99)
+    learners = playing(plan.cluster, "learner")
+    turns = cycle(sample(draw, learners, len(learners)))
     faults = network_noise(plan, draw) + _late_copies(plan, draw)
-    length, count = choice(draw, (1.0, 2.0)), 0
+    length = choice(draw, (1.0, 2.0))
     at_ns = timeouts(plan, draw, 1.0, 3.0)
     while at_ns < plan.duration_ns:
         away_ns = timeouts(plan, draw, 0.5 * length, 2.0 * length)
-        faults += _absence(plan, draw, order[count % len(order)], at_ns, away_ns)
-        at_ns += max(1, away_ns + timeouts(plan, draw, 0.0, 0.5) - timeouts(plan, draw, 0.0, 0.3))
-        count += 1
-    faults += _permanent_failure(plan, draw, order[count % len(order)]) if draw() < 0.6 else permanent_fault(plan, draw)
+        faults += _absence(plan, draw, next(turns), at_ns, away_ns)
+        gap_ns = timeouts(plan, draw, 0.0, 0.5) - timeouts(plan, draw, 0.0, 0.3)  # if negative, the outages overlap
+        at_ns += max(1, away_ns + gap_ns)
+    if draw() < 0.6:
+        faults += _permanent_failure(plan, draw, next(turns))
+    else:
+        faults += permanent_fault(plan, draw)
     return replace(plan, faults=tuple(faults))
 
 

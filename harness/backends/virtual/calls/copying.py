@@ -42,16 +42,12 @@ def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int,
         return -errno.EINVAL  # programs fall back to read and write
     with thread.process.borrowed(source) as own_fd:
         from_pipe = stat.S_ISFIFO(os.fstat(own_fd).st_mode)
-        ends: list[tuple[Description, int, int]] = [(origin, source, select.POLLIN), (target, fd, select.POLLOUT)]
         if size:
-            for end, number, event in ends:
-                if isinstance(end, Stream) and (yield from until_ready(thread, {number: event}, 0)) == TIMED_OUT:
-                    nonblocking = flags & os.SPLICE_F_NONBLOCK and not end.is_socket
-                    if not end.blocks(thread, number, DONT_WAIT if nonblocking else 0):
-                        return -errno.EAGAIN
-                    error = yield from end.wait(thread, number, event)
-                    if error is not None:
-                        return error
+            error = yield from _await_end(thread, origin, source, select.POLLIN, flags)
+            if error is None:
+                error = yield from _await_end(thread, target, fd, select.POLLOUT, flags)
+            if error is not None:
+                return error
         if not (from_pipe and isinstance(target, _SIMULATED) and size):
             if isinstance(target, Output) and size:
                 return -errno.EINVAL
@@ -60,6 +56,19 @@ def splice(thread: Thread, source: int, offset_at: int, fd: int, target_at: int,
             return -errno.EAGAIN  # another thread has emptied the pipe
         room = max(target.room_bytes(), 1) if isinstance(target, TcpSocket) else WINDOW_BYTES
         return (yield from _write(thread, fd, target_at, os.read(own_fd, min(size, room))))
+
+
+def _await_end(thread: Thread, end: Description, fd: int, event: int, flags: int) -> Waiting:
+    """Wait until one end of a splice is ready. Returns None, or an error."""
+    if not isinstance(end, Stream):
+        return None
+    outcome = yield from until_ready(thread, {fd: event}, 0)
+    if outcome != TIMED_OUT:
+        return None
+    nonblocking = flags & os.SPLICE_F_NONBLOCK and not end.is_socket
+    if not end.blocks(thread, fd, DONT_WAIT if nonblocking else 0):
+        return -errno.EAGAIN
+    return (yield from end.wait(thread, fd, event))
 
 
 def _in_kernel(thread: Thread, target: Description, fd: int) -> Waiting:
@@ -75,9 +84,15 @@ def _copy_from_file(thread: Thread, source: int, offset_at: int, fd: int, target
         if not stat.S_ISREG(os.fstat(own_fd).st_mode):
             return -errno.EINVAL
         position = _offset(thread, offset_at) if offset_at else os.lseek(own_fd, 0, os.SEEK_CUR)
-        size = min(size & 2**63 - 1, max(0, os.fstat(own_fd).st_size - position) or 1 << 16)
+        remaining = os.fstat(own_fd).st_size - position
+        if remaining <= 0:  # files such as those in /proc have content, but no size
+            remaining = 1 << 16
+        size = min(size & (2**63 - 1), remaining)
         done = 0
-        while done < size and (data := os.pread(own_fd, min(size - done, chunk_bytes), position + done)):
+        while done < size:
+            data = os.pread(own_fd, min(size - done, chunk_bytes), position + done)
+            if not data:
+                break
             count = yield from _write(thread, fd, target_at, data)
             if count <= 0 and not done:
                 return count

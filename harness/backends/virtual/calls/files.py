@@ -5,6 +5,7 @@ import os
 import stat
 import struct
 from contextlib import suppress
+from typing import NamedTuple
 
 from harness.backends.boxes.disk.ranges import PAGE
 from harness.backends.virtual import x86_64
@@ -21,15 +22,35 @@ from harness.backends.virtual.tracee import Thread, Waiting, signed
 from harness.backends.virtual.x86_64 import NUMBERS
 
 DISK_DEVICE = os.makedev(8, 1)
-DISK_BLOCKS, EXT4 = 25 << 20, 0xEF53
+DISK_BLOCKS = 25 << 20
+EXT4 = 0xEF53
 MAX_RUN_NS = 86_400 * 10**9
 BYTES_PER_INODE = 16_384
-_PUNCH_HOLE, _ZERO_RANGE = 2, 16
-_SYNCHRONOUSLY, _NO_FOLLOW, _NOW, _OMIT = 4, 0x100, 2**30 - 1, 2**30 - 2
+
+# Constants of fallocate, msync and utimensat.
+_PUNCH_HOLE = 2
+_ZERO_RANGE = 16
+_SYNCHRONOUSLY = 4
+_NO_FOLLOW = 0x100
+_NOW = 2**30 - 1
+_OMIT = 2**30 - 2
+
 _TIME = struct.Struct("qi")
-_STAT_OWNER, _STATX_OWNER = 28, 20
-_STAT_BLOCKS, _STATX_BLOCKS = 64, 48
-_STATX_SIZE, _STATX_LINKS, _STATX_INODE, _STATX_TIMES, _STATX_DEVICE = 152, 16, 32, 64, 136
+
+# Offsets in `struct stat` and `struct statx`.
+_STAT_MODIFIED = x86_64.STAT_TIMES + 16
+_STAT_CHANGED = x86_64.STAT_TIMES + 32
+_STAT_OWNER = 28
+_STATX_OWNER = 20
+_STAT_BLOCKS = 64
+_STATX_BLOCKS = 48
+_STATX_SIZE = 152
+_STATX_LINKS = 16
+_STATX_INODE = 32
+_STATX_TIMES = 64
+_STATX_CHANGED = _STATX_TIMES + 32
+_STATX_MODIFIED = _STATX_TIMES + 48
+_STATX_DEVICE = 136
 
 
 @handles("fsync", "fdatasync")
@@ -48,13 +69,19 @@ def sync_everything(thread: Thread, *_: int) -> Waiting:
 
 @handles("syncfs")
 def sync_file_system(thread: Thread, fd: int, *_: int) -> Result:
-    return file.disk.sync(thread, None) if isinstance(file := describe(thread, signed(fd)), DiskFile) else 0
+    file = describe(thread, signed(fd))
+    if isinstance(file, DiskFile):
+        return file.disk.sync(thread, None)
+    return 0
 
 
 @handles("ftruncate")
 def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
     file = describe(thread, signed(fd))
-    if not isinstance(file, DiskFile) or size < 0 or (inode := file.writable_inode(thread, fd)) is None:
+    if not isinstance(file, DiskFile) or size < 0:
+        return UNLOGGED
+    inode = file.writable_inode(thread, fd)
+    if inode is None:
         return UNLOGGED
     file.disk.resize(inode, size)
     return None  # the file is already resized; the kernel repeats the call only to trigger inotify
@@ -62,7 +89,8 @@ def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
 
 @handles("truncate")
 def resize_by_name(thread: Thread, address: int, size: int, *_: int) -> Result:
-    place, disk = locate(thread, AT_CWD, thread.read_path(address), follow=True), thread.machine.disk
+    place = locate(thread, AT_CWD, thread.read_path(address), follow=True)
+    disk = thread.machine.disk
     inode = place and place.folder.entries.get(place.name)
     if not inode or disk is None or size < 0 or not stat.S_ISREG(inode.mode):
         return UNLOGGED
@@ -74,12 +102,14 @@ def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: i
     file = describe(thread, signed(fd))
     if not isinstance(file, DiskFile) or offset < 0 or length <= 0 or not file.flags(thread, fd) & os.O_ACCMODE:
         return UNLOGGED
-    disk, inode = file.disk, file.disk.inode(file.number)
+    disk = file.disk
+    inode = disk.inode(file.number)
     disk.volume.check_io()
     if not mode & _PUNCH_HOLE and disk.space.take(inode, offset, length) < length:
         raise disk.space.refusal()
     if inode is not None:
-        with disk.mappings.changing(inode, offset, offset + length if mode & (_PUNCH_HOLE | _ZERO_RANGE) else 0):
+        zeroed_end = offset + length if mode & (_PUNCH_HOLE | _ZERO_RANGE) else 0
+        with disk.mappings.changing(inode, offset, zeroed_end):
             disk.volume.allocate(inode, offset, length, signed(mode))
     return None if inode is None or mode & _PUNCH_HOLE else 0
 
@@ -97,7 +127,8 @@ def map_shared(thread: Thread, address: int, size: int, protection: int, flags: 
 
 @handles("mprotect", "pkey_mprotect", when=When(2, mask=mmap.PROT_WRITE))
 def make_writable(thread: Thread, address: int, length: int, *_: int) -> Result:
-    if (disk := thread.machine.disk) is not None and disk.mappings.may_become_writable:
+    disk = thread.machine.disk
+    if disk is not None and disk.mappings.may_become_writable:
         for region in shared_regions(thread, disk.device, address, length):
             if inode := disk.inode(region.number):
                 disk.mappings.track(inode)
@@ -106,7 +137,8 @@ def make_writable(thread: Thread, address: int, length: int, *_: int) -> Result:
 
 @handles("msync", when=When(2, mask=_SYNCHRONOUSLY))
 def sync_mapping(thread: Thread, address: int, length: int, *_: int) -> Result:
-    if (disk := thread.machine.disk) is None or address % PAGE:
+    disk = thread.machine.disk
+    if disk is None or address % PAGE:
         return UNLOGGED
     regions = shared_regions(thread, disk.device, address, length)
     return _sync_regions(thread, disk, regions) if regions else UNLOGGED
@@ -136,7 +168,9 @@ handles("fchmod")(lambda thread, fd, mode, *_: set_mode(thread, fd, 0, mode))
 
 @handles("utimensat")
 def set_times(thread: Thread, directory: int, address: int, times: int, flags: int, *_: int) -> Result:
-    seconds, part = struct.unpack("qq", thread.read(times + 16, 16)) if times else (0, _NOW)
+    seconds, part = 0, _NOW
+    if times:  # the access time, then the modification time
+        seconds, part = struct.unpack("qq", thread.read(times + 16, 16))
     if part != _OMIT:
         time_ns = None if part == _NOW else seconds * 10**9 + part
         follow = not flags & _NO_FOLLOW
@@ -146,7 +180,9 @@ def set_times(thread: Thread, directory: int, address: int, times: int, flags: i
 
 @handles("futimesat")
 def set_times_in_microseconds(thread: Thread, directory: int, address: int, times: int, *_: int) -> Result:
-    _set_modified(thread, _path_at(thread, directory, address), thread.read_ns(times + 16, 1000) if times else None)
+    path = _path_at(thread, directory, address)
+    time_ns = thread.read_ns(times + 16, 1000) if times else None
+    _set_modified(thread, path, time_ns)
     return UNLOGGED
 
 
@@ -155,7 +191,10 @@ handles("utimes")(lambda thread, path, times, *_: set_times_in_microseconds(thre
 
 @handles("utime")
 def set_times_in_seconds(thread: Thread, address: int, times: int, *_: int) -> Result:
-    time_ns = struct.unpack("q", thread.read(times + 8, 8))[0] * 10**9 if times else None
+    time_ns = None
+    if times:
+        (seconds,) = struct.unpack("q", thread.read(times + 8, 8))
+        time_ns = seconds * 10**9
     _set_modified(thread, _path_at(thread, AT_CWD, address), time_ns)
     return UNLOGGED
 
@@ -187,29 +226,54 @@ def _may_change(thread: Thread, directory: int, address: int) -> bool:
     return not path.startswith(b"/") or path.startswith(CHANGING)
 
 
-def _deterministic_status(
-    thread: Thread, directory: int, address: int, device: int, number: int, mode: int, links: int, times: list[int]
-) -> tuple[int, ...]:
-    """Return the device, inode, link count, mtime and ctime that the program should see."""
-    machine, epoch_ns = thread.machine, thread.machine.clock.epoch_ns
-    if machine.disk is not None and device == machine.disk.device:
-        inode = machine.disk.inode(number)
-        if inode is None:
-            return DISK_DEVICE, number, links, epoch_ns, epoch_ns
-        links = inode.links if stat.S_ISREG(mode) else links
-        return DISK_DEVICE, number, links, *(one - BOOT_NS + epoch_ns for one in (inode.mtime_ns, inode.ctime_ns))
-    modified_ns, began_ns = machine.modified_ns.get((device, number), epoch_ns), machine.supervisor.real_start_ns
-    if not (stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)) or not links:
-        return 1, machine.stable_number(device, number), links, epoch_ns, epoch_ns
-    if device == machine.supervisor.proc_device:  # the link count of /proc depends on the host's processes
-        number, links = (1, 2) if number == 1 else (1 + machine.stable_number(device, number), links)
-    path = b"" if device in machine.devices else _path_at(thread, directory, address, follow=not stat.S_ISLNK(mode))
-    device = stable_device(machine, device, path)
-    if machine.image:  # ctime would reveal when the image was unpacked
-        times = [times[0]] * 2
-    if stat.S_ISDIR(mode):
-        return device, number, links, modified_ns, modified_ns
-    return device, number, links, *(modified_ns if 0 <= one - began_ns < MAX_RUN_NS else one for one in times)
+class _Status(NamedTuple):
+    """The fields of a file's status that may differ between runs."""
+
+    device: int
+    number: int
+    links: int
+    modified_ns: int
+    changed_ns: int
+
+
+def _status_on_disk(disk: Disk, epoch_ns: int, mode: int, real: _Status) -> _Status:
+    inode = disk.inode(real.number)
+    if inode is None:
+        return _Status(DISK_DEVICE, real.number, real.links, epoch_ns, epoch_ns)
+    links = inode.links if stat.S_ISREG(mode) else real.links
+    to_wall_ns = epoch_ns - BOOT_NS
+    return _Status(DISK_DEVICE, real.number, links, inode.mtime_ns + to_wall_ns, inode.ctime_ns + to_wall_ns)
+
+
+def _deterministic_status(thread: Thread, directory: int, address: int, mode: int, real: _Status) -> _Status:
+    """Return the status that the program should see."""
+    machine = thread.machine
+    epoch_ns = machine.clock.epoch_ns
+    if machine.disk is not None and real.device == machine.disk.device:
+        return _status_on_disk(machine.disk, epoch_ns, mode, real)
+    is_ordinary = stat.S_ISREG(mode) or stat.S_ISLNK(mode) or stat.S_ISDIR(mode)
+    if not is_ordinary or not real.links:
+        return _Status(1, machine.stable_number(real.device, real.number), real.links, epoch_ns, epoch_ns)
+    number, links = real.number, real.links
+    if real.device == machine.supervisor.proc_device:
+        if number == 1:  # the link count of /proc depends on the host's processes
+            links = 2
+        else:
+            number = 1 + machine.stable_number(real.device, number)
+    path = b""
+    if real.device not in machine.devices:
+        path = _path_at(thread, directory, address, follow=not stat.S_ISLNK(mode))
+    device = stable_device(machine, real.device, path)
+
+    def shown_ns(real_ns: int) -> int:
+        is_from_this_run = 0 <= real_ns - machine.supervisor.real_start_ns < MAX_RUN_NS
+        if is_from_this_run or stat.S_ISDIR(mode):
+            return machine.modified_ns.get((real.device, real.number), epoch_ns)
+        return real_ns
+
+    # In an image, ctime would reveal when it was unpacked.
+    changed_ns = real.modified_ns if machine.image else real.changed_ns
+    return _Status(device, number, links, shown_ns(real.modified_ns), shown_ns(changed_ns))
 
 
 @handles("newfstatat")
@@ -218,13 +282,11 @@ def status_at(thread: Thread, directory: int, address: int, buffer: int, *_: int
         data = bytearray(thread.read(buffer, x86_64.STAT_SIZE))
         device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
         _show_owner(thread, data, _STAT_OWNER, device, number)
-        times = [_read_time(data, x86_64.STAT_TIMES + 16 * place) for place in (1, 2)]
-        device, number, links, modified_ns, changed_ns = _deterministic_status(
-            thread, directory, address, device, number, mode, links, times
-        )
-        x86_64.STAT_HEAD.pack_into(data, 0, device, number, links, mode)
-        _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, device, number)
-        _write_times(data, x86_64.STAT_TIMES, (modified_ns, modified_ns, changed_ns))
+        real = _Status(device, number, links, _read_time(data, _STAT_MODIFIED), _read_time(data, _STAT_CHANGED))
+        shown = _deterministic_status(thread, directory, address, mode, real)
+        x86_64.STAT_HEAD.pack_into(data, 0, shown.device, shown.number, shown.links, mode)
+        _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, shown.device, shown.number)
+        _write_times(data, x86_64.STAT_TIMES, (shown.modified_ns, shown.modified_ns, shown.changed_ns))
         thread.write(buffer, bytes(data))
     return UNLOGGED
 
@@ -240,16 +302,14 @@ def extended_status(thread: Thread, directory: int, address: int, flags: int, ma
         links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
         device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))
         _show_owner(thread, data, _STATX_OWNER, device, number)
-        times = [_read_time(data, _STATX_TIMES + 16 * place) for place in (3, 2)]
-        device, number, links, modified_ns, changed_ns = _deterministic_status(
-            thread, directory, address, device, number, mode, links, times
-        )
-        _add_reserved_blocks(thread.machine, data, _STATX_BLOCKS, device, number)
-        struct.pack_into("I", data, _STATX_LINKS, links)
-        struct.pack_into("Q", data, _STATX_INODE, number)
-        struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(device), os.minor(device), 1)
-        born_ns = min(modified_ns, thread.machine.clock.epoch_ns)
-        _write_times(data, _STATX_TIMES, (modified_ns, born_ns, changed_ns, modified_ns))
+        real = _Status(device, number, links, _read_time(data, _STATX_MODIFIED), _read_time(data, _STATX_CHANGED))
+        shown = _deterministic_status(thread, directory, address, mode, real)
+        _add_reserved_blocks(thread.machine, data, _STATX_BLOCKS, shown.device, shown.number)
+        struct.pack_into("I", data, _STATX_LINKS, shown.links)
+        struct.pack_into("Q", data, _STATX_INODE, shown.number)
+        struct.pack_into("IIQ", data, _STATX_DEVICE, os.major(shown.device), os.minor(shown.device), 1)
+        born_ns = min(shown.modified_ns, thread.machine.clock.epoch_ns)
+        _write_times(data, _STATX_TIMES, (shown.modified_ns, born_ns, shown.changed_ns, shown.modified_ns))
         thread.write(buffer, bytes(data))
     return UNLOGGED
 
@@ -262,9 +322,12 @@ def _show_owner(thread: Thread, data: bytearray, offset: int, device: int, numbe
 
 
 def _add_reserved_blocks(machine: Machine, data: bytearray, offset: int, device: int, number: int) -> None:
-    if machine.disk and device == DISK_DEVICE and (inode := machine.disk.inode(number)) and inode.reserved:
-        blocks = struct.unpack_from("q", data, offset)[0] + machine.disk.space.unwritten(inode) // 512
-        struct.pack_into("q", data, offset, blocks)
+    if not machine.disk or device != DISK_DEVICE:
+        return
+    inode = machine.disk.inode(number)
+    if inode and inode.reserved:
+        (blocks,) = struct.unpack_from("q", data, offset)
+        struct.pack_into("q", data, offset, blocks + machine.disk.space.unwritten(inode) // 512)
 
 
 def _read_time(data: bytearray, offset: int) -> int:
@@ -282,10 +345,15 @@ def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Resu
     """Report the node's disk as ext4 with its simulated size and free space, and every other file system as half empty."""
     path = _path_at(thread, AT_CWD, which) if thread.number == NUMBERS["statfs"] else _path_at(thread, which, 0)
     if thread.execute_call() == 0:
-        kind, disk, blocks, free = thread.read(buffer, 8), thread.machine.disk, DISK_BLOCKS, DISK_BLOCKS // 2
+        kind = thread.read(buffer, 8)
+        disk = thread.machine.disk
+        blocks = DISK_BLOCKS
+        free = DISK_BLOCKS // 2
         with suppress(OSError):
             if disk is not None and os.stat(path).st_dev == disk.device:  # noqa: PTH116
-                kind, blocks, free = struct.pack("q", EXT4), disk.space.size // PAGE, _free_blocks(disk)
+                free = _free_blocks(disk)
+                blocks = disk.space.size // PAGE
+                kind = struct.pack("q", EXT4)
         files = blocks * PAGE // BYTES_PER_INODE
         thread.write(buffer, kind + struct.pack("7q", PAGE, blocks, free, free, files, files // 2, 0))
     return UNLOGGED

@@ -17,10 +17,20 @@ from harness.backends.virtual.udp import UdpSocket
 from harness.backends.virtual.waiting import retry_in_kernel
 from harness.backends.virtual.x86_64 import NUMBERS
 
-_LIST_INTERFACES = 0x8912
+_LIST_INTERFACES = 0x8912  # SIOCGIFCONF
 _INTERFACE_BYTES = 40
-_INTERFACE_QUERIES = (0x8910, 0x8913, 0x8915, 0x8917, 0x8919, 0x891B, 0x8921, 0x8927, 0x8933)
-_UNSENT_QUERIES = (termios.TIOCOUTQ, 0x894B)
+_INTERFACE_QUERIES = (
+    0x8910,  # SIOCGIFNAME
+    0x8913,  # SIOCGIFFLAGS
+    0x8915,  # SIOCGIFADDR
+    0x8917,  # SIOCGIFDSTADDR
+    0x8919,  # SIOCGIFBRDADDR
+    0x891B,  # SIOCGIFNETMASK
+    0x8921,  # SIOCGIFMTU
+    0x8927,  # SIOCGIFHWADDR
+    0x8933,  # SIOCGIFINDEX
+)
+_UNSENT_QUERIES = (termios.TIOCOUTQ, 0x894B)  # the second is SIOCOUTQNSD
 _CLOSE_ON_EXEC_ONLY = 4
 
 
@@ -28,7 +38,8 @@ _CLOSE_ON_EXEC_ONLY = 4
 def read(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
     if not size:  # a read of zero bytes never waits, unlike recv
         return UNLOGGED
-    return (thread.process.files.get(fd) or describe(thread, signed(fd))).read(thread, fd, [(address, size)], 0)
+    file = thread.process.files.get(fd) or describe(thread, signed(fd))
+    return file.read(thread, fd, [(address, size)], 0)
 
 
 @handles("readv")
@@ -44,7 +55,8 @@ def read_vector_at_position(thread: Thread, fd: int, vector: int, count: int, of
 
 @handles("write")
 def write(thread: Thread, fd: int, address: int, size: int, *_: int) -> Result:
-    return (thread.process.files.get(fd) or describe(thread, signed(fd))).write(thread, fd, [(address, size)], 0)
+    file = thread.process.files.get(fd) or describe(thread, signed(fd))
+    return file.write(thread, fd, [(address, size)], 0)
 
 
 @handles("writev")
@@ -123,9 +135,11 @@ def control_device(thread: Thread, fd: int, request: int, address: int, *_: int)
     if not isinstance(found, InetSocket) or (request == termios.FIONREAD and not isinstance(found, UdpSocket)):
         return UNLOGGED
     if request in _UNSENT_QUERIES:
-        thread.write_int(address, found.queued()[0])
+        unsent, _unread = found.queued()
+        thread.write_int(address, unsent)
     elif request == termios.FIONREAD:
-        thread.write_int(address, len(found.items[0].data) if found.items and found.items[0] else 0)
+        datagram = found.items[0] if found.items else None
+        thread.write_int(address, len(datagram.data) if datagram else 0)
     elif request == _LIST_INTERFACES:
         _list_interfaces(thread, address)
     else:
@@ -139,4 +153,6 @@ def _list_interfaces(thread: Thread, address: int) -> None:
     data = b"".join(
         struct.pack("16sH2x4s16x", name, socket.AF_INET, socket.inet_aton(ip)) for name, ip in interfaces.items()
     )
-    thread.write_int(address, thread.scatter([(buffer, size - size % _INTERFACE_BYTES)], data) if buffer else len(data))
+    room = size - size % _INTERFACE_BYTES
+    length = thread.scatter([(buffer, room)], data) if buffer else len(data)
+    thread.write_int(address, length)

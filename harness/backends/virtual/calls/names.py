@@ -44,7 +44,8 @@ def tracer_path(thread: Thread, directory: int, path: bytes) -> bytes:
         return b"/proc/%d/root%s" % (thread.tid, path.replace(b"/proc/self/", b"/proc/%d/" % thread.process.pid))
     if signed(directory) == AT_CWD:
         return b"/proc/%d/cwd/%s" % (thread.tid, path)
-    return b"/proc/%d/fd/%d%s" % (thread.tid, signed(directory), path and b"/" + path)
+    descriptor = b"/proc/%d/fd/%d" % (thread.tid, signed(directory))
+    return descriptor + b"/" + path if path else descriptor
 
 
 def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple[bytes, bytes]:
@@ -52,7 +53,8 @@ def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple
 
     The kernel cannot do this for the tracer: it would look for the target of an absolute link below the tracer's root."""
     root = b"/proc/%d/root" % thread.tid
-    here, parts = root if path.startswith(b"/") else tracer_path(thread, directory, b""), path.split(b"/")[::-1]
+    here = root if path.startswith(b"/") else tracer_path(thread, directory, b"")
+    parts = path.split(b"/")[::-1]
     links = 0
     while True:
         part = parts.pop()
@@ -64,8 +66,10 @@ def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple
             target = b""
         if not parts and here.endswith(b"/fd") and _NAMELESS.fullmatch(target):
             return here, part
-        if target and (links := links + 1) <= _MAX_LINKS:
-            here = root if target.startswith(b"/") else here
+        if target and links < _MAX_LINKS:
+            links += 1
+            if target.startswith(b"/"):
+                here = root
             parts += target.split(b"/")[::-1]
         elif not parts:
             return here, part
@@ -82,7 +86,8 @@ def resolved_path(thread: Thread, directory: int, path: bytes, follow: bool = Tr
 
 def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Entry | None:
     """Find a path's entry in the disk model. For a path outside the disk, mark its directory as modified and return None."""
-    machine, (above, name) = thread.machine, _resolve(thread, directory, path.rstrip(b"/"), follow)
+    machine = thread.machine
+    above, name = _resolve(thread, directory, path.rstrip(b"/"), follow)
     try:
         status = os.stat(above)  # noqa: PTH116
     except OSError:
@@ -93,17 +98,21 @@ def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) ->
     folder = machine.disk.inode(status.st_ino)
     if machine.image is not None:
         above = machine.disk.volume_path(machine.image, above)
-    return None if folder is None or name in (b"", b".", b"..") else Entry(folder, name, above + b"/" + name)
+    if folder is None or name in (b"", b".", b".."):
+        return None
+    return Entry(folder, name, above + b"/" + name)
 
 
 def _create(thread: Thread, place: Entry | None) -> Result:
     disk = thread.machine.disk
     if place is None or disk is None:
         return UNLOGGED
-    if new := place.name not in place.folder.entries:
+    new = place.name not in place.folder.entries
+    if new:
         disk.volume.check_io()
     _check_room(disk, place)
-    if (result := thread.execute_call()) >= 0:
+    result = thread.execute_call()
+    if result >= 0:
         disk.adopt(place.folder, place.name, place.path)
         if new:
             _record_owner(thread, place)
@@ -138,21 +147,28 @@ def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
 
 def bind_to_path(thread: Thread, address: int, size: int) -> Result:
     """Handle bind(2) on a real (not simulated) socket. Binding a Unix socket creates a file, which can survive a power cut."""
-    data = thread.read(address, min(size, 110)) if size > 2 else b""
-    path = data[2:].partition(b"\0")[0] if int.from_bytes(data[:2], "little") == socket.AF_UNIX else b""
-    place = locate(thread, AT_CWD, path) if path else None
+    if size <= 2:
+        return None
+    data = thread.read(address, min(size, 110))  # struct sockaddr_un
+    family = int.from_bytes(data[:2], "little")
+    path, _, _ = data[2:].partition(b"\0")
+    if family != socket.AF_UNIX or not path:
+        return None
+    place = locate(thread, AT_CWD, path)
     return None if place is None else _create(thread, place)
 
 
 @handles("openat")
 def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -> Result:
-    path, disk = thread.read_path(address), thread.machine.disk
+    path = thread.read_path(address)
+    disk = thread.machine.disk
     if disk is not None:
         _before_open(thread, disk, directory, path)
     if disk is not None and _is_project_bytecode(path):
         return -errno.ENOENT
     whole = path if path.startswith(b"/") or signed(directory) == AT_CWD else _absolute_path(thread, directory, path)
-    if whole.startswith(host_facts.PREFIXES) and (text := host_facts.content(thread, whole)) is not None:
+    text = host_facts.content(thread, whole) if whole.startswith(host_facts.PREFIXES) else None
+    if text is not None:
         return _open_text(thread, text, flags)
     if not flags & (os.O_NONBLOCK | os.O_RDWR | os.O_PATH | os.O_EXCL) and _is_named_pipe(thread, directory, path):
         return _open_named_pipe(thread, resolved_path(thread, directory, path), flags)
@@ -161,7 +177,8 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
         return UNLOGGED
     place = locate(thread, directory, path, follow=not flags & (os.O_NOFOLLOW | os.O_EXCL))
-    if place is None or (inode := place.folder.entries.get(place.name)) is None:
+    inode = place.folder.entries.get(place.name) if place else None
+    if inode is None:
         return _create(thread, place) if flags & os.O_CREAT else UNLOGGED
     if flags & os.O_TRUNC and not flags & os.O_PATH and inode.size:
         return truncate(thread, disk, inode, 0)
@@ -209,7 +226,8 @@ def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
     try:
         for attempt in count(1):
             try:
-                fd = fd if fd >= 0 else os.open(path, flags & os.O_ACCMODE | os.O_NONBLOCK)
+                if fd < 0:
+                    fd = os.open(path, flags & os.O_ACCMODE | os.O_NONBLOCK)
                 if flags & os.O_WRONLY or select.select([fd], [], [], 0)[0] or os.read(fd, 1):
                     break
             except BlockingIOError:  # there is a writer, which has not written yet
@@ -217,7 +235,9 @@ def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
             except OSError as error:
                 if error.errno != errno.ENXIO:  # no reader
                     raise
-            if (yield from sleep_until(thread, thread.machine.monotonic() + RETRY_NS * min(attempt, 20))) == SIGNALLED:
+            pause_ns = RETRY_NS * min(attempt, 20)
+            outcome = yield from sleep_until(thread, thread.machine.monotonic() + pause_ns)
+            if outcome == SIGNALLED:
                 return RESTART
         os.set_blocking(fd, True)
         return thread.install_fd(fd, bool(flags & os.O_CLOEXEC))
@@ -255,11 +275,13 @@ def make_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
 
 @handles("unlinkat")
 def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
-    place, disk = locate(thread, directory, thread.read_path(address)), thread.machine.disk
+    place = locate(thread, directory, thread.read_path(address))
+    disk = thread.machine.disk
     if place is None or disk is None or place.name not in place.folder.entries:
         return UNLOGGED
     disk.volume.check_io()
-    if (result := thread.execute_call()) == 0:
+    result = thread.execute_call()
+    if result == 0:
         disk.volume.remove(place.folder, place.name)
     return result
 
@@ -273,7 +295,8 @@ def rename_at(thread: Thread, old_directory: int, old: int, directory: int, new:
         return UNLOGGED
     disk.volume.check_io()
     _check_room(disk, target)
-    if (result := thread.execute_call()) == 0:
+    result = thread.execute_call()
+    if result == 0:
         disk.volume.rename(source.folder, source.name, target.folder, target.name, flags & _EXCHANGE)
         machine.scheduler.report(machine.number, "renamed")
     return result

@@ -3,6 +3,7 @@
 import errno
 import select
 import struct
+from collections.abc import Iterator
 
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.descriptors import Epoll, Result, describe
@@ -25,10 +26,12 @@ def read_mask(thread: Thread, address: int) -> int | None:
 @handles("epoll_wait", "epoll_pwait", when=When(3))
 def epoll_wait(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, _: int) -> Result:
     found = thread.process.files.get(fd) or describe(thread, signed(fd))
-    if not isinstance(found, Epoll) or not 0 < max_count & 0xFFFFFFFF < 1 << 31:
+    if not isinstance(found, Epoll) or signed(max_count) <= 0:
         return -errno.EINVAL
-    timeout_ns = None if timeout_ms & 0x80000000 else (timeout_ms & 0x7FFFFFFF) * 1_000_000
-    return found.wait(thread, timeout_ns, read_mask(thread, mask) if mask and thread.number != _EPOLL_WAIT else None)
+    timeout_ms = signed(timeout_ms)
+    timeout_ns = timeout_ms * 1_000_000 if timeout_ms >= 0 else None
+    has_mask = mask and thread.number != _EPOLL_WAIT
+    return found.wait(thread, timeout_ns, read_mask(thread, mask) if has_mask else None)
 
 
 @handles("epoll_pwait2")
@@ -51,7 +54,8 @@ def poll(thread: Thread, address: int, count: int, timeout: int, mask_at: int, *
         mask = read_mask(thread, mask_at)
     if timeout_ns == 0:
         return None
-    asked = list(_POLL_FD.iter_unpack(thread.read(address, 8 * signed(count)))) if signed(count) else []
+    size = _POLL_FD.size * signed(count)
+    asked = list(_POLL_FD.iter_unpack(thread.read(address, size))) if size else []
     wanted: dict[int, int] = {}
     for fd, events, _returned in asked:
         if fd >= 0:
@@ -82,23 +86,23 @@ def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, ti
     timeout_ns = thread.read_ns(timeout, unit_ns) if timeout else None
     if timeout_ns == 0 or signed(count) < 0:
         return None
-    mask = read_mask(thread, read_mask(thread, mask_at) or 0) if thread.number != _SELECT else None
+    mask = None
+    if thread.number != _SELECT and mask_at:  # pselect6 gets a pointer to the mask's address
+        (mask_address,) = struct.unpack("Q", thread.read(mask_at, 8))
+        mask = read_mask(thread, mask_address)
     size = (signed(count) + 7) // 8
-    sets = [
-        one for one in ((reads, select.POLLIN), (writes, select.POLLOUT), (errors, select.POLLPRI)) if one[0] and size
-    ]
+    all_sets = ((reads, select.POLLIN), (writes, select.POLLOUT), (errors, select.POLLPRI))
+    sets = [(address, events) for address, events in all_sets if address and size]
     wanted: dict[int, int] = {}
     for address, events in sets:
-        bits = int.from_bytes(thread.read(address, size), "little") & (1 << signed(count)) - 1
-        while bits:
-            fd = bits.bit_length() - 1
-            bits ^= 1 << fd
+        for fd in _members(thread.read(address, size), signed(count)):
             wanted[fd] = wanted.get(fd, 0) | events
     began_ns = thread.machine.monotonic()
     outcome = yield from until_ready(thread, wanted, timeout_ns, mask, hang_ups=False)
     if outcome == BAD_DESCRIPTOR:
         return -errno.EBADF
-    if timed_out := outcome == TIMED_OUT:
+    timed_out = outcome == TIMED_OUT
+    if timed_out:
         for address, _ in sets:
             thread.write(address, bytes(size))
     if timeout_ns is not None:
@@ -106,6 +110,15 @@ def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, ti
     if timed_out:
         return 0
     return _without_real_time(thread, timeout) if timeout else None
+
+
+def _members(fd_set: bytes, count: int) -> Iterator[int]:
+    """The descriptors below ``count`` whose bit is set, the highest first."""
+    bits = int.from_bytes(fd_set, "little") & ((1 << count) - 1)
+    while bits:
+        fd = bits.bit_length() - 1
+        bits ^= 1 << fd
+        yield fd
 
 
 def _without_real_time(thread: Thread, timeout: int) -> int:
