@@ -137,7 +137,7 @@ class FinalReads:
 
     def _perform(self, client: Client, read: _Read, name: str = "") -> Any:
         """Return the whole answer to a read. Raises _Failed."""
-        answer = None
+        answer: Any = None
         for _ in range(read.repeats):
             answer = self._ask(client, read.request)
             if name:

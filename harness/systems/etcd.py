@@ -50,8 +50,8 @@ class Etcd(System):
         "padding": Between(300, 3000, default=0),
         "retention": OneOf("all", "1s"),
     }
-    """``padding`` is the number of spaces after each value, so that a log record spans several sectors and a power cut can
-    tear it. ``retention`` is the history that automatic compaction keeps."""
+    """``padding`` is the number of spaces after each value, so that a log record spans several sectors and a power
+    cut can tear it. ``retention`` is the history that automatic compaction keeps."""
     undoes: ClassVar[dict[str, str]] = {"remove_learner": "add_learner"}
     exclude_code = r"/(proxy|client|clientv3|v2\w+)/(?!pkg/)"
 
@@ -109,7 +109,7 @@ class Etcd(System):
             connection.request("maintenance/defragment", {})
 
     def compact(self, node: Node, cluster: Cluster) -> None:
-        """Delete a scratch key, then compact. Compaction treats tombstones differently, and few workloads create any."""
+        """Delete a scratch key, then compact. Compaction treats tombstones differently; few workloads create any."""
         with closing(Gateway(node.address)) as connection:
             connection.request("kv/put", {"key": encoded("scratch")})
             revision = connection.request("kv/deleterange", {"key": encoded("scratch")})["header"]["revision"]
@@ -140,7 +140,7 @@ class Etcd(System):
                     connection.request("cluster/member/remove", {"ID": member["ID"]})
 
     def large_writes(self, node: Node, cluster: Cluster) -> None:
-        """Write enough that each member starts a new log file. The condition always fails, so the database does not grow."""
+        """Make each member start a new log file. The condition always fails, so the database does not grow."""
         put = {"request_put": {"key": encoded("scratch"), "value": encoded("x" * LARGE_VALUE_BYTES)}}
         never = {"key": encoded("scratch"), "result": "LESS", "target": "VERSION", "version": "0"}
         with closing(Gateway(node.address)) as connection:
@@ -165,7 +165,7 @@ class Etcd(System):
 
 
 class Client:
-    """Reads are linearizable unless ``serializable`` is set. A list is stored as JSON, and changed by compare-and-set."""
+    """Reads are linearizable unless ``serializable`` is set. Lists are JSON, and are changed by compare-and-set."""
 
     def __init__(self, address: str, *, serializable: bool = False, padding: int = 0) -> None:
         self._connection = Gateway(address)

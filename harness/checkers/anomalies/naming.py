@@ -92,7 +92,7 @@ def explain_all(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
         violations = tuple(map(explainer.explain, check.violations))
         results.append(replace(check, violations=violations, summary=violations[0].sentence) if violations else check)
     finder = next((check.name for check in results if any(one.anomaly == LOST for one in check.violations)), None)
-    summary = f"the final reads were correct, but an acknowledged write was lost earlier; see {finder}"
+    summary = f"an acknowledged write was lost; see {finder}"
     return [
         replace(check, verdict=Verdict.FAIL, summary=summary)
         if finder and check.name == "durability" and check.verdict is Verdict.PASS

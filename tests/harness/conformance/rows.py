@@ -10,6 +10,7 @@ from tests.harness.conformance.stores import (
     DropsWrites,
     LosesReplies,
     ServesStaleState,
+    SkipsRecords,
 )
 from tests.harness.workloads.memory_system import MemorySystem
 
@@ -34,6 +35,32 @@ class State(MemorySystem):
         super().transfer(source, target, amount)
 
 
+class LeaseState:
+    ttl_s = 0.1
+    holder = None
+
+    def __init__(self):
+        self.token = 0
+        self.expires_s = 0
+
+    def acquire(self, name, client=None):
+        if self.now_s < self.expires_s:
+            raise Declined("the lease is taken")
+        self.token += 1
+        self.holder = client
+        self.expires_s = self.now_s + self.ttl_s
+        return self.token
+
+    def renew(self, name, client=None):
+        if client != self.holder or self.now_s >= self.expires_s:
+            raise Declined("the lease has expired")
+        self.expires_s = self.now_s + self.ttl_s
+
+    def release(self, name, client=None):
+        if client == self.holder:
+            self.expires_s = 0
+
+
 class Row(NamedTuple):
     workload: str
     exempt: dict = {}  # noqa: RUF012
@@ -53,6 +80,7 @@ ANY_ORDER = {AppliesTwice: "a repeated write looks like a reordered one, which t
 MAY_BE_STALE = {ServesStaleState: "the level allows stale reads"}
 NO_STATE = dict.fromkeys((DropsWrites, AppliesTwice, ServesStaleState, Diverges), "clients cannot see any state")
 LOCK = {LosesReplies: "a lock without expiry stays taken if a reply is lost"}
+LEASE = {AppliesTwice: "a repeated acquire is a grant that nobody sees, and that expires"}
 
 ROWS = (
     *(
@@ -97,6 +125,13 @@ ROWS = (
     Row("lock", LOCK),
     Row("fenced-lock", LOCK),
     Row("log", lags=True),
+    Row("versions"),
+    Row("revisions"),
+    Row("tags"),
+    Row("watch"),
+    Row("coalesced-watch", {SkipsRecords: "it may skip changes; WithholdsLastEvent covers the last one"}),
+    Row("lease@ttl_ms=100", LEASE, state=LeaseState),
+    Row("renewed-lease@ttl_ms=100", LEASE, state=LeaseState),
     Row("unique-ids", {AppliesTwice: "ids may have gaps"}),
     Row("echo", NO_STATE),
     Row("write-only", NO_STATE),

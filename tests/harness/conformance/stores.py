@@ -14,7 +14,7 @@ VICTIM = 1
 LAG_S = 0.15
 QUERIES = {"read", "members", "count", "balances", "poll", "echo", "vread", "watch"}
 CONSUMING = {"poll", "watch"}
-NUMERIC = {"count", "balances", "acquire", "send", "poll", "generate"}
+NUMERIC = {"count", "balances", "acquire", "send", "poll", "generate", "vwrite"}
 
 
 class Declined(Exception):
@@ -67,6 +67,8 @@ class Store:
         if is_query(f, arguments):
             return self.query(node, f, arguments)
         self.requests += 1
+        if "lease" in self.row.workload:  # a lease must know its holder
+            arguments = (*arguments, session.setdefault("client", self.requests))
         return self.change(node, f, arguments)
 
     def state_of(self, node, lag_s=0):
@@ -170,7 +172,46 @@ class LeavesNodeBroken(Store):
         return super().call(node, session, f, arguments)
 
 
+class WithholdsLastEvent(Store):
+    """Delivers a change only once the key has changed again."""
+
+    needs = frozenset({"watch"})
+
+    def query(self, node, f, arguments):
+        answer = super().query(node, f, arguments)
+        return answer[:-1] if f == "watch" else answer
+
+
+class RepeatsEvents(Store):
+    """A watch includes the version after which it should begin."""
+
+    needs = frozenset({"watch"})
+
+    def query(self, node, f, arguments):
+        if f == "watch":
+            key, after = arguments
+            arguments = (key, after - 1)
+        return super().query(node, f, arguments)
+
+
+class IgnoresRenewals(Store):
+    needs = frozenset({"renew"})
+
+    def change(self, node, f, arguments):
+        return None if f == "renew" else super().change(node, f, arguments)
+
+
 # Oddities
+
+
+class Compacts(Store):
+    needs = frozenset({"watch"})
+
+    def query(self, node, f, arguments):
+        compacted = self.state_of(node).revision - 5
+        if f == "watch" and arguments[1] < compacted:
+            return {"compacted": compacted}
+        return super().query(node, f, arguments)
 
 
 class LimitsBatches(Store):
@@ -222,7 +263,7 @@ class NumbersAsStrings(Store):
 
 
 class LargeIds(Store):
-    needs = frozenset({"generate", "acquire", "send"})
+    needs = frozenset({"generate", "acquire", "send", "vwrite"})
     base = 2**100
 
     def call(self, node, session, f, arguments):
@@ -230,5 +271,16 @@ class LargeIds(Store):
         return map_integers(lambda number: number + self.base, super().call(node, session, f, arguments))
 
 
-DEFECTS = (DropsWrites, AppliesTwice, ServesStaleState, Diverges, SkipsRecords, StallsConsumers, LeavesNodeBroken)
-ODDITIES = (Store, LimitsBatches, Sharded, MovesLeader, LosesReplies, NumbersAsStrings, LargeIds)
+DEFECTS = (
+    DropsWrites,
+    AppliesTwice,
+    ServesStaleState,
+    Diverges,
+    SkipsRecords,
+    StallsConsumers,
+    LeavesNodeBroken,
+    WithholdsLastEvent,
+    RepeatsEvents,
+    IgnoresRenewals,
+)
+ODDITIES = (Store, LimitsBatches, Sharded, MovesLeader, LosesReplies, NumbersAsStrings, LargeIds, Compacts)

@@ -25,7 +25,7 @@ def test_every_workload_and_level_has_a_row():
             required |= {f"{name}@{level}" for level in WEAK}
         elif workload.model == "multi-register":
             required |= {f"{name}@{level}" for level in ISOLATION[1:]}
-    assert required <= {row.workload for row in ROWS}
+    assert required <= {row.workload.partition("@ttl_ms")[0] for row in ROWS}
 
 
 @pytest.mark.parametrize(("row", "store"), cells(DEFECTS))
