@@ -211,8 +211,8 @@ _box_files = _box_feature(
 )
 _box_isolation = _box_feature(
     "isolation",
-    "with isolated = True a node can change nothing on this machine",
-    "no system with isolated = True can run",
+    "a node can change nothing on this machine",
+    "no system can run, because it could change this machine",
 )
 _box_networks = _box_feature(
     "network", "TUN: packets between boxes can be dropped, delayed, duplicated and reordered", "no link faults in boxes"

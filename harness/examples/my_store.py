@@ -14,7 +14,7 @@ from harness.systems.system import System
 
 
 class MyStore(System):
-    isolated = True  # a node can change nothing on your machine
+    isolated = True  # a node cannot see the other nodes' disks
 
     def command(self, node, cluster):
         # How to start one node. It stays in the foreground, listens on node.address and keeps its files in node.folder.

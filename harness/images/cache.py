@@ -42,7 +42,8 @@ class Unpacked(NamedTuple):
 
 
 def cached(digest: str) -> Unpacked | None:
-    if (match := DIGEST.fullmatch(digest)) is None:
+    match = DIGEST.fullmatch(digest)
+    if match is None:
         return None
     entry = _cache() / match[1]
     try:
@@ -56,7 +57,8 @@ def cached(digest: str) -> Unpacked | None:
 def obtain(name: str, folder: Path) -> Unpacked:
     """The image that the name now refers to, unpacked. Paths are relative to ``folder``. Raises ImageError."""
     try:
-        if found := local_image(name, folder):
+        found = local_image(name, folder)
+        if found:
             return _from_path(*found)
         if FILE_NAME.fullmatch(name) or not REGISTRY_NAME.fullmatch(name):
             raise ImageError(f"{folder / name} does not exist; create it with `docker save -o FILE IMAGE`")
@@ -85,7 +87,8 @@ def local_image(name: str, folder: Path) -> tuple[Path, str] | None:
 def _from_path(path: Path, tag: str) -> Unpacked:
     entries = walk(path) if path.is_dir() else [(path, path.stat())]
     key = ascii((str(path.resolve()), tag, [(one.name, s.st_ino, s.st_size, s.st_ctime_ns) for one, s in entries]))
-    if (known := _known(key)) is None:
+    known = _known(key)
+    if known is None:
         with _incoming() as incoming:
             known = _remember(key, _known(key) or _unpack(path, tag, incoming))
     return known

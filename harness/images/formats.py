@@ -95,7 +95,8 @@ class _Manifests:
     """Reads Docker's manifest.json or an OCI index, through a function that opens the image's files."""
 
     def __init__(self, open_file: Callable[[str], IO[bytes]], size: int) -> None:
-        self._open, self._size = open_file, size
+        self._open = open_file
+        self._size = size
 
     def source(self, tag: str) -> Source:
         config_name, layers = self._docker(tag) if self._has("manifest.json") else self._oci(tag)

@@ -41,7 +41,8 @@ class Budget:
 
     def __init__(self, archive_bytes: int | None = None) -> None:
         self._left, self._limit = LIMIT_GB << 30, f"{LIMIT_GB} GB"
-        if chosen := os.environ.get(LIMIT_VARIABLE):
+        chosen = os.environ.get(LIMIT_VARIABLE)
+        if chosen:
             try:
                 self._left, self._limit = int(float(chosen) * 2**30), f"{chosen} GB"
             except (ValueError, OverflowError):
@@ -154,7 +155,8 @@ class _Writer:
             self._make_parents(path)
             self._hide(path.parent)
         elif path.name.startswith(WHITEOUT):
-            if (name := path.name.removeprefix(WHITEOUT)) in ("", ".", ".."):
+            name = path.name.removeprefix(WHITEOUT)
+            if name in ("", ".", ".."):
                 raise ImageError(f"its entry {member.name!r} is not a valid whiteout")
             self._hide(path.with_name(name))
         else:

@@ -14,6 +14,7 @@ from elftools.common.exceptions import ELFError
 from elftools.elf.elffile import ELFFile
 from elftools.elf.sections import Section
 
+from harness.images.layers import resolve_in
 from harness.lines import dwarf
 from harness.lines.cache import load_cached, store_cached, table_key
 from harness.lines.go import go_routines
@@ -83,12 +84,13 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
         build = note.data()[16:].hex()
         for base in (root, Path("/")):
             with suppress(OSError):
-                return _Elf((base / DEBUG_FILES / ".build-id" / build[:2] / f"{build[2:]}.debug").read_bytes())
+                return _Elf(resolve_in(base, f"{DEBUG_FILES}/.build-id/{build[:2]}/{build[2:]}.debug").read_bytes())
     if (link := elf.get_dwarf_link()) is not None:
         directory = Path(path.lstrip("/")).parent
         for base in (directory, directory / ".debug", DEBUG_FILES / directory):
             with suppress(OSError):
-                if zlib.crc32(data := (root / base / os.fsdecode(link.filename)).read_bytes()) == link.checksum:
+                data = resolve_in(root, str(base / os.fsdecode(link.filename))).read_bytes()
+                if zlib.crc32(data) == link.checksum:
                     return _Elf(data)
     return None
 

@@ -24,15 +24,17 @@ class AssertionFiles:
 
     def guard(self, path: Path, opened: int = 0) -> None:
         fresh = path.with_suffix(".new")
+        fresh.unlink(missing_ok=True)  # nodes can write to this folder, so no existing name is opened
         if opened < assertions.PARTS_MAX:
-            fd = os.open(fresh, os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, 0o666)
+            fd = os.open(fresh, os.O_RDONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o666)
             try:
                 fcntl.fcntl(fd, fcntl.F_SETLEASE, fcntl.F_RDLCK)
                 self._leases[path] = (fd, opened)
             except OSError:  # a file system without leases, such as NFS
                 os.close(fd)
         else:
-            fresh.write_bytes(assertions.SHARED)
+            with fresh.open("xb") as file:
+                file.write(assertions.SHARED)
         fresh.replace(path)
 
     def serve(self) -> None:
@@ -40,7 +42,7 @@ class AssertionFiles:
             if fcntl.fcntl(fd, fcntl.F_GETLEASE) != fcntl.F_RDLCK:
                 del self._leases[path]
                 with suppress(OSError):
-                    os.link(path, assertions.part(path, opened + 1))
+                    os.link(path, assertions.part(path, opened + 1), follow_symlinks=False)
                     self.guard(path, opened + 1)
                     fcntl.fcntl(fd, fcntl.F_SETLEASE, fcntl.F_UNLCK)
                 os.close(fd)

@@ -30,6 +30,7 @@ from harness.backends.boxes.disks import Disks
 from harness.backends.boxes.folders import Folders
 from harness.backends.boxes.host import BoxHost
 from harness.backends.boxes.image_root import written_to_image
+from harness.backends.boxes.leftovers import sanitize
 from harness.backends.boxes.machine import abilities
 from harness.backends.boxes.members import BoxedNode, NamedProcess
 from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
@@ -49,6 +50,7 @@ from harness.images.signals import signal_name
 from harness.ipc.seq_queue import SeqQueue
 from harness.record import assertions
 from harness.systems.container import containers, hostnames
+from harness.systems.find import folder_of
 from harness.systems.hooks import images_of
 from harness.systems.incarnation import make_cluster
 from harness.systems.placement import first_to_start, machines_of
@@ -84,6 +86,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self.system = system
         self.data = data.resolve()
         self.unsupported = unsupported()
+        self._shared = _shared_directories(system)
         names = members(plan.cluster)
         if len(names) > NODES_MAX:
             raise BackendError(f"{len(names)} nodes are too many: boxes support at most {NODES_MAX}")
@@ -113,7 +116,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def start(self) -> None:
         """Create the boxes and disks, and start the nodes that wait for no other. Raises BackendError."""
-        require_isolation(self.system)
+        require_isolation()
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
@@ -159,7 +162,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             secrets=secrets_of(self.plan),
             started_ns=self.started_ns,
             paths=tuple(path or os.getcwd() for path in sys.path),  # noqa: PTH109
-            shared=(str(self.directory / assertions.FOLDER),),
+            shared=(str(self.directory / assertions.FOLDER), *self._shared),
             sync_calls=not abilities().sync_calls,
         )
 
@@ -184,10 +187,12 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             if host is not None:
                 host.close()
             self._faults.heal()
+            sanitize(self.directory / assertions.FOLDER)
             self._folders.finish()
 
     def listen(self, timeout_s: float = 0.0) -> None:
-        if (host := self._host) is None:
+        host = self._host
+        if host is None:
             return
         timeout_s = 0.0 if self.disks.has_events() or host.supervisor.pending else timeout_s
         sources: list[Any] = [host.supervisor.control, *self.disks.controls.values()]
@@ -205,7 +210,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self._host.supervisor.tell(request)
 
     def _root_pid(self) -> int | None:
-        return None if (host := self._host) is None else host.supervisor.process.pid
+        host = self._host
+        return None if host is None else host.supervisor.process.pid
 
     def _probe(self) -> None:
         super()._probe()
@@ -251,7 +257,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
 
     def watch(self, kinds: Iterable[str]) -> None:
         """Report these kinds of event. A disk blocks a watched file operation until ``release_hold`` is called."""
-        if self._watched == (watched := frozenset(kinds)):
+        watched = frozenset(kinds)
+        if self._watched == watched:
             return
         self._watched = watched
         if self._host is not None:
@@ -280,9 +287,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         chosen = self._select(agents)
         self.kill([member.id for member in chosen if member.alive and member.expected_to_die])
         down = [member for member in chosen if not member.alive]
-        evidence = {
-            member.name: seen for member in chosen if member.alive and (seen := self._restart_processes(member))
-        }
+        revived = {member.name: self._restart_processes(member) for member in chosen if member.alive}
+        evidence = {name: seen for name, seen in revived.items() if seen}
         began = time.monotonic()
         failures = self._replace_wiped(down)
         with self._unblocked(member for member in down if member.wiped):  # the system's files are written again
@@ -377,7 +383,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
                 continue
             part.expected_to_die = True
             self._faults.resume([part.victim])
-            for parent in (part,) if process or not member.processes else member.processes.values():
+            parents: Iterable[Member] = [part] if process or not member.processes else member.processes.values()
+            for parent in parents:
                 if isinstance(parent.victim, Tree):
                     parent.victim.signal_children(member.ask_to_stop)
             evidence[member.name] = {"signal": signal_name(member.stop_signal)}
@@ -470,7 +477,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         raise NotSupported(NO_CLOCKS)
 
     def _check_supported(self, kind: str) -> None:
-        if why := self.unsupported.get(kind):
+        why = self.unsupported.get(kind)
+        if why:
             raise NotSupported(why)
 
     def _heal_devices(self, step: Step) -> None:
@@ -491,24 +499,32 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return written_to_image(self._root_pid(), self._folders.scratch / name)
 
     def listening(self, name: str) -> list[tuple[str, int]]:
-        return next((addresses for pid in self.processes(name) if (addresses := listening(pid))), [])
+        return next(filter(None, map(listening, self.processes(name))), [])
 
     def disk_counts(self, name: str) -> dict[str, int] | None:
         disk = self.disks.controls.get(self._named(name).id)
         return None if disk is None else disk.counts()
 
 
-def require_isolation(system: System) -> None:
+def require_isolation() -> None:
     """Raises UserError if this host cannot protect its files from being overwritten by the nodes."""
     found = abilities()
     if found.boxes:
         raise BackendError(f"this machine cannot run boxes: {found.boxes}")
-    if found.private:
-        raise UserError(
-            f"nothing was started, because nodes could overwrite this machine's files. The cause: {found.private}"
-        )
-    if system.isolated is True and found.isolation:
-        raise UserError(f"nothing was started, because this machine cannot give full isolation: {found.isolation}")
+    cause = found.private or found.isolation
+    if cause:
+        raise UserError(f"nothing was started, because nodes could overwrite this machine's files. The cause: {cause}")
+
+
+def _shared_directories(system: System) -> list[str]:
+    """Raises UserError."""
+    named: Any = system.shared_directories
+    names = [named] if isinstance(named, str | Path) else named
+    paths = [(folder_of(system) / Path(name).expanduser()).resolve() for name in names]
+    for path in paths:
+        if not path.is_dir():
+            raise UserError(f"shared_directories names {path}, which is not a directory; create it first")
+    return [str(path) for path in paths]
 
 
 def unsupported() -> dict[str, str]:

@@ -92,7 +92,8 @@ class Disks:
 
     def heal(self, node: int, fault: int) -> Evidence:
         disk, conditions = self.controls[node], self._conditions[node]
-        if operation := conditions.remove(fault):
+        operation = conditions.remove(fault)
+        if operation:
             disk.ask(operation, conditions.total(operation))
         counts = disk.counts()
         return {name: counts[name] for name in DISK_COUNTERS if name in counts}

@@ -5,6 +5,8 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from harness.backends.boxes.leftovers import sanitize
+
 PLAIN_PATH = re.compile(r"[A-Za-z0-9_./+-]*")
 
 
@@ -39,7 +41,9 @@ class Folders:
         names, self._names = self._names, []
         if names:
             self.scratch.rmdir()
-        for name in names if self._own_disks else ():
-            self.backing(name).rename(self.data / name)  # replaces the empty mount point
+        for name in names:
+            sanitize(self.backing(name))
+            if self._own_disks:
+                self.backing(name).rename(self.data / name)  # replaces the empty mount point
         if self.visible != self.data and self.visible.exists():
             shutil.rmtree(self.visible)

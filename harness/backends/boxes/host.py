@@ -25,7 +25,11 @@ class BoxHost:
         self, nodes: list[BoxedNode], logs: Path, bug_line: str, note: Note, on_event: Callable[[int, str, int], None]
     ) -> None:
         """Start the supervisor. ``on_event(node, kind, number)`` gets the events that a trigger may wait for."""
-        self._nodes, self._logs, self._bug_line, self._note, self._on_event = nodes, logs, bug_line, note, on_event
+        self._nodes = nodes
+        self._logs = logs
+        self._bug_line = bug_line
+        self._note = note
+        self._on_event = on_event
         self.supervisor = Supervisor(logs / "supervisor.log")
         self.ready = False
         """Whether the network and the disks have been set up."""
@@ -53,24 +57,8 @@ class BoxHost:
         while self.supervisor.pending:
             pid, notice = self.supervisor.pending.popleft()
             match notice:
-                case messages.Started(role="helper"):
-                    self._helpers[notice.number].pid = pid
-                case messages.Started(role="disk"):
-                    self.disk_pids[notice.number] = [pid]
-                case messages.Exited(role="helper"):
-                    self._helpers[notice.number].exit_code = notice.code
-                case messages.Exited(role="switch" | "disk"):
-                    raise BackendError(f"the {notice.role} died with code {notice.code}; see {self._logs}")
-                case messages.Started() | messages.Ended() | messages.Exited() if (
-                    notice.incarnation != self._nodes[notice.number].incarnation
-                ):
-                    pass
-                case messages.Started():
-                    self._on_started(self._nodes[notice.number], notice.process, pid)
-                case messages.Ended():
-                    self._on_ended(self._nodes[notice.number], notice)
-                case messages.Exited():
-                    self._on_exited(self._nodes[notice.number], notice)
+                case messages.Started() | messages.Ended() | messages.Exited():
+                    self._on_process_notice(notice, pid)
                 case messages.LogEvent():
                     self._on_event(notice.number, f"said:{notice.event}", 0)
                 case messages.SiteReached():
@@ -83,6 +71,25 @@ class BoxHost:
                     self._nodes[notice.number].failure = notice.text
                 case messages.Ready():
                     self.ready = True
+
+    def _on_process_notice(self, notice: messages.Started | messages.Ended | messages.Exited, pid: int) -> None:
+        match notice:
+            case messages.Started(role="helper"):
+                self._helpers[notice.number].pid = pid
+            case messages.Started(role="disk"):
+                self.disk_pids[notice.number] = [pid]
+            case messages.Exited(role="helper"):
+                self._helpers[notice.number].exit_code = notice.code
+            case messages.Exited(role="switch" | "disk"):
+                raise BackendError(f"the {notice.role} died with code {notice.code}; see {self._logs}")
+            case _ if notice.incarnation != self._nodes[notice.number].incarnation:
+                pass
+            case messages.Started():
+                self._on_started(self._nodes[notice.number], notice.process, pid)
+            case messages.Ended():
+                self._on_ended(self._nodes[notice.number], notice)
+            case messages.Exited():
+                self._on_exited(self._nodes[notice.number], notice)
 
     def _on_started(self, node: BoxedNode, process: str, pid: int) -> None:
         try:

@@ -5,7 +5,9 @@ host, the node sees only ``/proc``, ``/sys``, a few devices, and the directories
 """
 
 import os
+import stat
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from harness.backends.boxes import private_files
@@ -19,6 +21,7 @@ ASSERTIONS = Path("/run/torture", assertions.FOLDER)
 """Where a node sees the run's folder of assertions."""
 NOT_DATA = ("etc", "tmp", "run", "dev", "var/log", "var/run", "var/tmp", "var/cache")
 """Directories without persistent data. Files written here are not reported as data kept outside the node's disk."""
+ROOT = Path("/")
 _MOVE = 8192
 
 
@@ -27,39 +30,33 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
 
     ``shared``: path in the image -> writable directory of the host. ``hosts``: the text of /etc/hosts.
     """
-    volatile, top = private_files.volatile_directory(scratch, boot), scratch / "root"
+    private_files.protect_host()
+    set_read_only(scratch.parent, False)
+    volatile = private_files.volatile_directory(scratch, boot)
+    top = scratch / "root"
     top.mkdir(exist_ok=True)
-
-    def directory(path: Path | str) -> Path:
-        (place := resolve_in(top, str(path))).mkdir(parents=True, exist_ok=True)
-        return place
-
-    with pinned(Path(root.files)) as files, pinned(scratch) as persistent, pinned(volatile) as until_reboot:
+    with pinned(Path(root.files)) as files, pinned(scratch) as persistent:
         overlay(top, files, persistent / "layer")
-        with pinned(run if (run := resolve_in(files.readlink(), "/run")).is_dir() else directory("/run")) as lower:
-            overlay(directory("/run"), lower, until_reboot / "run")
-    private_files.protect_kernel_settings()
+    _mount_run(top, Path(root.files), volatile)
     private_files.set_boot_id(volatile, boot)
-    private_files.make_devices(scratch / "dev")
-    (volatile / "shm").mkdir(exist_ok=True)
-    kernel = {"/proc": Path("/proc"), "/sys": Path("/sys"), "/dev": scratch / "dev", "/dev/shm": volatile / "shm"}
-    for path, source in kernel.items():
-        bind(source, directory(path))
-    set_read_only(directory("/sys"), True, recursive=True)
-    directory("/tmp").chmod(0o1777)
+    _mount_kernel_directories(top, scratch / "dev", volatile / "shm")
+    _directory(top, "/tmp").chmod(0o1777)
     texts = {"hosts": hosts, "hostname": f"{root.hostname}\n", "resolv.conf": "nameserver 127.0.0.1\n"}
     for name, text in texts.items():
-        (directory("/etc") / name).unlink(missing_ok=True)
-        (directory("/etc") / name).write_text(text)
+        file = _directory(top, "/etc") / name
+        file.unlink(missing_ok=True)
+        file.write_text(text)
     for path in (*root.volumes, root.working_directory):
-        directory(path)
+        _directory(top, path)
     for inside, source in shared.items():
-        bind(source, directory(inside))
+        target = _directory_without_links(top, inside) if inside.is_relative_to("/run") else _directory(top, inside)
+        bind(source, target)
+        set_read_only(target, False)
     for number, host_path in enumerate(root.mounts.values()):  # ``mount_volumes`` moves them above the volumes
         source = Path(host_path)
-        private_files.bind_read_only(source, _mount_point(directory("/dev") / f".mount-{number}", source))
+        private_files.bind_read_only(source, _mount_point(top, f"/dev/.mount-{number}", source))
     os.chdir(top)
-    mount(".", Path("/"), flags=_MOVE)
+    mount(".", ROOT, flags=_MOVE)
     os.chroot(".")
     _write_texts(root)
 
@@ -74,31 +71,78 @@ def _write_texts(root: Root) -> None:
         private_files.bind_read_only(file, file)
 
 
+def _mount_run(top: Path, files: Path, volatile: Path) -> None:
+    """Give /run a layer that lasts until the next boot. If the image's /run is a link, its target shows the same files."""
+    run = _directory_without_links(top, "/run")
+    in_image = files / "run"
+    with suppress(OSError):  # a loop of links
+        in_image = resolve_in(files, "/run")
+    has_content = not in_image.is_symlink() and in_image.is_dir() and in_image != files
+    with pinned(in_image if has_content else run) as lower, pinned(volatile) as until_reboot:
+        overlay(run, lower, until_reboot / "run")
+    if has_content and in_image != files / "run":
+        bind(run, _directory(top, in_image.relative_to(files)))
+
+
+def _mount_kernel_directories(top: Path, devices: Path, shared_memory: Path) -> None:
+    private_files.make_devices(devices)
+    shared_memory.mkdir(exist_ok=True)
+    sources = {"/proc": Path("/proc"), "/sys": Path("/sys"), "/dev": devices, "/dev/shm": shared_memory}
+    for path, source in sources.items():
+        bind(source, _directory_without_links(top, path))
+
+
 def mount_volumes(root: Root, folder: Path) -> None:
     """Call this after ``enter_image`` at each start, because a power cut replaces the disk's directories. Raises OSError."""
+    disk = resolve_in(ROOT, str(folder))
     for volume, place in root.volumes.items():
-        bind(folder / place, Path(volume))
-    for number, path in sorted(enumerate([*root.mounts, *root.texts]), key=lambda mount: mount[1]):
-        source = Path(f"/dev/.mount-{number}")
-        bind(source, _mount_point(Path(path), source))
-    Path(root.working_directory).mkdir(parents=True, exist_ok=True)
-    os.chdir(root.working_directory)
+        bind(_directory(disk, place), _directory(ROOT, volume))
+    mounted = [*root.mounts, *root.texts]
+    sources = {path: resolve_in(ROOT, f"/dev/.mount-{number}") for number, path in enumerate(mounted)}
+    for path, source in sorted(sources.items()):
+        bind(source, _mount_point(ROOT, path, source))
+    os.chdir(_directory(ROOT, root.working_directory))
 
 
-def _mount_point(path: Path, like: Path) -> Path:
-    if not path.exists():
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.mkdir() if like.is_dir() else path.touch()
-    return path
+def _directory(top: Path, path: Path | str) -> Path:
+    """Return the directory to which ``path`` leads within ``top``, and create it if necessary."""
+    place = resolve_in(top, str(path))
+    if not place.is_dir():
+        place.mkdir(parents=True)
+    return place
+
+
+def _directory_without_links(top: Path, path: Path | str) -> Path:
+    """Like ``_directory``, but replace any link or file on the way. The harness relies on the paths of its own mounts."""
+    place = top
+    for name in Path(path).relative_to(ROOT).parts:
+        place /= name
+        if place.is_symlink() or not place.is_dir():
+            place.unlink(missing_ok=True)
+            place.mkdir()
+    return place
+
+
+def _mount_point(top: Path, path: str, like: Path) -> Path:
+    if like.is_dir():
+        return _directory(top, path)
+    place = resolve_in(top, path)
+    if not place.exists():
+        place.parent.mkdir(parents=True, exist_ok=True)
+        place.touch()
+    return place
 
 
 def written_to_image(pid: int | None, scratch: Path) -> list[str]:
     """Return up to ten files that a node has written outside its disk and its temporary directories. Power cuts do not affect
     such files. ``pid`` is a process that can see ``scratch``."""
-    changes, found = Path(f"/proc/{pid}/root{scratch}/layer/written"), list[str]()
+    changes = Path(f"/proc/{pid}/root{scratch}/layer/written")
+    found = []
     for directory, below, names in os.walk(changes):
         here = Path(directory).relative_to(changes)
         below[:] = sorted(name for name in below if str(here / name) not in NOT_DATA and name != "__pycache__")
-        files = (Path(directory, name) for name in sorted(names) if not name.endswith(".pid"))
-        found += (f"/{here / file.name}" for file in files if os.path.isfile(file) and not file.is_symlink())  # noqa: PTH113
+        for name in sorted(names):
+            with suppress(OSError):
+                if not name.endswith(".pid") and stat.S_ISREG(Path(directory, name).lstat().st_mode):
+                    found.append(f"/{here / name}")
     return found[:10]

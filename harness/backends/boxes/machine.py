@@ -41,7 +41,7 @@ class Abilities(msgspec.Struct, frozen=True):
     private: str = ""
     """Overlays: without them a node would write to the host's /tmp, /var, /run and /dev/shm, so no run starts."""
     isolation: str = ""
-    """Read-only mounts: without them no system with ``isolated = True`` starts."""
+    """Read-only mounts: without them a node could change the rest of the host, so no run starts."""
     sync_calls: str = ""
     """Seccomp notifications: without them sync(2) and syncfs(2) do not reach a node's disk."""
 

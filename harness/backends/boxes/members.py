@@ -36,7 +36,9 @@ class BoxedNode(Member):
     def __init__(self, role: str, node: Node, system: System, cluster: Cluster, directory: Path) -> None:
         super().__init__(node.number, node.name, role)
         self.node = node
-        self._system, self._cluster, self._directory = system, cluster, directory
+        self._system = system
+        self._cluster = cluster
+        self._directory = directory
         self.processes: dict[str, NamedProcess] = {}
         """Empty if the system has a single ``command``."""
         self.container: Container | None = None

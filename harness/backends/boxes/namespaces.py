@@ -23,9 +23,10 @@ _CAPABILITY_VERSION = 0x20080522
 _SHARED_CAPABILITIES = (1, 3, 10)
 """DAC_OVERRIDE, FOWNER, NET_BIND_SERVICE"""
 _DETACH = 2
-_MOUNT_SETATTR, _HERE, _RECURSIVE, _READ_ONLY = 442, -100, 0x8000, 1
-_HOST_CAPABILITIES = (2, 16, 17, 21, 22, 25, 27)
-"""DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_ADMIN, SYS_BOOT, SYS_TIME, MKNOD"""
+_MOUNT_SETATTR, _HERE, _RECURSIVE = 442, -100, 0x8000
+_READ_ONLY, _NO_DEVICES = 1, 4
+_HOST_CAPABILITIES = (2, 16, 17, 19, 21, 22, 25, 27)
+"""DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE (for /proc/PID/root of a client), SYS_ADMIN, SYS_BOOT, SYS_TIME, MKNOD"""
 
 
 class Space(IntFlag):
@@ -73,10 +74,20 @@ def unmount(target: Path) -> None:
 
 def set_read_only(target: Path, on: bool, recursive: bool = False) -> None:
     """Change the mount at ``target``, in this mount namespace only. Needs Linux 5.12. Raises OSError."""
-    change = struct.pack("=4Q", _READ_ONLY if on else 0, 0 if on else _READ_ONLY, 0, 0)
-    flags = _RECURSIVE if recursive else 0
-    result = _libc.syscall(_MOUNT_SETATTR, _HERE, os.fsencode(target), flags, change, ctypes.c_size_t(len(change)))
+    result = _set_attribute(target, _READ_ONLY, on, recursive)
     _check(result, f"make {target} {'read-only' if on else 'writable'}")
+
+
+def allow_devices(target: Path, on: bool) -> None:
+    """Choose whether devices can be opened through the mount at ``target`` and those below it. Raises OSError."""
+    _check(_set_attribute(target, _NO_DEVICES, not on, recursive=True), f"change the access to devices at {target}")
+
+
+def _set_attribute(target: Path, attribute: int, on: bool, recursive: bool) -> int:
+    to_set, to_clear = (attribute, 0) if on else (0, attribute)
+    change = struct.pack("=4Q", to_set, to_clear, 0, 0)
+    flags = _RECURSIVE if recursive else 0
+    return int(_libc.syscall(_MOUNT_SETATTR, _HERE, os.fsencode(target), flags, change, ctypes.c_size_t(len(change))))
 
 
 def drop_host_capabilities() -> None:

@@ -25,6 +25,7 @@ from harness.backends.boxes.private_files import make_private
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
 from harness.backends.exits import CRASHES, shell_code
 from harness.backends.launcher import receive_request
+from harness.images.layers import resolve_in
 from harness.ipc.children import Children
 from harness.record import assertions
 
@@ -75,12 +76,13 @@ def _enter_box(setup: Setup, request: Start, network: int) -> None:
         elif setup.disks:
             namespaces.unmount(other)
     if request.root is None:
-        make_private(Path(own.scratch), shared, request.boot_id, request.isolated)
+        make_private(Path(own.scratch), shared, request.boot_id, isolated=True)
         os.chdir(folder)
     else:
         if request.wiped:
             request.root.fill(folder)
-            sync_disk(disk := os.open(folder, os.O_RDONLY))
+            disk = os.open(folder, os.O_RDONLY)
+            sync_disk(disk)
             os.close(disk)
         directory = Path(setup.directory)
         inside = {folder: folder, ASSERTIONS: directory / assertions.FOLDER}
@@ -111,7 +113,8 @@ class _NamedPrograms:
                     self._channel.send(messages.encode(exited))
                 continue
             data, fds = receive_request(self._channel)
-            if not data or not isinstance(request := messages.decode_request(data), messages.RestartProcess):
+            request = messages.decode_request(data) if data else None
+            if not isinstance(request, messages.RestartProcess):
                 return 0
             self._start(request.program, fds)
 
@@ -145,11 +148,12 @@ def close_all_but(keep: Collection[int]) -> None:
 def write_files(folder: Path, files: dict[str, str]) -> None:
     """Write a system's files (name -> text), and sync them so that a power cut cannot lose them."""
     for name, text in files.items():
-        path = folder / name
+        path = resolve_in(folder, name)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8")
         for changed in (path, *path.parents):
-            os.fsync(fd := os.open(changed, os.O_RDONLY))
+            fd = os.open(changed, os.O_RDONLY)
+            os.fsync(fd)
             os.close(fd)
             if changed == folder:
                 break
@@ -184,8 +188,7 @@ def execute_program(request: Start, program: Program, streams: Sequence[int]) ->
         for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGHUP, signal.SIGPIPE, signal.SIGCHLD):
             signal.signal(number, signal.SIG_DFL)
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        if request.isolated:
-            namespaces.drop_host_capabilities()
+        namespaces.drop_host_capabilities()
         if request.root is not None:
             namespaces.adopt_orphans()  # as process 1 of a container does
             namespaces.keep_file_access()

@@ -5,7 +5,7 @@
 
 * ``PRIVATE`` directories show the host's content, but what the node writes there stays in its scratch directory.
 * What the node wrote to the ``VOLATILE`` directories is lost when ``boot_id`` changes, as after a reboot.
-* With full isolation, the home directory is private too, everything else is read-only, and ``/dev`` has no disks.
+* With ``isolated``, as in every run, the home directory is private too, the rest is read-only, and ``/dev`` has no disks.
 
 Each directory gets an overlay. The kernel refuses an overlay over a directory with inherited mounts below it, so such a
 directory is rebuilt entry by entry. What cannot be overlaid at all (a network mount, for example) becomes read-only. No
@@ -71,7 +71,10 @@ def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: boo
         sources = {path: pin(path) for path in shared}
         persistent, until_reboot = pin(scratch), pin(volatile)
         if isolated:
-            _protect_host(scratch, persistent / "dev")
+            protect_host()
+            set_read_only(scratch.parent, False)
+            make_devices(persistent / "dev")
+            bind(persistent / "dev", Path("/dev"))
         for path, source in directories.items():
             in_memory = any(path == Path(name).resolve() for name in VOLATILE)
             cover = _PrivateMounts(until_reboot if in_memory else persistent, mounts, [scratch.parent, *shared])
@@ -106,22 +109,16 @@ def _home() -> Path | None:
 def _private_directories(isolated: bool) -> list[Path]:
     """Return the private directories, parents first."""
     directories = {Path(name).resolve() for name in PRIVATE}
-    if isolated and (home := _home()) is not None and not _within(home, list(directories)):
+    home = _home()
+    if isolated and home is not None and not _within(home, list(directories)):
         directories.add(home)
     return sorted(path for path in directories if os.path.isdir(path))  # noqa: PTH112 (Path.is_dir raises without permission)
 
 
-def _protect_host(scratch: Path, devices: Path) -> None:
-    """Make everything read-only except the scratch file system and the processes in /proc."""
+def protect_host() -> None:
+    """Make everything in the caller's mount namespace read-only, except the processes in /proc."""
     set_read_only(Path("/"), True, recursive=True)
-    set_read_only(scratch.parent, False)
     set_read_only(Path("/proc"), False)
-    protect_kernel_settings()
-    make_devices(devices)
-    bind(devices, Path("/dev"))
-
-
-def protect_kernel_settings() -> None:
     for path in map(Path, KERNEL_SETTINGS):
         if path.exists():
             bind_read_only(path, path)

@@ -13,13 +13,16 @@ ThreadTimes = Mapping[str, tuple[int, int]]
 
 class StarvationMeter:
     def __init__(self, sample: Callable[[], list[ThreadTimes]]) -> None:
-        self._sample, self._sampled_ns, self._total_ns = sample, 0, 0
+        self._sample = sample
+        self._sampled_ns = 0
+        self._total_ns = 0
         self._before: ThreadTimes = {}
 
     def total_ns(self) -> int:
         """The starved time so far. Only the difference between two calls has a meaning."""
         now_ns = time.monotonic_ns()
-        if (elapsed_ns := now_ns - self._sampled_ns) >= SAMPLE_NS:
+        elapsed_ns = now_ns - self._sampled_ns
+        if elapsed_ns >= SAMPLE_NS:
             nodes = self._sample()
             self._total_ns += starved_ns(self._before, nodes, elapsed_ns, len(os.sched_getaffinity(0)))
             self._before, self._sampled_ns = {thread: times for node in nodes for thread, times in node.items()}, now_ns

@@ -24,6 +24,7 @@ import msgspec
 
 from harness.backends.boxes import messages, namespaces, network
 from harness.backends.boxes.assertion_files import AssertionFiles
+from harness.backends.boxes.confinement import ClientFiles, confine
 from harness.backends.boxes.disk.mount import mount as mount_disk
 from harness.backends.boxes.disk.server import serve
 from harness.backends.boxes.messages import Notice, Program, Request, RestartProcess, Role, Setup, Start
@@ -77,7 +78,8 @@ class _Server:
 
     def __init__(self, control: socket.socket) -> None:
         self.control = control
-        self._setup: Setup  # the first request sets it
+        self._setup: Setup  # the first request sets these two
+        self._client_files: ClientFiles
         self.children: Children[_Child] = Children()
         self.boxes: dict[str, int] = {}
         """Network namespaces by address."""
@@ -153,24 +155,32 @@ class _Server:
         mount_processes()
         self._write_hosts(setup)
         mount_scratch(Path(setup.scratch))
-        if setup.disks:
-            for number, control in enumerate(fds[1:]):
-                self._start_disk(number, control)
-        else:
-            for node_setup in setup.nodes:
-                namespaces.mount(node_setup.backing, Path(node_setup.folder), flags=Mount.BIND)
-                self.plain_folders.append(Path(node_setup.backing))
-        if setup.network:
-            detour = network.make_hub([one.address for one in setup.nodes])
-            self._fork("switch", 0, 1, {fds[0], detour}, lambda: self._run_switch(fds[0], detour))
+        devices = self._mount_disks(setup)
+        detour = network.make_hub([one.address for one in setup.nodes]) if setup.network else None
+        self._client_files = ClientFiles()
+        disks = [Path(path).parent for node in setup.nodes for path in (node.folder, node.backing)]
+        confine([Path(setup.directory), Path(setup.scratch), *disks])
+        switch_queue, *disk_controls = fds
+        for number, device in enumerate(devices):
+            self._start_disk(number, device, disk_controls[number])
+        if detour is not None:
+            self._fork("switch", 0, 1, {switch_queue, detour}, partial(self._run_switch, switch_queue, detour))
             os.close(detour)
         else:
             addresses = [CLIENTS_ADDRESS, *(node_setup.address for node_setup in setup.nodes)]
             self.boxes = dict.fromkeys(addresses, network.make_shared_network(addresses))
 
-    def _start_disk(self, number: int, control: int) -> None:
+    def _mount_disks(self, setup: Setup) -> list[int]:
+        """Return each simulated disk's FUSE descriptor."""
+        if setup.disks:
+            return [mount_disk(Path(node.folder)) for node in setup.nodes]
+        for node in setup.nodes:
+            namespaces.mount(node.backing, Path(node.folder), flags=Mount.BIND)
+            self.plain_folders.append(Path(node.backing))
+        return []
+
+    def _start_disk(self, number: int, device: int, control: int) -> None:
         node_setup = self._setup.nodes[number]
-        device = mount_disk(Path(node_setup.folder))
 
         def run() -> int:
             self._notify(messages.Started("disk", number, 1))
@@ -278,7 +288,8 @@ class _Server:
 
     def _open_streams(self, request: Start | RestartProcess, program: Program) -> list[int]:
         setup = self._setup
-        if file := program.environment.get(assertions.VARIABLE):
+        file = program.environment.get(assertions.VARIABLE)
+        if file:
             self.assertion_files.guard(Path(setup.directory, assertions.FOLDER, Path(file).name))
         near, far = open_streams(program.terminal)
         with suppress(PermissionError):  # over the user's limit for large pipes; a small pipe is only slower
@@ -319,6 +330,7 @@ class _Server:
         self.assertion_files.guard(Path(environment[assertions.VARIABLE]))
 
         def run() -> int:
+            self._client_files.enter()
             os.environ.update(environment)
             sys.stdout = os.fdopen(1, "w", buffering=1, closefd=False)
             namespaces.enter(box, Space.NETWORK)
@@ -330,7 +342,8 @@ class _Server:
             function(SeqQueue.from_fd(os.dup(queue)), *arguments)
             return 0
 
-        self._fork("helper", request.number, 1, {box, queue, self.control.fileno(), self.exec_callers.fileno()}, run)
+        keep = {box, queue, self.control.fileno(), self.exec_callers.fileno(), *self._client_files.fds}
+        self._fork("helper", request.number, 1, keep, run)
 
     def _fork(self, role: Role, number: int, incarnation: int, keep: set[int], run: Callable[[], int]) -> int:
         names = {"switch": "switch", "helper": f"{CLIENTS}-{number + 1}"}

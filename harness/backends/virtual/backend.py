@@ -13,6 +13,7 @@ from typing import Any, Self
 import msgspec
 
 from harness.backends.boxes.image_root import written_to_image
+from harness.backends.boxes.leftovers import sanitize
 from harness.backends.boxes.network import node_address
 from harness.backends.contract import BackendError, BlackBoxBackend, Note, WatchedEvent
 from harness.backends.virtual.code_sites import CodeSites
@@ -54,7 +55,6 @@ class VirtualBackend:
         self.system = system_of(plan)
         self.note = note
         self.directory = directory.resolve()
-        self._data = data.resolve()
         self.start_date = plan.virtual.start_date
         self._roles = dict(members(plan.cluster))
         self.cluster = make_cluster(self.system, list(self._roles), node_address, FOLDERS)
@@ -169,9 +169,10 @@ class VirtualBackend:
         try:
             if self._tracer is not None:
                 self._code.write_coverage(self.directory)
-                self._facts = self._simulation.finish(str(self._data))
+                self._facts = self._simulation.finish(str(self.directory / "data"))
         finally:
             self._close_tracer()
+            sanitize(self.directory / assertions.FOLDER)
             self._traced.close()
 
     def _close_tracer(self) -> None:

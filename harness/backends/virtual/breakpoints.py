@@ -82,7 +82,8 @@ class Breakpoints:
     def executed(self, process: Process) -> None:
         self.java.executed(process)
         self._mappings[process] = []
-        self._plant_new(process)
+        if not process.from_hook:  # a health check is not the system's code
+            self._plant_new(process)
 
     def on_trap(self, thread: Thread, before_waiting: Callable[[Thread], object]) -> Waiting:
         """Handle a SIGTRAP. Returns 0 if it was a breakpoint and the thread can continue, or else the status of its stop."""

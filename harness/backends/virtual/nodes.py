@@ -67,8 +67,13 @@ class ProgramState:
 
 class VirtualNode:
     def __init__(self, node: Node, system: System, cluster: Cluster, directory: Path, tracer: RemoteSimulation) -> None:
-        self.node, self.name, self.number = node, node.name, node.number
-        self._system, self._cluster, self._directory, self._tracer = system, cluster, directory, tracer
+        self.node = node
+        self.name = node.name
+        self.number = node.number
+        self._system = system
+        self._cluster = cluster
+        self._directory = directory
+        self._tracer = tracer
         self.is_job = node not in cluster.nodes
         self.container: Container | None = None
         self.parts: dict[str, ProgramState] = {}
@@ -102,8 +107,8 @@ class VirtualNode:
     def start(self) -> Evidence:
         self.incarnations += 1
         self.node = replace(self.node, incarnation=self.incarnations)
-        described = self._incarnation(empty_disk := self.wiped or self.incarnations == 1)
-
+        empty_disk = self.wiped or self.incarnations == 1
+        described = self._incarnation(empty_disk)
         self.wiped = self.stopping = False
         self._tracer.prepare_disk(self.number, described.files, empty_disk)
         self.parts = {process.name: self.parts.get(process.name) or ProgramState() for process in described.processes}
@@ -112,7 +117,9 @@ class VirtualNode:
     def revive(self) -> Evidence:
         """Start the named processes that are down, except those that a fault keeps down."""
         down = [name for name, part in self.parts.items() if not part.alive and not part.kept_down]
-        return {"started": down} | self._start_parts(self._incarnation(False), down) if down else {}
+        if not down:
+            return {}
+        return {"started": down} | self._start_parts(self._incarnation(empty_disk=False), down)
 
     def _start_parts(self, described: Incarnation, names: list[str]) -> Evidence:
         for process in (one for one in described.processes if one.name in names):
@@ -122,7 +129,9 @@ class VirtualNode:
                 return {"error": f"the program {first!r} was not found"}
             part, source = self.parts[name], source_name(self.name, name)
             part.starts += 1
-            part.alive, part.expected_to_die, part.kept_down, part.exit_code = True, False, False, None
+            part.alive = True
+            part.expected_to_die = part.kept_down = False
+            part.exit_code = None
             file = Path(assertions.environment(self._directory, source, part.starts)[assertions.VARIABLE])
             environment = process.environment | {assertions.VARIABLE: str(FOLDERS / assertions.FOLDER / file.name)}
             environment["PATH"] = padded_path(environment["PATH"])
@@ -141,7 +150,8 @@ class VirtualNode:
         """Send the stop signal. Returns whether anything was running."""
         self.node = replace(self.node, upgrades=self.node.upgrades + upgrade)
         self.expect_end(process)
-        if running := self.runs(process):
+        running = self.runs(process)
+        if running:
             self._tracer.terminate(self.number, process or None)
         return running
 
@@ -164,7 +174,8 @@ class VirtualNode:
         self._tracer.set_disk_condition(self.number, DiskSetting(operation), self.conditions.total(operation))
 
     def heal_disk(self, fault: int) -> Evidence:
-        if operation := self.conditions.remove(fault):
+        operation = self.conditions.remove(fault)
+        if operation:
             self._apply_condition(operation)
         counts = self._tracer.disk_counts(self.number)
         return {name: counts[name] for name in DISK_COUNTERS if name in counts}

@@ -4,6 +4,7 @@ import fcntl
 import os
 import shutil
 import socket
+import stat
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -15,6 +16,7 @@ from harness.backends.boxes.network import DEVICE, make_box
 from harness.backends.boxes.private_files import VOLATILE, make_private, mount_scratch
 from harness.backends.virtual import host_facts
 from harness.backends.virtual.messages import FOLDERS, SCRATCH
+from harness.images.layers import resolve_in
 from harness.images.root import Root
 from harness.record import assertions
 
@@ -54,8 +56,12 @@ def _replace_run(directory: Path) -> None:
     pinned = os.open(directory, os.O_PATH)
     mount("virtual", run, "tmpfs", options="mode=755")
     for path, target in entries.items():
-        if path != FOLDERS:
-            path.mkdir() if target is None else path.symlink_to(target)
+        if path == FOLDERS:
+            continue
+        if target is None:
+            path.mkdir()
+        else:
+            path.symlink_to(target)
     if directory.is_relative_to(run):
         directory.mkdir(parents=True, exist_ok=True)
         mount(f"/proc/self/fd/{pinned}", directory, flags=Mount.BIND)
@@ -86,7 +92,8 @@ class Box:
 
     def __init__(self, name: str, address: str, image: Root | None = None) -> None:
         """Call this after ``make_disk`` for this node, and before ``mount_disk`` for any node."""
-        self.name, self.image = name, image
+        self.name = name
+        self.image = image
         self._namespaces = {"net": make_box(address)}
         with _restoring_namespaces():
             enter(self._namespaces["net"], Space.NETWORK)
@@ -103,6 +110,7 @@ class Box:
             else:  # the tracer supplies the text of /etc/hosts
                 enter_image(image, SCRATCH / name, {path: path for path in shared}, "", "127.0.0.1 localhost\n")
             self._root = os.open("/", os.O_PATH)
+            self._own_folders = FOLDERS.stat()
         self._at_boot = set(self._volatile_files())
 
     @property
@@ -110,21 +118,30 @@ class Box:
         """The node's root directory. Use ``resolve_in`` for paths below it, because links would lead to the host."""
         return Path(f"/proc/self/fd/{self._root}")
 
-    def _volatile_files(self) -> Iterator[str]:
-        """The files that a reboot removes. A directory comes after its entries."""
-        waiting = [f"/proc/self/fd/{self._root}{place}" for place in VOLATILE]
+    def _volatile_files(self) -> Iterator[Path]:
+        """The files in /run and /dev/shm, except for the harness's. A directory comes after its entries."""
+        waiting = [resolve_in(self.root, place) for place in VOLATILE]
         found = []
         while waiting:
-            with suppress(OSError), os.scandir(waiting.pop()) as entries:
-                for entry in (one for one in entries if not one.path.endswith(str(FOLDERS))):
-                    found.append(entry.path)
-                    waiting += [entry.path] if entry.is_dir(follow_symlinks=False) else []
+            with suppress(OSError):
+                for path in waiting.pop().iterdir():
+                    status = path.lstat()
+                    if os.path.samestat(status, self._own_folders):
+                        continue
+                    found.append(path)
+                    if stat.S_ISDIR(status.st_mode):
+                        waiting.append(path)
         return reversed(found)
 
     def reboot(self) -> None:
         """Remove what the node has created in /run and /dev/shm, and its System V memory."""
-        for path in map(Path, (one for one in self._volatile_files() if one not in self._at_boot)):
-            path.rmdir() if path.is_dir() and not path.is_symlink() else path.unlink()
+        for path in self._volatile_files():
+            if path in self._at_boot:
+                continue
+            if stat.S_ISDIR(path.lstat().st_mode):
+                path.rmdir()
+            else:
+                path.unlink()
         with _restoring_namespaces(("ipc",)):
             unshare(Space.IPC)
             os.close(self._namespaces["ipc"])
@@ -133,7 +150,7 @@ class Box:
     def enter(self) -> None:
         for name, space in _NAMESPACES.items():
             enter(self._namespaces[name], space)
-        os.chdir(FOLDERS / self.name)
+        os.chdir(resolve_in(Path("/"), str(FOLDERS / self.name)))
         if self.image is not None:
             unshare(Space.MOUNTS)
             mount_volumes(self.image, FOLDERS / self.name)

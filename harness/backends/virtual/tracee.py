@@ -68,6 +68,8 @@ WOULD_BLOCK = (RESTART, RESTART_ALWAYS, RESTART_UNLESS_HANDLED, RESTART_BLOCK, -
 PATH_MAX = 4096
 IOV_MAX = 1024
 DROPS_EARLY_ANSWERS = [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] < [6, 17]
+EXEC_PREFIX = "exec:"
+"""How the name of a program from ``Node.exec`` begins. No other name contains a colon."""
 _PIDFD_GETFD = x86_64.NUMBERS["pidfd_getfd"]
 
 
@@ -100,6 +102,7 @@ class Process:
         self.parent = parent
         self.program = program
         """Name of the node's program that this process is, or descends from."""
+        self.from_hook = program.startswith(EXEC_PREFIX)
         machine.supervisor.owners[pid] = machine
         self.threads: list[Thread] = []
         self.handle = os.pidfd_open(pid)

@@ -11,3 +11,7 @@ def serve(queue, node):
         except Exception as error:
             answer = type(error)
         queue.put(pickle.dumps(answer))
+
+
+def touch(queue, path):
+    path.touch()

@@ -105,8 +105,14 @@ class ShellNode:
         assert getattr(done, "returncode", None) == 0, (done, self.output())
         return done.stdout.split()
 
-    def reboot(self):
+    def cut_power(self):
+        why = self.backend.unsupported_kinds().get("power")
+        if why:
+            pytest.skip(why)
         self.backend.power_cut([0], "lost", 1)
+
+    def reboot(self):
+        self.cut_power()
         self.backend.restart([0])
 
     def wipe(self):

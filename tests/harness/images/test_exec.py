@@ -29,7 +29,7 @@ def test_hook_runs_programs_inside_the_node(tmp_path, backend):
         assert node.notes == []
 
         node.sh("echo synced >kept; sync; echo unsynced >lost")
-        node.backend.power_cut([0], "lost", 1)
+        node.cut_power()
         assert node.exec(["id"]) is ConnectionError
         node.backend.restart([0])
         assert node.sh("cat *") == ["synced"]

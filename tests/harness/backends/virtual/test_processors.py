@@ -169,7 +169,7 @@ def run_twice(new_cluster, folder, source, *options, **virtual):
     for cluster in clusters:
         cluster.start_command(0, (str(folder / "main"),))
     assert clusters[0].finish(0) == clusters[1].finish(0)
-    return clusters[0].lines(0), clusters[0].simulation.finish(str(folder / "data"))["calls"]
+    return clusters[0].lines(0), clusters[0].simulation.finish(str(clusters[0].directory / "data"))["calls"]
 
 
 @pytest.mark.parametrize("count", [1, 4])
