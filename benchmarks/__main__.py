@@ -1,7 +1,8 @@
 """``python -m benchmarks [NAME …] [--quick] [--write-docs]``: run benchmarks, print their tables and save the results.
 
-A benchmark is a module of this package with ``report(quick, say) -> Report``; the first line of its docstring says what it
-measures. A module may instead have a ``main`` that takes ``--quick`` and prints its own tables; it runs in a subprocess.
+A benchmark is a module of this package with ``report(quick, say) -> Report``; the first line of its docstring says what
+it measures. A module may instead have a ``main`` that takes ``--quick`` and prints its own tables; it runs in a
+subprocess.
 """
 
 from __future__ import annotations
@@ -97,7 +98,8 @@ def write_page(available: dict[str, str], results: dict[str, Result], console: C
 )
 @click.option("--list", "list_only", is_flag=True, help="List the benchmarks and exit.")
 def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, list_only: bool) -> None:
-    """Run the benchmarks NAME (default: all), print their tables and keep the numbers in benchmarks/results/latest.json."""
+    """Run the benchmarks NAME (default: all), print their tables and keep the numbers in
+    benchmarks/results/latest.json."""
     console = Console(width=None if sys.stdout.isatty() else 140)
     available = benchmarks()
     if list_only:

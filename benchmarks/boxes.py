@@ -1,7 +1,7 @@
 """The overhead of boxes: etcd in boxes and on loopback, the CPU that the harness uses, and a network round trip.
 
-Each variant has three etcd nodes and the same client. On loopback the nodes sync to this machine's disk or to memory. In boxes
-they sync to the simulated disk, which does not wait for the real one.
+Each variant has three etcd nodes and the same client. On loopback the nodes sync to this machine's disk or to memory.
+In boxes they sync to the simulated disk, which does not wait for the real one.
 """
 
 from __future__ import annotations
@@ -251,7 +251,8 @@ def _at_fixed_rate(connection: Connection, seconds: float) -> dict[str, float]:
 
 
 def _round_trips(count: int, fault: bool) -> dict[str, float]:
-    """Time UDP round trips from the clients' box to an echo node. With ``fault``, a link fault that drops nothing is active."""
+    """Time UDP round trips from the clients' box to an echo node.
+    With ``fault``, a link fault that drops nothing is active."""
 
     class Echo(Etcd):
         def command(self, node: Node, cluster: Cluster) -> list[str]:

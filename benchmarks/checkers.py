@@ -1,8 +1,8 @@
 """The speed of the checkers: ``python benchmarks/checkers.py [--quick]``.
 
 Each figure is the best of a few runs on one core, without the time to generate the history. Memory is the peak so far.
-Porcupine's figures (commit 55508eb, Go 1.27) were measured separately, on the same kinds of history and on two cores. They
-appear only in rows that time the whole command, including start-up and reading the file.
+Porcupine's figures (commit 55508eb, Go 1.27) were measured separately, on the same kinds of history and on two cores.
+They appear only in rows that time the whole command, including start-up and reading the file.
 """
 
 from __future__ import annotations
@@ -383,7 +383,7 @@ def online_rows(table: Table, slots: int) -> None:
     events += [(agent, 0, 0, "promised", (1, 0)) for agent in range(5)]
     events.append((0, 0, 0, "leader", (1, 0), 1))
     for slot in range(1, slots + 1):
-        value = (Command(1, slot, 1, "write", "k", str(slot)),)
+        value = (Command(client=1, seq=slot, session=1, f="write", key="k", value=str(slot)),)
         events.append((0, 0, slot, "propose", (1, 0), slot, value))
         events += [(agent, 0, slot, "accepted", (1, 0), slot, value) for agent in range(5)]
         events += [(agent, 0, slot, "chosen", (1, 0), slot, value) for agent in range(5)]

@@ -1,7 +1,7 @@
 """Failover: how long clients wait when the leader of three replicas is killed (SIGKILL), in units of election timeouts.
 
-The wait lasts from the killed leader's last reply to its successor's first reply, as seen by the clients. The unit is the
-minimum election timeout; each actual timeout is between one and two times that.
+The wait lasts from the killed leader's last reply to its successor's first reply, as seen by the clients. The unit is
+the minimum election timeout; each actual timeout is between one and two times that.
 """
 
 from __future__ import annotations

@@ -176,14 +176,14 @@ def machine(directory: Path) -> Machine:
         time.sleep(0.3)
         busy_ms = sync_probe_ms(directory)
     return Machine(
-        cpus,
-        _cpu_model(),
-        round(psutil.virtual_memory().total / 1e9, 1),
-        platform.release(),
-        platform.python_version(),
-        round(load_average, 2),
-        round(idle_ms, 3),
-        round(busy_ms, 3),
+        cpus=cpus,
+        cpu=_cpu_model(),
+        memory_gb=round(psutil.virtual_memory().total / 1e9, 1),
+        kernel=platform.release(),
+        python=platform.python_version(),
+        load_average=round(load_average, 2),
+        sync_idle_ms=round(idle_ms, 3),
+        sync_busy_ms=round(busy_ms, 3),
     )
 
 

@@ -1,7 +1,8 @@
 """The report of a long run: how long it takes to build, how large it is, and how soon a browser shows it.
 
-A real-time run records about 100,000 operations. Then `torture report` builds its page several times, each in a fresh process,
-and a headless Chromium opens it. Opening is timed from the request until the second frame after the page has loaded.
+A real-time run records about 100,000 operations. Then `torture report` builds its page several times, each in a fresh
+process, and a headless Chromium opens it. Opening is timed from the request until the second frame after the page has
+loaded.
 """
 
 from __future__ import annotations

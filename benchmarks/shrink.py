@@ -1,7 +1,7 @@
 """Shrinking: how small the failing plans of planted bugs become, and how long that takes.
 
-For a sample of planted bugs, the first failing plan of the default strategy is shrunk. Replays include those of the unmodified
-code. Times are processor time, which other work on the machine hardly affects.
+For a sample of planted bugs, the first failing plan of the default strategy is shrunk. Replays include those of the
+unmodified code. Times are processor time, which other work on the machine hardly affects.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The simulator: throughput on one core, the cost of each layer, scaling to two jobs, and lockstep.
 
-An event is one step of a node, or one delivery decision of the network. Single-process rates use processor time, which other
-work on the machine hardly affects. Parallel jobs and lockstep need several processes, so they use wall time.
+An event is one step of a node, or one delivery decision of the network. Single-process rates use processor time, which
+other work on the machine hardly affects. Parallel jobs and lockstep need several processes, so they use wall time.
 """
 
 from __future__ import annotations
@@ -208,7 +208,8 @@ def schedule_costs(count: int) -> dict[str, float]:
 
 
 def jobs_speed_up(runs: int) -> tuple[float, dict[str, list[float]]]:
-    """Returns the speed-up of two jobs over one, measured alternately, and the measured runs per second by number of jobs."""
+    """Returns the speed-up of two jobs over one, measured alternately,
+    and the measured runs per second by number of jobs."""
     rates: dict[str, list[float]] = {"1": [], "2": []}
     with tempfile.TemporaryDirectory(prefix="paxos-benchmark-") as store:
         for jobs in (1, 2, 2, 1):

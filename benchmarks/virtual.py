@@ -108,9 +108,29 @@ def _call_us(count: int) -> float:
                 Path(directory, name).mkdir()
             tracer = Tracer(())
             try:
-                tracer.begin(Setup(0, directory, "/", (("n1", "10.77.0.1"),), {}, {}, ()))
+                tracer.begin(
+                    Setup(
+                        seed=0,
+                        directory=directory,
+                        working_directory="/",
+                        nodes=(("n1", "10.77.0.1"),),
+                        log_events={},
+                        environment={},
+                        trace=(),
+                    )
+                )
                 loop = f"import ctypes\ncall = ctypes.CDLL(None).{call}\nfor _ in range({count}): call(0)"
-                tracer.simulation.start(0, Program("", (sys.executable, "-S", "-c", loop), {}, "n1.1.log", 0, 0))
+                tracer.simulation.start(
+                    0,
+                    Program(
+                        name="",
+                        command=(sys.executable, "-S", "-c", loop),
+                        environment={},
+                        log="n1.1.log",
+                        user=0,
+                        group=0,
+                    ),
+                )
                 tracer.simulation.run(tracer.reply.now_ns + 1000 * SECOND, frozenset())
                 used_s.append(tracer.simulation.finish(f"{directory}/data")["processor_s"])
             finally:

@@ -1,4 +1,5 @@
-"""Loads a class from a user's file, given as ``FILE.py:Class``, or as ``FILE.py`` if it defines only one suitable class."""
+"""Loads a class from a user's file, given as ``FILE.py:Class``,
+or as ``FILE.py`` if it defines only one suitable class."""
 
 import difflib
 import hashlib
@@ -26,7 +27,8 @@ def file_of(name: str) -> Path:
 
 
 def load_class(name: str, base: type[Base], what: str) -> type[Base]:
-    """Load a subclass of ``base``. Raises UserError. ``what`` describes the class in error messages, as in "a model"."""
+    """Load a subclass of ``base``. Raises UserError.
+    ``what`` describes the class in error messages, as in "a model"."""
     path, wanted = file_of(name), name.partition(".py:")[2]
     module = _load(path)
     found = {

@@ -1,7 +1,7 @@
 """A scheduler that adapts a generated plan so that every fault takes effect.
 
-A generated fault may have no effect by chance: its link may carry no messages, or its target may already be down. A user's
-plan runs exactly as written (``scheduler.py``), but a generated one may be changed in these ways:
+A generated fault may have no effect by chance: its link may carry no messages, or its target may already be down. A
+user's plan runs exactly as written (``scheduler.py``), but a generated one may be changed in these ways:
 
 * A fault *waits* while all its targets are down or paused, unless they stay so until the end.
 * A link fault that has affected no message is *extended*, up to ``EXTENSION_FACTOR`` times its duration. So is the last
@@ -10,9 +10,9 @@ plan runs exactly as written (``scheduler.py``), but a generated one may be chan
 * A kind that this machine cannot inject is *replaced* by another kind from the plan.
 * A fault whose trigger has not fired by the planned end starts without it.
 
-The run continues until all faults have taken effect, up to a limit that the caller sets. The record shows which have not.
-``plan`` is always what really ran. Attempts without effect are not part of it; a note in the record marks them, and readers
-skip them (``harness.record.rows.last_tries``).
+The run continues until all faults have taken effect, up to a limit that the caller sets. The record shows which have
+not. ``plan`` is always what really ran. Attempts without effect are not part of it; a note in the record marks them,
+and readers skip them (``harness.record.rows.last_tries``).
 """
 
 import heapq
@@ -45,7 +45,8 @@ FALLBACK_KINDS = ("pause", "kill", "drop")
 
 
 class AdaptiveScheduler(ChainedScheduler):
-    """``served()`` returns whether an operation is known to have succeeded during a fault. It is ignored for a single node."""
+    """``served()`` returns whether an operation is known to have succeeded during a fault.
+    It is ignored for a single node."""
 
     def __init__(self, plan: Plan, backend: FaultHost, record: Record, served: Callable[[], bool]) -> None:
         super().__init__(plan, backend, record)

@@ -1,13 +1,13 @@
 """A scheduler for faults that depend on what the system does: the fields ``from_ns``, ``wait_ns``, ``within_ns``,
 ``until``, ``linger_ns`` and ``name``.
 
-* At ``from_ns`` a fault's node aliases, such as ``@leader``, are bound to nodes. Its trigger is armed ``wait_ns`` later. The
-  fault is skipped if the trigger has not fired within ``within_ns``.
+* At ``from_ns`` a fault's node aliases, such as ``@leader``, are bound to nodes. Its trigger is armed ``wait_ns``
+  later. The fault is skipped if the trigger has not fired within ``within_ns``.
 * The end trigger ``until`` is armed when the fault begins. When it fires, the fault ends ``linger_ns`` later, or at
   ``duration_ns`` if that is sooner. ``until: failover`` waits for a new leader that is not a target of the fault.
-* Three events are derived here. ``failover``: a different node has become the leader. ``fault:NAME``: a fault with that name
-  has begun. ``served``: a write succeeded. The clients' success counts are sampled at fixed times (``GRID_NS``), so a run on a
-  deterministic backend does not depend on the size of the steps in which it is advanced.
+* Three events are derived here. ``failover``: a different node has become the leader. ``fault:NAME``: a fault with that
+  name has begun. ``served``: a write succeeded. The clients' success counts are sampled at fixed times (``GRID_NS``),
+  so a run on a deterministic backend does not depend on the size of the steps in which it is advanced.
 * A ``verify`` step is active until its verification is over. It is not a fault, so its rows in the record are notes.
 """
 
@@ -62,7 +62,8 @@ class ChainedScheduler(Scheduler):
         self._aliases_at: dict[int, dict[str, str]] = {}
         """``from_ns`` -> alias -> node name."""
         self._awaiting_success: dict[int, int | None] = {}
-        """For faults with ``until: served``: fault index -> the success count to exceed, or None until it is sampled."""
+        """For faults with ``until: served``: fault index -> the success count to exceed,
+        or None until it is sampled."""
         self._sample_ns = 0
         self._leader: int | None = None
         self._follows_leader = any(
@@ -145,7 +146,8 @@ class ChainedScheduler(Scheduler):
         super().heal_all(broken)
 
     def _add(self, fault: Fault) -> None:
-        """Schedule the fault that was just appended to the plan. Its start, or the arming of its trigger, is in the future."""
+        """Schedule the fault that was just appended to the plan.
+        Its start, or the arming of its trigger, is in the future."""
         assert fault.from_ns is not None
         index = len(self.plan.faults) - 1
         self._open_window(index, fault, fault.from_ns)

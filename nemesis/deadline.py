@@ -1,4 +1,5 @@
-"""The time limit for a recovery. Time in which other programs kept the nodes off the processor does not count against it."""
+"""The time limit for a recovery. Time in which other programs kept the nodes off the processor does not count against
+it."""
 
 from collections.abc import Callable
 
@@ -11,7 +12,8 @@ MAX_EXTENSION = 4
 
 
 class Deadline:
-    """A backend may have a method ``starved_ns``: the total time for which its nodes have been starved of the processor."""
+    """A backend may have a method ``starved_ns``: the total time for which its nodes have been starved of the
+    processor."""
 
     def __init__(self, backend: FaultHost, limit_ns: int) -> None:
         self._now_ns = backend.now_ns
@@ -24,7 +26,8 @@ class Deadline:
         return min(self._limit_ns + starved_ns, MAX_EXTENSION * self._limit_ns) - waited_ns
 
     def starvation(self) -> Evidence:
-        """Evidence that the wait reached its longest extension before the nodes had their full time. Otherwise empty."""
+        """Evidence that the wait reached its longest extension before the nodes had their full time.
+        Otherwise empty."""
         waited_ns, starved_ns = self._so_far()
         if waited_ns < MAX_EXTENSION * self._limit_ns or waited_ns - starved_ns >= self._limit_ns:
             return {}

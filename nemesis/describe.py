@@ -30,8 +30,8 @@ def human_ns(time_ns: int) -> str:
 def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     """One sentence: ``#3 at 120 ms: pause r1 for 250 ms``.
 
-    ``targets``: the names of the nodes that it hit, if they are known; otherwise the target is described. Parameters that
-    differ from their defaults and have no place in the kind's sentence follow in brackets.
+    ``targets``: the names of the nodes that it hit, if they are known; otherwise the target is described. Parameters
+    that differ from their defaults and have no place in the kind's sentence follow in brackets.
     """
     kind = KINDS[fault.kind]
     nodes = ""

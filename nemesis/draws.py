@@ -1,7 +1,8 @@
-"""Random choices built only on ``random.Random.random``, the one method whose sequence is the same in every Python version.
+"""Random choices built only on ``random.Random.random``,
+the one method whose sequence is the same in every Python version.
 
-Every function takes ``draw``, a callable that returns a float in [0, 1). The number of calls depends only on the arguments,
-so later choices do not shift when an earlier one has a different result.
+Every function takes ``draw``, a callable that returns a float in [0, 1). The number of calls depends only on the
+arguments, so later choices do not shift when an earlier one has a different result.
 """
 
 import random

@@ -73,7 +73,8 @@ def faults(
 
 
 def targets(cluster: Cluster, *, it: bool = False) -> st.SearchStrategy[str]:
-    """Targets that exist in the cluster. ``it=True`` adds the target ``it`` (the node that fired the fault's trigger)."""
+    """Targets that exist in the cluster.
+    ``it=True`` adds the target ``it`` (the node that fired the fault's trigger)."""
     names = [name for name, _ in members(cluster)]
     roles = sorted({role for _, role in members(cluster)})
     left_out = {"leaders"} if it else {"leaders", "it"}

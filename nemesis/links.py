@@ -6,14 +6,14 @@ Rules
 -----
 * A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``; the link from an
   agent to itself is never faulted.
-* A message's fate is decided when it is sent. A message in flight when a partition begins still arrives. A delayed message
-  still arrives late after the fault ends, so healing is complete only when the longest delay has passed.
+* A message's fate is decided when it is sent. A message in flight when a partition begins still arrives. A delayed
+  message still arrives late after the fault ends, so healing is complete only when the longest delay has passed.
 * Several faults on one link act in the order of their stages: partition, drop, duplicate, delay, reorder, throttle.
-* Each fault draws from a random stream of its own on each link, so that removing one fault from a plan does not affect the
-  others. Partitions and throttles use no random numbers.
+* Each fault draws from a random stream of its own on each link, so that removing one fault from a plan does not affect
+  the others. Partitions and throttles use no random numbers.
 * A message that one fault has dropped never reaches the faults after it. Their evidence says which fault dropped it.
-* A link without faults costs one dictionary look-up: ``links.by_link.get((source, target))`` is None. The dictionary is never
-  replaced, so a caller may cache its bound method ``get``.
+* A link without faults costs one dictionary look-up: ``links.by_link.get((source, target))`` is None. The dictionary is
+  never replaced, so a caller may cache its bound method ``get``.
 
 Not injected: damaged messages (a frame arrives whole or not at all), and loss inside a host.
 """
@@ -33,7 +33,8 @@ EFFECTS = tuple(dict.fromkeys(one.effect for one in _ON_MESSAGES.values()))
 
 
 def evidence_of(kind: str, tally: Tally) -> Evidence:
-    """A link fault's evidence: its non-zero counts, the count of its intended effect, and why it had no effect, if so."""
+    """A link fault's evidence: its non-zero counts, the count of its intended effect, and why it had no effect,
+    if so."""
     shown: Evidence = {"links": tally.links, "messages": tally.seen}
     shown |= {name: tally.effects[name] for name in EFFECTS if tally.effects[name] or name == _ON_MESSAGES[kind].effect}
     if tally.dropped_earlier:
@@ -66,7 +67,8 @@ class Links:
         self._tallies: dict[int, tuple[str, Tally, set[Link]]] = {}
 
     def add(self, rules: Sequence[LinkRule]) -> Evidence:
-        """Activate the rules, and report how many links they cover. Parameters must include defaults (``fault_params``)."""
+        """Activate the rules, and report how many links they cover.
+        Parameters must include defaults (``fault_params``)."""
         for rule in rules:
             _, tally, links = self._tallies.setdefault(rule.fault, (rule.kind, Tally(), set()))
             link = (rule.source, rule.target)

@@ -1,4 +1,5 @@
-"""How deeply JSON or EDN text is nested, measured without parsing it: parsers recurse, and deep input would crash them."""
+"""How deeply JSON or EDN text is nested, measured without parsing it: parsers recurse,
+and deep input would crash them."""
 
 import re
 
@@ -42,8 +43,8 @@ class Nesting:
         return None
 
     def _shallow(self, piece: bytes) -> bool:
-        """The fast path: remove strings, then matching pairs of brackets, level by level. Returns False if every token must
-        be examined."""
+        """The fast path: remove strings, then matching pairs of brackets, level by level.
+        Returns False if every token must be examined."""
         if b"\\" in piece:
             piece = piece.replace(b"\\\\", b"").replace(b'\\"', b"")
             if piece.endswith(b"\\"):

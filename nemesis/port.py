@@ -1,8 +1,8 @@
 """The interface through which the nemesis injects faults. Every backend implements it.
 
-The scheduler (``scheduler.py``) decides when and where, a fault's kind (``faults/``) says which primitives to use, and the
-backend carries them out. Every method returns evidence, a JSON-able dict, or raises ``NotSupported``, which is never a
-silent pass. Healing is idempotent, and never raises for a node that is gone.
+The scheduler (``scheduler.py``) decides when and where, a fault's kind (``faults/``) says which primitives to use, and
+the backend carries them out. Every method returns evidence, a JSON-able dict, or raises ``NotSupported``, which is
+never a silent pass. Healing is idempotent, and never raises for a node that is gone.
 """
 
 from typing import Any, Protocol
@@ -47,7 +47,8 @@ class LinkRule(msgspec.Struct, frozen=True):
     params: dict[str, Parameter]
     """The parameters, with defaults filled in."""
     stream: str = ""
-    """The part of a random stream's key that identifies the fault. It is stable when other faults are removed from the plan."""
+    """The part of a random stream's key that identifies the fault.
+    It is stable when other faults are removed from the plan."""
 
 
 class MemberChange(msgspec.Struct, frozen=True):
@@ -86,7 +87,8 @@ class FaultHost(Protocol):
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence: ...
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
-        """Kill the nodes, and lose or damage their unsynced data according to ``seed``, even if they are already down."""
+        """Kill the nodes, and lose or damage their unsynced data according to ``seed``,
+        even if they are already down."""
 
     def add_links(self, rules: list[LinkRule]) -> Evidence: ...
 
@@ -112,4 +114,5 @@ class FaultHost(Protocol):
         """Start an operator that requests these changes, one after the other."""
 
     def end_change(self, fault: int) -> Evidence:
-        """Stop the operator. The evidence reports the outcome of its changes under the keys ``in_force`` and ``given_up``."""
+        """Stop the operator. The evidence reports the outcome of its changes under the keys ``in_force`` and
+        ``given_up``."""

@@ -1,18 +1,18 @@
-"""Faults on real processes, using psutil: kill, pause, stutter and hog. Each one is confirmed from the process's state, and
-can be undone.
+"""Faults on real processes, using psutil: kill, pause, stutter and hog.
+Each one is confirmed from the process's state, and can be undone.
 
-Injected: SIGKILL; SIGSTOP and SIGCONT; repeated short stops; one CPU shared with busy loops. Not injected: anything inside
-the process, memory pressure, priorities.
+Injected: SIGKILL; SIGSTOP and SIGCONT; repeated short stops; one CPU shared with busy loops. Not injected: anything
+inside the process, memory pressure, priorities.
 
 Rules
 -----
 * A process is identified by pid *and* start time, so that an unrelated process that reuses the pid is never signalled.
 * Nothing is reaped here: that is done by whoever started the processes.
-* All processes are signalled first. Each is then polled until its state shows the effect, for at most ``CONFIRM_S``: a stop
-  takes effect only when the process is next scheduled, some milliseconds later on a busy machine.
+* All processes are signalled first. Each is then polled until its state shows the effect, for at most ``CONFIRM_S``: a
+  stop takes effect only when the process is next scheduled, some milliseconds later on a busy machine.
 * Undoing a fault twice is the same as once, and does nothing to a process that is gone.
-* The helpers for ``stutter`` and ``hog`` are separate processes that end when the harness dies (``stutterer.py`` says why),
-  so that no process stays stopped and no core stays busy.
+* The helpers for ``stutter`` and ``hog`` are separate processes that end when the harness dies (``stutterer.py`` says
+  why), so that no process stays stopped and no core stays busy.
 """
 
 from __future__ import annotations
@@ -93,7 +93,8 @@ class Tree(Victim):
         return found
 
     def state(self) -> str:
-        """The combined status: ``gone`` or stopped if all processes are; otherwise the status of one that is not stopped."""
+        """The combined status: ``gone`` or stopped if all processes are;
+        otherwise the status of one that is not stopped."""
         if _state(self.process) == GONE:
             return GONE
         alive = [state for state in map(_state, self.members()) if state != GONE]
@@ -102,12 +103,14 @@ class Tree(Victim):
         return next((state for state in alive if state not in _STOPPED), alive[0])
 
     def kill(self) -> None:
-        """The kernel kills the others only once init has run. Until then they could finish the step that a trigger holds."""
+        """The kernel kills the others only once init has run.
+        Until then they could finish the step that a trigger holds."""
         for process in [self.process, *self.members()]:
             self._send(process, psutil.Process.kill)
 
     def signal(self, send: Callable[[psutil.Process], None]) -> None:
-        """Signal all processes, and repeat for any forked meanwhile. This ends, because a stopping process cannot fork."""
+        """Signal all processes, and repeat for any forked meanwhile.
+        This ends, because a stopping process cannot fork."""
         reached: set[psutil.Process] = set()
         while fresh := [process for process in self.members() if process not in reached]:
             for process in fresh:
@@ -154,7 +157,8 @@ class ProcessFaults:
         self._pins: dict[Identity, _Pin] = {}
 
     def kill(self, victims: Sequence[Victim]) -> Evidence:
-        """Send SIGKILL. The evidence gives each victim's final state, and the milliseconds until that state was observed."""
+        """Send SIGKILL. The evidence gives each victim's final state,
+        and the milliseconds until that state was observed."""
         for victim in victims:
             victim.kill()
             self._paused.pop(victim.identity, None)
@@ -220,7 +224,8 @@ class ProcessFaults:
         return {"cpu": cpu, "hogs": hogs, "pinned": [victim.name for victim in alive], **gone}
 
     def end_hog(self, fault: int) -> Evidence:
-        """End a hog fault. The evidence gives the CPU time of the busy loops, and each victim's CPU time and preemptions."""
+        """End a hog fault. The evidence gives the CPU time of the busy loops,
+        and each victim's CPU time and preemptions."""
         group = self._hogs.pop(fault, None)
         if group is None:
             return {}
@@ -243,7 +248,8 @@ class ProcessFaults:
 
 
 def _confirm(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidence:
-    """Wait until ``shows`` holds for every process's state. A process that times out is reported as ``confirmed: false``."""
+    """Wait until ``shows`` holds for every process's state.
+    A process that times out is reported as ``confirmed: false``."""
     began = time.monotonic()
     waiting = list(victims)
     evidence: Evidence = {}

@@ -1,17 +1,17 @@
 """The scheduler begins each fault of a plan at its time or trigger, and heals it. All backends use it.
 
 It does no I/O and reads only the backend's clock. The run calls ``advance`` when ``next_time_ns`` has come, ``observe``
-when a node did something that a trigger waits for, and ``heal_all`` at the end. Each kind of fault defines its own steps
-(``faults/``).
+when a node did something that a trigger waits for, and ``heal_all`` at the end. Each kind of fault defines its own
+steps (``faults/``).
 
 Rules
 -----
 * *Targets* are chosen when the fault begins. Random targets are chosen among the nodes that are up.
-* *Evidence*: every begin and every end is recorded with what the backend saw, even if a node was already down or no node fits
-  the target. A fault whose evidence has ``{"unsupported": …}`` is healed at once, in case a part of it took effect. One with
-  ``{"error": …}`` is healed at its planned end.
-* *Healing*: ``heal_all`` heals all faults, the newest first. If one cannot be healed, that is recorded and the others are still
-  healed. It may be called again. No fault begins afterwards, and triggers that never fired are noted.
+* *Evidence*: every begin and every end is recorded with what the backend saw, even if a node was already down or no
+  node fits the target. A fault whose evidence has ``{"unsupported": …}`` is healed at once, in case a part of it took
+  effect. One with ``{"error": …}`` is healed at its planned end.
+* *Healing*: ``heal_all`` heals all faults, the newest first. If one cannot be healed, that is recorded and the others
+  are still healed. It may be called again. No fault begins afterwards, and triggers that never fired are noted.
 * *Healing a majority*: with ``heal: majority``, faults that disable only a minority (``Steps.disables``) stay active.
 """
 
@@ -44,7 +44,8 @@ class Scheduler:
         self.plan = plan
         self.backend = backend
         self.errors: list[str] = []
-        """Exceptions raised by the backend's methods. If there are any, the run cannot pass; its verdict is ERROR or worse."""
+        """Exceptions raised by the backend's methods.
+        If there are any, the run cannot pass; its verdict is ERROR or worse."""
         self.healed = False
         self._record = record
         self._due: list[tuple[int, int, int]] = []
@@ -78,7 +79,8 @@ class Scheduler:
                 self._time_is_up(index)
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
-        """Report a node's event (``triggers.WATCHABLE``). Faults that wait for it start now, or after their ``after_ns``."""
+        """Report a node's event (``triggers.WATCHABLE``).
+        Faults that wait for it start now, or after their ``after_ns``."""
         if self.healed:
             return
         for index in self._triggers.observe(agent, role, kind, slot):
@@ -92,8 +94,8 @@ class Scheduler:
     def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
         """Heal all faults; none starts afterwards. May be called again.
 
-        The nodes in ``broken`` stay down, paused or isolated until the next call, provided that the faults on them affect no
-        other node.
+        The nodes in ``broken`` stay down, paused or isolated until the next call,
+        provided that the faults on them affect no other node.
         """
         self._due.clear()
         for index in reversed(list(self._active)):
@@ -116,8 +118,9 @@ class Scheduler:
         return list(dict.fromkeys(reversed(hit)))
 
     def minority(self) -> frozenset[int]:
-        """The nodes that stay broken when only a majority is healed. The most recently affected nodes are chosen, up to the
-        failures that each role tolerates: fewer than half of the voters and half of any other role, minus damaged nodes."""
+        """The nodes that stay broken when only a majority is healed. The most recently affected nodes are chosen, up to
+        the failures that each role tolerates: fewer than half of the voters and half of any other role, minus damaged
+        nodes."""
         roles = {view.id: view.role if view.votes else "learner" for view in self.backend.agents()}
         spare = {
             role: (count - 1) // 2 if role in VOTING_ROLES else count // 2
@@ -163,7 +166,17 @@ class Scheduler:
         named = {view.id: view.name for view in self.backend.agents()}
         names = tuple(named[one] for one in targets)
         key = fault_key(self.plan, index)
-        active = Active(index, fault, fault_params(fault), targets, names, draw, key, now_ns, {})
+        active = Active(
+            index,
+            fault,
+            params=fault_params(fault),
+            targets=targets,
+            names=names,
+            draw=draw,
+            key=key,
+            begun_ns=now_ns,
+            evidence={},
+        )
         self._active[index] = active
         evidence: Evidence = {} if fault.trigger is None else {"trigger": fault.trigger}
         if trigger_node is not None:

@@ -1,13 +1,13 @@
 """Stops and continues one process at a duty cycle, in a process of its own (run by ``processes.py``, not imported).
 
-A thread in the harness would be late whenever the harness is busy, and would die with it, leaving the target stopped. This
-process notices that the harness has died, because its standard input closes or its parent changes, and resumes the target.
-Standard library only, so that it starts in a few milliseconds.
+A thread in the harness would be late whenever the harness is busy, and would die with it, leaving the target stopped.
+This process notices that the harness has died, because its standard input closes or its parent changes, and resumes the
+target. Standard library only, so that it starts in a few milliseconds.
 
-Arguments: pid, start time (field 22 of /proc/PID/stat), share of time running, period in ns, pid of the harness; optionally
-``tree``, to target all descendants of that process instead. Commands, one byte each: ``h`` hold (another fault is pausing
-the target), ``g`` go on, ``q`` quit; ``h`` and ``g`` are answered by the same byte. At the end one line of JSON says what
-was done; quitting resumes the target unless it is held.
+Arguments: pid, start time (field 22 of /proc/PID/stat), share of time running, period in ns, pid of the harness;
+optionally ``tree``, to target all descendants of that process instead. Commands, one byte each: ``h`` hold (another
+fault is pausing the target), ``g`` go on, ``q`` quit; ``h`` and ``g`` are answered by the same byte. At the end one
+line of JSON says what was done; quitting resumes the target unless it is held.
 """
 
 import json
@@ -25,7 +25,8 @@ MAX_STOP_S = 1.0
 
 
 class Finished(Exception):
-    """Ends the stuttering. The message is the reason: "told" (by ``q``), "orphaned" (no harness) or "gone" (no victim)."""
+    """Ends the stuttering. The message is the reason: "told" (by ``q``),
+    "orphaned" (no harness) or "gone" (no victim)."""
 
 
 class Stutterer:
@@ -44,7 +45,8 @@ class Stutterer:
         self.since = time.monotonic()
 
     def state(self) -> str:
-        """The victim's state letter in /proc; for a tree, that of any running process. Raises Finished if it is gone."""
+        """The victim's state letter in /proc; for a tree, that of any running process.
+        Raises Finished if it is gone."""
         fields = _stat(self.pid)
         if fields[0] in "ZX" or fields[19] != self.start:
             raise Finished("gone")

@@ -2,10 +2,11 @@
 
 Rules
 -----
-* *Voters* are the agents that count for a quorum: acceptors, and replicas that are members of the cluster now. Minority and
-  majority are counted over them: of 5 voters a minority is 2 and a majority 3.
+* *Voters* are the agents that count for a quorum: acceptors, and replicas that are members of the cluster now. Minority
+  and majority are counted over them: of 5 voters a minority is 2 and a majority 3.
 * A replica plays every role, so ``role:acceptor`` finds replicas if the roles are co-located.
-* Random targets are chosen among the agents that are up, if there are any. Named agents are targeted even if they are down.
+* Random targets are chosen among the agents that are up, if there are any.
+  Named agents are targeted even if they are down.
 * Each fault draws from its own random stream, in the order of agent ids: the same plan in the same state hits the same
   agents.
 """

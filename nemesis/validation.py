@@ -59,8 +59,8 @@ _NAME = re.compile(r"\w[\w.-]*")
 
 
 def problems(plan: Plan, members: list[tuple[str, str]], functions: Iterable[str]) -> Iterator[str]:
-    """All problems of a plan. ``members``: (name, role) of its agents; ``functions``: the operations that a workload may
-    use."""
+    """All problems of a plan. ``members``: (name, role) of its agents;
+    ``functions``: the operations that a workload may use."""
     if not is_name(plan.name):
         yield f"name: {plan.name!r} cannot name a directory; use letters, digits, '.', '_' and '-'"
     yield from _numbers(plan)

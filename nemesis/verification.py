@@ -1,7 +1,7 @@
 """Verification: waits until the system works again, during a run (the step ``verify``) or at its end.
 
-The clients do the probing (``harness/clients/verifier.py``). This module starts the probing, enforces the deadline, and turns
-the clients' report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``.
+The clients do the probing (``harness/clients/verifier.py``). This module starts the probing, enforces the deadline, and
+turns the clients' report into evidence, whose ``outcome`` is ``passed``, ``failed`` or ``skipped``.
 """
 
 import re
@@ -21,7 +21,8 @@ FAILED = "failed"
 SKIPPED = "skipped"
 
 REMOVES_NODE = re.compile(r"remove|decommission|leave|evict|expel|drain|retire|forget", re.IGNORECASE)
-"""Matches actions that take a node out of service, so it need not serve clients. Actions with an undo action count too."""
+"""Matches actions that take a node out of service, so it need not serve clients.
+Actions with an undo action count too."""
 MAX_TCP_BACKOFF_NS = 120 * SECOND
 
 
@@ -55,7 +56,8 @@ class Verification:
         """Operator action -> the action that it undoes."""
         self.running = False
         self.failed = False
-        """Whether a verification has timed out. If so, no further faults are injected, because they could hide the damage."""
+        """Whether a verification has timed out.
+        If so, no further faults are injected, because they could hide the damage."""
         self._nodes = nodes
         self._host = cast(ClientHost, nodes.backend)
         self._order = Order(0, [], [], {}, None)
@@ -67,7 +69,8 @@ class Verification:
         self._began_ns = self._limit_ns = 0
         self._deadline: Deadline
         self._retransmitted_by_ns = 0
-        """TCP doubles its wait after each loss, so a connection can stay silent for as long again as its packets were lost."""
+        """TCP doubles its wait after each loss,
+        so a connection can stay silent for as long again as its packets were lost."""
 
     def note_fault(self, active: Active) -> None:
         kind = active.fault.kind
@@ -95,7 +98,8 @@ class Verification:
         return [view.id for view in self._nodes.backend.agents() if view.up == up and view.id not in removed]
 
     def start(self, targets: Collection[int], limit_ns: int = 0) -> None:
-        """Start a verification. ``limit_ns`` is the timeout for each stage: operations succeed, then state digests agree."""
+        """Start a verification. ``limit_ns`` is the timeout for each stage: operations succeed,
+        then state digests agree."""
         self._began_ns = self._nodes.backend.now_ns()
         backoff_ns = max(0, self._retransmitted_by_ns - self._began_ns)
         self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns + backoff_ns

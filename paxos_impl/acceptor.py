@@ -2,9 +2,9 @@
 
 Rules (Paxos Made Simple, section 2.2; The Part-Time Parliament, section 2.3)
 * **P1a** promise ballot b only if no higher one was promised. The promise is durable before the answer is sent.
-* A promise reports *every* vote in the slots asked for, and every value known to be chosen there. It is sent in pages, a few at
-  a time; the proposer asks for the next ones. What was reported at an earlier ballot is sent again only if this acceptor has
-  voted since.
+* A promise reports *every* vote in the slots asked for, and every value known to be chosen there. It is sent in pages,
+  a few at a time; the proposer asks for the next ones. What was reported at an earlier ballot is sent again only if
+  this acceptor has voted since.
 * Accept ballot b unless a higher one was promised. *Accepting raises the promise too.*
 * A vote is durable before the answer is sent.
 * An acceptor that has granted a lease (``leases.py``) promises no ballot of another node until the lease ends.
@@ -93,8 +93,8 @@ class Acceptor(Grants):
             self.send(source, promise)
 
     def may_answer(self, message: AnyMessage) -> bool:
-        """Called when this acceptor has lost its disk. It neither promises nor votes, and does not count towards a leader's
-        quorum, so the others treat it as dead (Paxos Made Live, section 5.1).
+        """Called when this acceptor has lost its disk. It neither promises nor votes, and does not count towards a
+        leader's quorum, so the others treat it as dead (Paxos Made Live, section 5.1).
         """
         return False
 
@@ -151,15 +151,15 @@ class Acceptor(Grants):
         return max(self.floor, self.context.votes_from - 1)
 
     def is_same_promise(self, message: Prepare) -> bool:
-        """Whether the Prepare continues a paged promise for the same ballot. Pages already sent stay valid until that candidate
-        leads, even if this acceptor restarts; without this rule it would resend the first pages forever."""
+        """Whether the Prepare continues a paged promise for the same ballot. Pages already sent stay valid until that
+        candidate leads, even if this acceptor restarts; without this rule it would resend the first pages forever."""
         return message.since == message.ballot and all(
             vote[0] != message.ballot for vote in reversed(self.votes.values())
         )
 
     def holds_since(self, ballot: Ballot) -> bool:
-        """Whether a promise made for ``ballot`` is still accurate: no vote was cast since, which would be at or above it
-        (P1a)."""
+        """Whether a promise made for ``ballot`` is still accurate: no vote was cast since,
+        which would be at or above it (P1a)."""
         return self.precedes(self.voted, ballot)
 
     # -- phase 2b -----------------------------------------------------------------------------------------------------
@@ -214,8 +214,8 @@ class Acceptor(Grants):
         self.trace("accepted", ballot, slot, value)
 
     def keep_chosen(self, slot: int, value: Value) -> None:
-        """A late Accept from an intermediate ballot may carry a value other than the chosen one. The log then stores the
-        chosen value next to the vote; otherwise a restart would mistake the vote for the chosen value.
+        """A late Accept from an intermediate ballot may carry a value other than the chosen one. The log then stores
+        the chosen value next to the vote; otherwise a restart would mistake the vote for the chosen value.
         """
         chosen = self.decided.get(slot)
         if chosen is not None and chosen is not value and chosen != value:
@@ -226,7 +226,8 @@ class Acceptor(Grants):
         self.context.log.append(VoteRecord(ballot, slot, value, self.chosen_in_log()))
 
     def chosen_in_log(self) -> int:
-        """The slot up to which all slots are chosen and have their values in this log, so a restart recovers them locally."""
+        """The slot up to which all slots are chosen and have their values in this log,
+        so a restart recovers them locally."""
         return self.context.local.chosen_in_log()
 
     # -- election and heartbeats --------------------------------------------------------------------------------------
@@ -245,19 +246,21 @@ class Acceptor(Grants):
         return self.precedes(self.promised, ballot) and quiet_ns >= self.config.election_timeout_ns
 
     def is_caught_up(self, learned: int) -> bool:
-        """A lagging candidate would make all clients wait while it catches up, so it may be at most ``keep_slots`` behind.
-        The most advanced replica is never refused, so some node can always lead. (Ongaro's thesis, section 3.6.1, requires
-        the same for safety, which phase 1 provides here.)
+        """A lagging candidate would make all clients wait while it catches up, so it may be at most ``keep_slots``
+        behind. The most advanced replica is never refused, so some node can always lead. (Ongaro's thesis, section
+        3.6.1, requires the same for safety, which phase 1 provides here.)
         """
         own = self.local.learned()
         return learned < 0 or own is None or own - learned <= max(self.config.keep_slots, self.config.window)
 
     def is_deposed(self, ballot: Ballot) -> bool:
-        """Whether the leader's ballot is below the promise. Its heartbeats are then refused and no longer prevent elections."""
+        """Whether the leader's ballot is below the promise.
+        Its heartbeats are then refused and no longer prevent elections."""
         return self.precedes(ballot, self.promised)
 
     def may_confirm(self, message: Heartbeat) -> bool:
-        """A readmitted node confirms no leader in slots before its readmission, where it may have promised a higher ballot."""
+        """A readmitted node confirms no leader in slots before its readmission,
+        where it may have promised a higher ballot."""
         return message.commit + 1 >= self.context.votes_from
 
     def on_heartbeat(self, source: int, message: Heartbeat) -> None:
@@ -279,8 +282,9 @@ class Acceptor(Grants):
             self.on_stable()
 
     def on_stable(self) -> None:
-        """A majority of the learners has durable snapshots up to ``stable``, so a standalone acceptor can compact up to there.
-        A replica's log also holds its state, and is compacted after its own snapshots (``Replica.checkpoint``)."""
+        """A majority of the learners has durable snapshots up to ``stable``, so a standalone acceptor can compact up to
+        there. A replica's log also holds its state, and is compacted after its own snapshots
+        (``Replica.checkpoint``)."""
         if (
             not self.config.collapsed
             and self.config.snapshot_every
@@ -291,7 +295,8 @@ class Acceptor(Grants):
             self.context.log.start_checkpoint(self.checkpoint(0, b"", 0, ()))
 
     def on_clock_set_back(self, by_ns: int) -> None:
-        """Shift the timestamps back too. Otherwise a leader last heard "in the future" would block elections even if dead."""
+        """Shift the timestamps back too.
+        Otherwise a leader last heard "in the future" would block elections even if dead."""
         super().on_clock_set_back(by_ns)
         self.leader_heard_ns -= by_ns
         self.promised_ns -= by_ns

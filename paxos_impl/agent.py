@@ -1,8 +1,8 @@
 """Agent: the common base of proposer, acceptor, learner and replica.
 
-An agent handles one event at a time (a message or a timer) and collects the effects in its context: messages to send, records
-to append to the log, timers and trace events. It never reads a clock, and takes random numbers only from the stream it is
-given.
+An agent handles one event at a time (a message or a timer) and collects the effects in its context: messages to send,
+records to append to the log, timers and trace events. It never reads a clock, and takes random numbers only from the
+stream it is given.
 
 The proposer and the learner are made of parts, which share the context of their role.
 
@@ -55,13 +55,15 @@ class Config(msgspec.Struct, frozen=True):
     epochs: bool = False
     """Each new leader begins a new epoch (``epochs.py``)."""
     by_decree: bool = False
-    """Membership changes go through the log, and a node that lost its disk rejoins (``members.py``). Co-located roles only."""
+    """Membership changes go through the log, and a node that lost its disk rejoins (``members.py``).
+    Co-located roles only."""
     reads: str = "log"
     """How reads are served (``reads.py``, ``leases.py``): log, index or lease. The last two need co-located roles."""
     clock_drift: float = 0.1
     """No clock runs faster or slower than real time by more than this share. Only leases rely on it (``leases.py``)."""
     founded: bool = False
-    """Whether each disk was initialised with a marker (``marker.py``), so an empty disk means data loss, not a new node."""
+    """Whether each disk was initialised with a marker (``marker.py``), so an empty disk means data loss,
+    not a new node."""
 
     @property
     def pages_at_once(self) -> int:
@@ -94,7 +96,8 @@ class Context:
         self.trace = trace
         self.incarnation = incarnation
         self.forgot = ""
-        """Why this node abstains: it may have forgotten promises or votes (``marker.py``). Empty if it does not abstain."""
+        """Why this node abstains: it may have forgotten promises or votes (``marker.py``).
+        Empty if it does not abstain."""
         self.marker: Marker | None = None
         self.votes_from = 0
         """This node votes from this slot on. Earlier slots precede its readmission."""
@@ -105,7 +108,8 @@ class Context:
         self.timers: dict[str, int] = {}
         self.timer_handlers: dict[str, Callable[[], None]] = {}
         self.discarded: list[object] = []
-        """Compacted values, which ``Node`` frees a few at a time, because freeing a million commands at once takes 200 ms."""
+        """Compacted values, which ``Node`` frees a few at a time,
+        because freeing a million commands at once takes 200 ms."""
 
     def discard(self, by_slot: dict[int, Any], floor: int) -> None:
         """Delete the entries of slots up to ``floor``."""
@@ -121,8 +125,8 @@ class LocalRoles:
     """What a role may ask the other roles in its own process. This base class is for a role that has a process of its
     own (classic deployment).
 
-    Only calls that need no durability are direct. Everything else is a message from the node to itself, which waits at the
-    send barrier like any other.
+    Only calls that need no durability are direct. Everything else is a message from the node to itself, which waits at
+    the send barrier like any other.
     """
 
     def progress(self) -> tuple[int, int]:
@@ -153,7 +157,8 @@ class LocalRoles:
         return False
 
     def ask_for_missing_values(self) -> None:
-        """Request missing chosen values. Called when this node believes that it is not a member, and hears no leader."""
+        """Request missing chosen values.
+        Called when this node believes that it is not a member, and hears no leader."""
 
     def last_progress_ns(self) -> int:
         """When the learner of this process last received missing data, or began to request it."""
@@ -184,7 +189,8 @@ class LocalRoles:
         return 0
 
     def answers_clients(self) -> bool:
-        """Whether this process's learner answers clients. With separate roles all learners do, and the first answer counts."""
+        """Whether this process's learner answers clients.
+        With separate roles all learners do, and the first answer counts."""
         return True
 
 
@@ -302,5 +308,6 @@ class Agent(Component):
         return len(members) >= self.quorum_size
 
     def is_stale(self, source: int, incarnation: int) -> bool:
-        """Whether the message predates its sender's latest restart. If so it is dropped: the sender may have forgotten it."""
+        """Whether the message predates its sender's latest restart.
+        If so it is dropped: the sender may have forgotten it."""
         return incarnation < self.incarnations.get(source, 0)

@@ -1,12 +1,13 @@
 """Client session: one operation at a time, retried until it is answered or times out.
 
 Rules
-* A retry repeats the same command with the same session and sequence number (seq), so that the servers execute it only once.
+* A retry repeats the same command with the same session and sequence number (seq),
+  so that the servers execute it only once.
 * A client id is never used twice, not even after the client's process has restarted.
-* **Definite failure**: ``fail`` means that the operation definitely did not happen. "Malformed" always proves that, since no
-  server proposes such a command. "Not leader" proves it only if every attempt got that answer, and links cannot
-  duplicate requests. In all other cases without an answer the operation ends in ``info``: it may have happened, or may
-  happen later.
+* **Definite failure**: ``fail`` means that the operation definitely did not happen. "Malformed" always proves that,
+  since no server proposes such a command. "Not leader" proves it only if every attempt got that answer, and links
+  cannot duplicate requests. In all other cases without an answer the operation ends in ``info``: it may have happened,
+  or may happen later.
 
 A session is opened by a separate command before the first operation, which costs one slot for each client. After a
 session has expired the next operation opens another one.
@@ -62,7 +63,8 @@ class Finished(msgspec.Struct, frozen=True):
 
 
 class ClientSession:
-    """One operation at a time. The host sends ``outbox``, delivers replies, and calls ``on_time`` at ``deadline_ns``."""
+    """One operation at a time. The host sends ``outbox``, delivers replies,
+    and calls ``on_time`` at ``deadline_ns``."""
 
     def __init__(self, client: int, config: ClientConfig, draw: Callable[[], float]) -> None:
         self.client = client
@@ -185,7 +187,8 @@ class ClientSession:
         return "info"
 
     def must_try_next_server(self) -> bool:
-        """If a server does not answer, the next one is asked. After a refusal it is the server that the refusal named."""
+        """If a server does not answer, the next one is asked.
+        After a refusal it is the server that the refusal named."""
         return self._unanswered > self._refused and not self._redirected
 
     def is_definite_failure(self) -> bool:
@@ -233,7 +236,8 @@ class ClientSession:
         self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)
 
     def bind(self, operation: Command) -> Command:
-        """Bind the operation to the latest known epoch once, so all retries use the same one (Paxos Made Live, section 5.3)."""
+        """Bind the operation to the latest known epoch once, so all retries use the same one (Paxos Made Live,
+        section 5.3)."""
         if self.epoch is None or not needs_epoch(operation):
             return operation
         return bound_to(operation, self.epoch)

@@ -1,13 +1,15 @@
 """Epochs: a client can ask that its operation be refused if the leader changes before it executes.
 
 Rules (Paxos Made Live, section 5.3)
-* **The epoch is an entry of the database.** Each leader's first new proposal contains a decree (an internal command) that
-  changes the epoch (``own_decrees.py``). The new epoch is that decree's slot, so it only grows and no two leaders share one.
-* **Bound operations**: a MultiOp with the test ``["epoch", "", NUMBER]`` is executed only if that is the epoch *at its place
-  in the log*, whatever the epoch was when a leader received it. Otherwise the client is told that a new epoch has begun.
-* **One epoch for all attempts**: a client that does not know the epoch asks for it first, and then retries its operation
-  unchanged. So a refusal proves that no attempt was or will be executed: the session table would have recorded an earlier
-  execution, and an old epoch never returns.
+* **The epoch is an entry of the database.** Each leader's first new proposal contains a decree (an internal command)
+  that changes the epoch (``own_decrees.py``). The new epoch is that decree's slot, so it only grows and no two leaders
+  share one.
+* **Bound operations**: a MultiOp with the test ``["epoch", "", NUMBER]`` is executed only if that is the epoch *at its
+  place in the log*, whatever the epoch was when a leader received it. Otherwise the client is told that a new epoch has
+  begun.
+* **One epoch for all attempts**: a client that does not know the epoch asks for it first, and then retries its
+  operation unchanged. So a refusal proves that no attempt was or will be executed: the session table would have
+  recorded an earlier execution, and an old epoch never returns.
 """
 
 from collections.abc import MutableMapping

@@ -2,15 +2,15 @@
 
 Between ``create`` and ``remove`` data is only appended to a file. A power cut may undo:
 
-* bytes appended and not covered by a finished ``sync`` of that file. Any subset may be lost, so later bytes may survive while
-  earlier ones do not;
+* bytes appended and not covered by a finished ``sync`` of that file.
+  Any subset may be lost, so later bytes may survive while earlier ones do not;
 * a truncation that no finished ``sync`` of that file covers, even if bytes appended after it are kept;
 * names created, renamed or removed and not covered by a finished ``sync_directory``. These are lost in order: a later
   change never survives an earlier one that was lost.
 
-``sync`` and ``sync_directory`` only *start* flushing what was appended before the call. The host calls ``Node.end_sync`` when
-all started flushes have finished. On real files both methods block, so the flush is finished when they return. Every method may
-raise OSError. After a failed sync nothing may be assumed about the bytes it covered.
+``sync`` and ``sync_directory`` only *start* flushing what was appended before the call. The host calls
+``Node.end_sync`` when all started flushes have finished. On real files both methods block, so the flush is finished
+when they return. Every method may raise OSError. After a failed sync nothing may be assumed about the bytes it covered.
 """
 
 from typing import Protocol

@@ -1,11 +1,12 @@
 """The send barrier (``Gate``): a message is sent only when the log records that it relies on are durable.
 
-**Durability rule.** A message waits for all records that this agent has appended so far, even while handling earlier events.
-That includes messages to itself, and answers repeated from memory. One sync releases all waiting messages (group commit).
+**Durability rule.** A message waits for all records that this agent has appended so far, even while handling earlier
+events. That includes messages to itself, and answers repeated from memory. One sync releases all waiting messages
+(group commit).
 
-**Exemption.** A leader's Accept may be sent before the leader's own vote is durable. Phase 2a promises nothing about the
-sender's disk: the ballot was durable before the Prepare was sent, and the leader's vote counts only through an Accepted to
-itself, which waits like any other message. (Paxos Made Simple, section 2.3; Paxos Made Live, section 4.1.)
+**Exemption.** A leader's Accept may be sent before the leader's own vote is durable. Phase 2a promises nothing about
+the sender's disk: the ballot was durable before the Prepare was sent, and the leader's vote counts only through an
+Accepted to itself, which waits like any other message. (Paxos Made Simple, section 2.3; Paxos Made Live, section 4.1.)
 """
 
 from collections import deque
@@ -34,7 +35,8 @@ class Gate:
             self.outbox.append((target, message))
 
     def may_leave(self, message: AnyMessage, offset: int) -> bool:
-        """A message may be sent once the log is durable up to ``offset``, where its records end. An Accept need not wait."""
+        """A message may be sent once the log is durable up to ``offset``, where its records end.
+        An Accept need not wait."""
         return offset <= self.durable_offset() or type(message) is Accept
 
     def durable_offset(self) -> int:
@@ -42,7 +44,8 @@ class Gate:
         return self.log.durable
 
     def withdraw_answers(self) -> None:
-        """Drop the replies to clients that have not been sent yet, because they come from a state that may be damaged."""
+        """Drop the replies to clients that have not been sent yet,
+        because they come from a state that may be damaged."""
         self.outbox = [one for one in self.outbox if one[0] < FIRST_CLIENT_ADDRESS]
         self.held = deque(one for one in self.held if one[1] < FIRST_CLIENT_ADDRESS)
 

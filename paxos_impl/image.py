@@ -1,8 +1,8 @@
 """A snapshot of a large state, encoded in pieces between the events of the agent.
 
 Rules
-* It holds the state after one slot, however many slots are applied before its last piece is done. A stored value is never
-  changed in place, so it is enough to freeze the dictionary.
+* It holds the state after one slot, however many slots are applied before its last piece is done. A stored value is
+  never changed in place, so it is enough to freeze the dictionary.
 * A piece takes about a millisecond, so that it does not delay heartbeats.
 
 Source: Paxos Made Live, section 5.5 (snapshots are taken while the replica keeps running).
@@ -21,7 +21,8 @@ MAX_KEYS = 4096
 
 
 class Pieces:
-    """A store's entries in batches, each sized from the previous batch's bytes. They grow slowly, in case an entry is huge."""
+    """A store's entries in batches, each sized from the previous batch's bytes.
+    They grow slowly, in case an entry is huge."""
 
     def __init__(self, entries: Mapping[str, Any]) -> None:
         self.left = len(entries)
@@ -57,7 +58,8 @@ class ImageInPieces:
 
     @property
     def content(self) -> bytes:
-        """The encoded snapshot. It shares the buffer, because copying it would take as long as encoding fifty pieces."""
+        """The encoded snapshot. It shares the buffer,
+        because copying it would take as long as encoding fifty pieces."""
         return self._content.getvalue()
 
     def step(self) -> bool:

@@ -11,8 +11,8 @@ append   value is added to the list of that key (lists are bounded: oldest dropp
 multi    several of these on several keys at once (``multi_op.py``)                      [guard held, their results]
 =======  ==============================================================================  ========================
 
-A read returns None for a key never written, ``{"tombstone": id}`` for a deleted one, a list for a key appended to. So the
-result of every read identifies the write that it saw.
+A read returns None for a key never written, ``{"tombstone": id}`` for a deleted one, a list for a key appended to. So
+the result of every read identifies the write that it saw.
 """
 
 import reprlib
@@ -30,7 +30,8 @@ FUNCTIONS = ("read", "write", "cas", "delete", "append", "multi")
 
 
 def problem_with(command: Command) -> str | None:
-    """Why the command is invalid, or None. Values must be strings: a mutable list would be shared by the store and the log."""
+    """Why the command is invalid, or None.
+    Values must be strings: a mutable list would be shared by the store and the log."""
     f = command.f
     if f not in FUNCTIONS:
         return f"unknown function {reprlib.repr(f)}; this store knows {', '.join(FUNCTIONS)}"
@@ -46,8 +47,8 @@ def problem_with(command: Command) -> str | None:
 
 
 def is_readable(value: Any) -> bool:
-    """Whether a read could return this value: a string, a list of strings or a tombstone. Numbers are harmless and match
-    nothing. Deeper nesting could overflow another agent's decoder."""
+    """Whether a read could return this value: a string, a list of strings or a tombstone. Numbers are harmless and
+    match nothing. Deeper nesting could overflow another agent's decoder."""
     if isinstance(value, dict):
         return value.keys() == {"tombstone"} and isinstance(value["tombstone"], str | None)
     if isinstance(value, list | tuple):
@@ -107,7 +108,8 @@ class KeyValueStore(MultiOps):
         return list(found) if isinstance(found, list) else found
 
     def write(self, key: str, value: Any) -> None:
-        """Replaces any value or tombstone. A list is copied, so that a later append cannot change the command in the log."""
+        """Replaces any value or tombstone.
+        A list is copied, so that a later append cannot change the command in the log."""
         self.data[key] = list(value) if isinstance(value, list) else value
 
     def compare_and_set(self, key: str, expected: Any, value: Any) -> list[Any]:
@@ -138,8 +140,8 @@ class KeyValueStore(MultiOps):
         return dict(sorted(self.data.items()))
 
     def freeze(self) -> dict[str, Any]:
-        """The current entries, for incremental reading. Writes are kept separate until ``thaw``, because copying a million keys
-        takes 80 ms. The entries are copied only if the store is already frozen."""
+        """The current entries, for incremental reading. Writes are kept separate until ``thaw``, because copying a
+        million keys takes 80 ms. The entries are copied only if the store is already frozen."""
         if isinstance(self.data, ChainMap):
             written, before = self.data.maps
             entries = {**before, **written}

@@ -1,11 +1,12 @@
 """Learner: learns the chosen values and applies them in order, with the parts in ``learning/``.
 
-Each part owns its state and refers only to parts constructed before it. Steps that involve several parts are in this file.
+Each part owns its state and refers only to parts constructed before it.
+Steps that involve several parts are in this file.
 
 Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
-* A learner considers a value **chosen** (a) from a quorum of votes in one ballot, (b) from a leader's commit index together
-  with its own vote *of that leader's ballot*, (c) from another learner that has learned it. Never from an accepted
-  value alone.
+* A learner considers a value **chosen** (a) from a quorum of votes in one ballot, (b) from a leader's commit index
+  together with its own vote *of that leader's ballot*, (c) from another learner that has learned it. Never from an
+  accepted value alone.
 * **In order**: a slot is applied when every lower slot is.
 * Installing a **snapshot** replaces the whole state. The log is compacted only when a snapshot is durable.
 """
@@ -108,7 +109,8 @@ class Learner(Agent):
                 self.report_position()
 
     def report_position(self) -> None:
-        """With separate roles and a large state, report the applied slot, so that the next phase 1 can start after it."""
+        """With separate roles and a large state, report the applied slot,
+        so that the next phase 1 can start after it."""
         if self.snapshots.is_large():
             for proposer in self.config.proposers:
                 self.send(proposer, Applied(self.applier.applied, self.scans.summing is not None))
@@ -221,7 +223,8 @@ class Learner(Agent):
             self.snapshots.write_checkpoint()
 
     def on_checkpoint_durable(self, slot: int) -> None:
-        """The log is compacted only after the snapshot is durable, and not while a damaged state is being rebuilt from it."""
+        """The log is compacted only after the snapshot is durable,
+        and not while a damaged state is being rebuilt from it."""
         previous = self.snapshots.durable_slot
         self.snapshots.durable_slot = max(previous, slot)
         if not self.checksums.damaged:
@@ -237,7 +240,8 @@ class Learner(Agent):
     # -- checksums ----------------------------------------------------------------------------------------------------
 
     def on_state_checksum(self, source: int, message: StateChecksum) -> None:
-        """A node that requests the checksum after a slot has applied that slot, so a lagging learner can catch up from it."""
+        """A node that requests the checksum after a slot has applied that slot,
+        so a lagging learner can catch up from it."""
         if message.asks:
             self.catch_up.ask_first(source, message.slot)
         self.checksums.on_peer_checksum(source, message)

@@ -1,17 +1,18 @@
 """Leases: for a short time no other node can become leader, so the leader can answer reads immediately.
 
 Rules (Paxos Made Live, section 5.2)
-* An acceptor that answers a heartbeat **grants a lease** for one election timeout, by its own clock. Until then it refuses
-  the pre-votes and Prepares of all other nodes. It may grant leases to an old and a new leader at once; then neither gets a
-  promise for a new ballot until the other's lease ends.
+* An acceptor that answers a heartbeat **grants a lease** for one election timeout, by its own clock. Until then it
+  refuses the pre-votes and Prepares of all other nodes. It may grant leases to an old and a new leader at once; then
+  neither gets a promise for a new ballot until the other's lease ends.
 * **Restart**: leases are not logged, so after each start an acceptor makes no new promise for one lease period.
 * With the leases of a quorum, the leader answers reads immediately (``proposing/leases.py``).
-* A node that has just promised another node's ballot does not start phase 1. It would depose that leader and then have to
-  wait for its lease.
+* A node that has just promised another node's ballot does not start phase 1. It would depose that leader and then have
+  to wait for its lease.
 
 **Clock assumptions.** During a lease, no clock may jump, or drift by more than ``Config.clock_drift``. Otherwise a new
-leader may choose values while the old one still serves reads, which are then stale. Nothing else is at risk, because votes
-and promises do not depend on clocks. Real processes use the monotonic clock. Read-index reads need no clock assumptions.
+leader may choose values while the old one still serves reads, which are then stale. Nothing else is at risk, because
+votes and promises do not depend on clocks. Real processes use the monotonic clock. Read-index reads need no clock
+assumptions.
 """
 
 from paxos_impl.agent import Agent, Context
@@ -42,7 +43,8 @@ class Grants(Agent):
         return self.context.now_ns + self.config.election_timeout_ns
 
     def is_leased_to_others(self, ballot: Ballot) -> bool:
-        """Whether a lease forbids promising this ballot. Its proposer's own lease does not: that node has stepped down."""
+        """Whether a lease forbids promising this ballot.
+        Its proposer's own lease does not: that node has stepped down."""
         now_ns = self.context.now_ns
         _, proposer = ballot
         return any(now_ns < end_ns and node != proposer for node, end_ns in self.leased_until_ns.items())

@@ -2,8 +2,8 @@
 
 Rules
 -----
-* **Write before sending**: whatever a message relies on is in the log before the message. The send barrier (``gate.py``) holds
-  the message back until the log is durable that far.
+* **Write before sending**: whatever a message relies on is in the log before the message. The send barrier
+  (``gate.py``) holds the message back until the log is durable that far.
 * **Record** = magic, length, checksum, its own offset, and the offset that was known to be durable when it was
   appended. Offsets count over all segments and never restart, so an old record in the wrong place is not mistaken for a
   good one.
@@ -11,9 +11,9 @@ Rules
   stops. Above it the record was never synced: the log is truncated there, and the truncation is synced before anything
   is sent or written at that offset.
 * **A failed sync is never retried**: its bytes count as lost, and the agent stops.
-* **Bounded**: a checkpoint (everything the agent must know) replaces the segments before it. Its content is synced before it
-  gets its name, and the name is synced before the old segments are removed. A large checkpoint is written in pieces, one per
-  sync of the log, so that no piece delays the log for long.
+* **Bounded**: a checkpoint (everything the agent must know) replaces the segments before it. Its content is synced
+  before it gets its name, and the name is synced before the old segments are removed. A large checkpoint is written in
+  pieces, one per sync of the log, so that no piece delays the log for long.
 
 Files: ``checkpoint-N`` and the segments ``log-N``, ``log-N+1``, …; ``checkpoint-N`` replaces every segment below ``N``.
 
@@ -134,8 +134,8 @@ class Log:
         self._unsynced: dict[str, None] = {}
         self._directory_unsynced = False
         self._cut_unsynced = False
-        """A tail was truncated, in this recovery or an interrupted one, and is not synced yet. A power cut could undo that,
-        and the old bytes would then follow the new ones."""
+        """A tail was truncated, in this recovery or an interrupted one, and is not synced yet. A power cut could undo
+        that, and the old bytes would then follow the new ones."""
         self._covered: int | None = None
         self._started_step: str | None = None
         self._next_checkpoint = EMPTY_CHECKPOINT
@@ -159,7 +159,8 @@ class Log:
         return _START.pack(MAGIC, len(payload), zlib.crc32(body)) + body
 
     def flush(self) -> bool:
-        """Write the appended records. Returns False if there are none or a truncation is unsynced. Raises StorageFault."""
+        """Write the appended records. Returns False if there are none or a truncation is unsynced.
+        Raises StorageFault."""
         if not self.pending or not self.cut_is_durable():
             return False
         name = segment_name(self._segment)
@@ -172,7 +173,8 @@ class Log:
         return True
 
     def cut_is_durable(self) -> bool:
-        """Nothing is written after a truncation until it is synced, or a power cut could restore the old bytes after it."""
+        """Nothing is written after a truncation until it is synced,
+        or a power cut could restore the old bytes after it."""
         return not self._cut_unsynced
 
     def on_failed_append(self, name: str, error: OSError) -> None:
@@ -409,9 +411,9 @@ class Log:
         return records
 
     def durable_after_recovery(self, known: int, end: int) -> int:
-        """Recovered data may have been only in the page cache, so until the next sync only ``known`` counts as durable. The
-        result is always below ``end``, so that no message is sent before that sync: a checkpoint's rename may be unsynced
-        too."""
+        """Recovered data may have been only in the page cache, so until the next sync only ``known`` counts as durable.
+        The result is always below ``end``, so that no message is sent before that sync: a checkpoint's rename may be
+        unsynced too."""
         return min(known, end - 1)
 
     def read_record(self, data: bytes, position: int, offset: int) -> tuple[AnyRecord, int, int] | None:
@@ -442,7 +444,8 @@ class Log:
             )
 
     def _known_durable(self, names: list[str], base: int, position: int) -> int:
-        """The largest durable offset stated by intact records after a bad one, which are found by their magic number."""
+        """The largest durable offset stated by intact records after a bad one,
+        which are found by their magic number."""
         known = 0
         for name in names:
             data = self.files.read(name)

@@ -2,20 +2,20 @@
 
 Rules (Paxos Made Live, section 5.1)
 * Creating a cluster puts a marker on each disk, so a disk with neither marker nor log has been lost.
-* The marker records **how far the log was durable**; 0 means that the node has never voted. Without it, a damaged record at
-  the end of the log would look like a torn write.
+* The marker records **how far the log was durable**; 0 means that the node has never voted. Without it, a damaged
+  record at the end of the log would look like a torn write.
 * A node that has lost data **abstains**, because it may have forgotten promises or votes. It does not promise, vote or
-  campaign, even after further restarts, until a decree readmits it as a new member (``members.py``). It still learns chosen
-  values.
+  campaign, even after further restarts, until a decree readmits it as a new member (``members.py``). It still learns
+  chosen values.
 * A log without a marker comes from an earlier release. Its node has lost nothing, and gets a marker.
 
-The marker's contents are not synced, because every vote would then wait for two syncs. After a power cut it may therefore
-understate what was durable, but never overstate it. Damage in the last records goes unnoticed if the power fails before the
-kernel has written the marker back (on Linux, after about 30 s).
+The marker's contents are not synced, because every vote would then wait for two syncs. After a power cut it may
+therefore understate what was durable, but never overstate it. Damage in the last records goes unnoticed if the power
+fails before the kernel has written the marker back (on Linux, after about 30 s).
 
-Facts that must survive a power cut are stored in the file's name. ``marker-0`` belongs to a node that has never lost data.
-``marker-7`` belongs to one that remembers everything since its incarnation 7, and ``marker-7-90`` to the same node once it
-votes again, from slot 90 on.
+Facts that must survive a power cut are stored in the file's name. ``marker-0`` belongs to a node that has never lost
+data. ``marker-7`` belongs to one that remembers everything since its incarnation 7, and ``marker-7-90`` to the same
+node once it votes again, from slot 90 on.
 """
 
 import re
@@ -36,7 +36,8 @@ def is_marker(name: str) -> bool:
 
 
 class Marker:
-    """The marker of one node. Call ``open`` before reading the log, ``compare`` after that, and ``note`` after each sync."""
+    """The marker of one node. Call ``open`` before reading the log, ``compare`` after that,
+    and ``note`` after each sync."""
 
     def __init__(self, files: Files, incarnation: int) -> None:
         self.files = files
@@ -52,7 +53,8 @@ class Marker:
         self.name = FIRST_MARKER
         self._lines = 0
         self._line_end = b""
-        """Terminates a torn last line before the next is written, so that fragments cannot join into a larger number."""
+        """Terminates a torn last line before the next is written,
+        so that fragments cannot join into a larger number."""
 
     def open(self) -> None:
         """Read the marker of earlier incarnations. Call it before the log creates any file."""
@@ -87,8 +89,8 @@ class Marker:
         return end < self.durable
 
     def record_data_loss(self, why: str) -> None:
-        """Record that this node remembers only what happens from now on. Names become durable in order of creation, so the
-        new name is durable before anything is appended to the log."""
+        """Record that this node remembers only what happens from now on. Names become durable in order of creation, so
+        the new name is durable before anything is appended to the log."""
         self.forgot = why
         self.since, self.votes_from = self.incarnation, 0
         self._begin_file()

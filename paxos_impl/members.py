@@ -1,15 +1,15 @@
 """Membership: which nodes vote in which slot. It changes by decree, that is, by a command chosen in the log.
 
 Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
-* A decree in slot n is **in force from slot n + window on**. A leader proposes at most ``window`` slots beyond what it has
-  applied, so it knows the members of every slot in which it proposes.
-* A member is a **node plus the incarnation** since which it remembers everything. A node that lost its disk returns as a new
-  member. Its earlier promises and votes count only in earlier slots, where the new member does not vote. A removed node that
-  has lost nothing can be added again as the same member.
+* A decree in slot n is **in force from slot n + window on**. A leader proposes at most ``window`` slots beyond what it
+  has applied, so it knows the members of every slot in which it proposes.
+* A member is a **node plus the incarnation** since which it remembers everything. A node that lost its disk returns as
+  a new member. Its earlier promises and votes count only in earlier slots, where the new member does not vote. A
+  removed node that has lost nothing can be added again as the same member.
 * A quorum is a majority of the members of a slot. Phase 1 needs a quorum in every membership whose slots it covers. The
   quorums of two memberships therefore need not intersect, and one node can replace another in a single step.
-* **One change at a time**: a decree that adds or removes a node is ignored until the previous change is in force. It names
-  the membership that it changes, so a duplicate is ignored too.
+* **One change at a time**: a decree that adds or removes a node is ignored until the previous change is in force. It
+  names the membership that it changes, so a duplicate is ignored too.
 """
 
 from collections.abc import Collection, Mapping
@@ -73,11 +73,13 @@ class Members:
         return self.terms[-1][0] if self.terms else 0
 
     def first_slot_of(self, node: int, since: int) -> int | None:
-        """The first slot in which the node votes as the member admitted with incarnation ``since``; None if there is none."""
+        """The first slot in which the node votes as the member admitted with incarnation ``since``;
+        None if there is none."""
         return next((first for first, members in self.terms if members.get(node) == since), None)
 
     def in_force_from(self, slot: int) -> int:
-        """The first slot in which a decree chosen in ``slot`` is in force (Paxos Made Simple, section 3: alpha slots later)."""
+        """The first slot in which a decree chosen in ``slot`` is in force (Paxos Made Simple,
+        section 3: alpha slots later)."""
         return slot + self.window
 
     def apply_decree(self, slot: int, decree: Command) -> bool:

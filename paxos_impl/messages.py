@@ -84,10 +84,10 @@ NO_CLIENT = "the client id names no address to which an answer could be sent"
 class Reply(Message, frozen=True, tag=2):
     """The answer to a request.
 
-    ``ok``: executed; ``result`` is what the state machine returned. ``not_leader``: this node did not propose the command and
-    will not; ``leader`` names the node that may be leader. ``expired``: the session is unknown, and this attempt was not
-    executed. ``busy``: refused before it was proposed. ``malformed``: no node ever proposes it; ``result`` says why.
-    ``new_epoch``: the command required an epoch before ``result``, and is never executed.
+    ``ok``: executed; ``result`` is what the state machine returned. ``not_leader``: this node did not propose the
+    command and will not; ``leader`` names the node that may be leader. ``expired``: the session is unknown, and this
+    attempt was not executed. ``busy``: refused before it was proposed. ``malformed``: no node ever proposes it;
+    ``result`` says why. ``new_epoch``: the command required an epoch before ``result``, and is never executed.
     """
 
     client: int
@@ -98,8 +98,8 @@ class Reply(Message, frozen=True, tag=2):
 
 
 class LocalRead(Message, frozen=True, tag=18):
-    """A client reads from one learner, bypassing the log. The value may be stale, but never older than slot ``at_least`` (The
-    Part-Time Parliament, section 3.3.4: learning the law, monotonic reads)."""
+    """A client reads from one learner, bypassing the log. The value may be stale, but never older than slot
+    ``at_least`` (The Part-Time Parliament, section 3.3.4: learning the law, monotonic reads)."""
 
     client: int
     seq: int
@@ -108,7 +108,8 @@ class LocalRead(Message, frozen=True, tag=18):
 
 
 class LocalValue(Message, frozen=True, tag=19):
-    """The answer: ``value`` after slot ``version``. A learner that has not applied ``at_least`` refuses with ``busy``."""
+    """The answer: ``value`` after slot ``version``.
+    A learner that has not applied ``at_least`` refuses with ``busy``."""
 
     client: int
     seq: int
@@ -120,8 +121,8 @@ class LocalValue(Message, frozen=True, tag=19):
 
 
 class PreVote(Message, frozen=True, tag=3):
-    """Would you promise ``ballot``? It changes no state, so a returning node cannot depose a healthy leader. ``learned``:
-    the candidate has learned every slot up to this; -1 for a proposer without a learner."""
+    """Would you promise ``ballot``? It changes no state, so a returning node cannot depose a healthy leader.
+    ``learned``: the candidate has learned every slot up to this; -1 for a proposer without a learner."""
 
     ballot: Ballot
     learned: int = -1
@@ -145,7 +146,8 @@ class Heartbeat(Message, frozen=True, tag=5):
 
 
 NO_BEAT = -1
-"""Marks the reply of a node that only reports its progress, and cannot confirm that it has promised no higher ballot."""
+"""Marks the reply of a node that only reports its progress,
+and cannot confirm that it has promised no higher ballot."""
 
 
 class HeartbeatReply(Message, frozen=True, tag=6):
@@ -161,9 +163,9 @@ class HeartbeatReply(Message, frozen=True, tag=6):
 
 
 class Prepare(Message, frozen=True, tag=7):
-    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). ``told`` above ``slot``
-    resumes an earlier promise: the proposer already has this acceptor's pages for the slots below ``told``, from ballot
-    ``since``. If those pages are still valid, the acceptor reports only the slots from ``told`` on."""
+    """Phase 1a for all slots >= ``slot`` at once (The Part-Time Parliament, section 3.1: NextBallot). ``told`` above
+    ``slot`` resumes an earlier promise: the proposer already has this acceptor's pages for the slots below ``told``,
+    from ballot ``since``. If those pages are still valid, the acceptor reports only the slots from ``told`` on."""
 
     ballot: Ballot
     slot: int
@@ -181,9 +183,10 @@ class PastVote(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Promise(Message, frozen=True, tag=8):
-    """Phase 1b, in pages. A page covers all slots from ``start`` to that of its last vote; the ``last`` page covers all further
-    slots too. So pages from several replies can be combined. ``floor``: slots up to it are chosen, and the sender has compacted
-    them. ``since``: the pages sent at that ballot for slots below ``Prepare.told`` are still valid."""
+    """Phase 1b, in pages. A page covers all slots from ``start`` to that of its last vote; the ``last`` page covers all
+    further slots too. So pages from several replies can be combined. ``floor``: slots up to it are chosen, and the
+    sender has compacted them. ``since``: the pages sent at that ballot for slots below ``Prepare.told`` are still
+    valid."""
 
     ballot: Ballot
     start: int
@@ -232,15 +235,16 @@ class Truncated(Message, frozen=True, tag=13):
 
 
 class Join(Message, frozen=True, tag=20):
-    """To the leader: the sender has lost its disk, and remembers everything since its incarnation ``since``. It asks to be a
-    new member (``members.py``)."""
+    """To the leader: the sender has lost its disk, and remembers everything since its incarnation ``since``. It asks to
+    be a new member (``members.py``)."""
 
     since: int
 
 
 class ChangeMembers(Message, frozen=True, tag=30):
-    """An operator asks the leader to add the node ``add`` and remove the node ``remove`` (-1: none). ``of`` identifies the
-    membership to change by its first slot, so that a late duplicate has no effect; -1 if the operator does not know it yet.
+    """An operator asks the leader to add the node ``add`` and remove the node ``remove`` (-1: none). ``of`` identifies
+    the membership to change by its first slot, so that a late duplicate has no effect; -1 if the operator does not know
+    it yet.
     """
 
     client: int
@@ -252,8 +256,8 @@ class ChangeMembers(Message, frozen=True, tag=30):
 
 class MembersReply(Message, frozen=True, tag=31):
     """The reply to an operator. ``ok``: the change is in force; ``busy``: retry later; ``malformed``: it is invalid;
-    ``not_leader``: ``leader`` names the likely leader. ``why`` gives details, and ``of`` is the first slot of the latest
-    membership.
+    ``not_leader``: ``leader`` names the likely leader. ``why`` gives details, and ``of`` is the first slot of the
+    latest membership.
     """
 
     client: int
@@ -274,7 +278,8 @@ class CatchUp(Message, frozen=True, tag=14):
 
 
 class Learn(Message, frozen=True, tag=15):
-    """Chosen values of the slots ``slot``, ``slot + 1``, …; ``commit``: the sender has learned everything up to there."""
+    """Chosen values of the slots ``slot``, ``slot + 1``, …;
+    ``commit``: the sender has learned everything up to there."""
 
     slot: int
     values: tuple[Value, ...]
@@ -282,7 +287,8 @@ class Learn(Message, frozen=True, tag=15):
 
 
 class Applied(Message, frozen=True, tag=25):
-    """Sent periodically to all proposers by a separate learner with a large state. ``summing``: it is computing a checksum."""
+    """Sent periodically to all proposers by a separate learner with a large state.
+    ``summing``: it is computing a checksum."""
 
     slot: int
     summing: bool = False

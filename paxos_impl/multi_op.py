@@ -1,8 +1,8 @@
 """MultiOp: several operations on several keys, executed as one command.
 
 Rules (Paxos Made Live, section 5.6)
-* A *guard* is a list of tests, each on one key. If all hold, the operations of the *then-list* are executed, else those of
-  the *else-list*.
+* A *guard* is a list of tests, each on one key.
+  If all hold, the operations of the *then-list* are executed, else those of the *else-list*.
 * A MultiOp is atomic: no other command runs between its guard and its list.
 
 The tests are:
@@ -30,7 +30,8 @@ MAX_PARTS = 64
 MAX_OPERAND = 1 << 31
 """The largest operand of ``add``, so that sums always fit into a snapshot."""
 MAX_READ_CHARACTERS = 1 << 24
-"""The most characters that one command may read from lists. Every replica encodes each result, and 64 full lists are 4 GB."""
+"""The most characters that one command may read from lists.
+Every replica encodes each result, and 64 full lists are 4 GB."""
 READ_TOO_MUCH = (
     f"it was executed, but its result has more than {MAX_READ_CHARACTERS:,} characters; read fewer keys at once"
 )

@@ -9,7 +9,8 @@ A host delivers events and performs effects::
     if node.wants_sync: node.begin_sync(); …; node.end_sync(now_ns)
     node.wake(now_ns)                                    at node.deadline_ns()
 
-For lower latency, a host can call ``flush``, ``settle`` and ``rest`` instead of ``finish``, and send messages in between.
+For lower latency, a host can call ``flush``, ``settle`` and ``rest`` instead of ``finish``,
+and send messages in between.
 
 Any of them may raise ``StorageFault`` or ``ProtocolViolation``: the agent cannot continue, and its process must exit.
 """

@@ -1,8 +1,8 @@
 """Operator: asks the cluster to change its members, one change after the other, until each is in force.
 
-A request states the desired result (this node is a member, that one is not), so it is idempotent and can be retried at a new
-leader. This class does no I/O: the host sends what is in ``outbox``, delivers the replies, and calls ``on_time`` at
-``deadline_ns``.
+A request states the desired result (this node is a member, that one is not), so it is idempotent and can be retried at
+a new leader. This class does no I/O: the host sends what is in ``outbox``, delivers the replies, and calls ``on_time``
+at ``deadline_ns``.
 """
 
 from collections import deque

@@ -1,10 +1,10 @@
 """The promises that a candidate has received. An acceptor splits a long promise into pages, each covering a range of slots.
 
 Rules (Paxos Made Simple, section 2.2)
-* A promise counts only when its pages cover every requested slot. Pages are joined by slot range, not counted, because an
-  acceptor that is asked twice may paginate differently.
-* **Resuming**: an acceptor need not resend what it reported at an earlier ballot, if it confirms that nothing changed. A
-  phase 1 that outlasts its ballot can therefore finish under a later one.
+* A promise counts only when its pages cover every requested slot. Pages are joined by slot range, not counted, because
+  an acceptor that is asked twice may paginate differently.
+* **Resuming**: an acceptor need not resend what it reported at an earlier ballot, if it confirms that nothing changed.
+  A phase 1 that outlasts its ballot can therefore finish under a later one.
 """
 
 from collections import Counter
@@ -95,7 +95,8 @@ class EarlierPages:
 
 
 def first_unreported(pages: list[Promise], first_slot: int) -> int:
-    """The first slot from ``first_slot`` on that no page covers. Slots after the last reported vote may have votes by now."""
+    """The first slot from ``first_slot`` on that no page covers.
+    Slots after the last reported vote may have votes by now."""
     slot = first_slot
     for page in sorted(pages, key=lambda one: one.start):
         if page.start <= slot and page.votes:

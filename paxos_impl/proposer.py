@@ -1,12 +1,13 @@
 """Proposer: passes each message and timer to the parts in ``proposing/``. Phases 1 and 2 are in ``proposing/phases.py``.
 
-Each part owns its state and refers only to parts constructed before it. Steps that involve several parts are in this file.
+Each part owns its state and refers only to parts constructed before it.
+Steps that involve several parts are in this file.
 
 Rules (Paxos Made Simple, section 3; Paxos Made Live, section 5.5)
-* Slots that an acceptor has **compacted** are chosen, so a leader never proposes in them. If it waits too long for their
-  values, it steps down, so that a new phase 1 asks the nodes that are reachable now.
-* When the **members** change, a leader whose promises lack a quorum of the next members repeats phase 1. A removed leader gets
-  its remaining slots chosen, then steps down.
+* Slots that an acceptor has **compacted** are chosen, so a leader never proposes in them. If it waits too long for
+  their values, it steps down, so that a new phase 1 asks the nodes that are reachable now.
+* When the **members** change, a leader whose promises lack a quorum of the next members repeats phase 1. A removed
+  leader gets its remaining slots chosen, then steps down.
 """
 
 from collections.abc import Callable
@@ -48,7 +49,8 @@ from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
 
 PATIENCE_TIMEOUTS = 2
-"""How many election timeouts a leader waits, without progress, for values that a peer compacted: enough to ask every peer."""
+"""How many election timeouts a leader waits, without progress,
+for values that a peer compacted: enough to ask every peer."""
 
 
 class Proposer(Agent):
@@ -159,7 +161,8 @@ class Proposer(Agent):
                 self.take(command)
 
     def is_full(self) -> bool:
-        """The queues are bounded. A command that does not fit is refused without being proposed, so it definitely failed."""
+        """The queues are bounded. A command that does not fit is refused without being proposed,
+        so it definitely failed."""
         return self.requests.is_full() or self.read_only.is_full()
 
     def take(self, command: Command) -> None:
@@ -257,7 +260,8 @@ class Proposer(Agent):
     # -- slots that other nodes have compacted ------------------------------------------------------------------------
 
     def skip_compacted(self, floors: dict[int, int]) -> None:
-        """Slots that an acceptor has compacted are chosen, although it cannot report their values. So none of them is free."""
+        """Slots that an acceptor has compacted are chosen, although it cannot report their values.
+        So none of them is free."""
         source = max(floors, key=lambda one: floors[one], default=self.node)
         floor = floors.get(source, 0)
         if floor > self.slots.commit:
@@ -265,9 +269,9 @@ class Proposer(Agent):
             self.learners.on_floor(source, floor)
 
     def is_catch_up_stalled(self) -> bool:
-        """Phase 1 skipped the slots that an acceptor had compacted, and that acceptor is now unreachable, so no later slot
-        can be applied here. Another acceptor voted for each of these values, so a new phase 1 with the remaining nodes finds
-        them (any two quorums intersect)."""
+        """Phase 1 skipped the slots that an acceptor had compacted, and that acceptor is now unreachable, so no later
+        slot can be applied here. Another acceptor voted for each of these values, so a new phase 1 with the remaining
+        nodes finds them (any two quorums intersect)."""
         learned = self.local.learned()
         if learned is None or learned >= self.slots.commit:
             return False
@@ -275,9 +279,10 @@ class Proposer(Agent):
         return waited_ns >= PATIENCE_TIMEOUTS * self.config.election_timeout_ns
 
     def on_truncated(self, source: int, message: Truncated) -> None:
-        """An acceptor has compacted slots in which this leader proposed. So they were chosen, perhaps with another value in
-        a higher ballot. A replica must apply these values, so it steps down, and a new phase 1 begins above them. A proposer
-        without a learner leaves them to the learners. If the slots are known to be chosen, the Accept was only late."""
+        """An acceptor has compacted slots in which this leader proposed. So they were chosen, perhaps with another
+        value in a higher ballot. A replica must apply these values, so it steps down, and a new phase 1 begins above
+        them. A proposer without a learner leaves them to the learners. If the slots are known to be chosen, the Accept
+        was only late."""
         leadership = self.leadership
         if leadership.state != LEADING or message.ballot != leadership.ballot or message.floor <= self.slots.commit:
             return
@@ -288,9 +293,9 @@ class Proposer(Agent):
             self.election.step_down(f"node {source} has cut its log up to slot {message.floor}")
 
     def leave_to_learners(self, floor: int) -> None:
-        """Slots up to ``floor`` are chosen, perhaps with other values than this leader proposed. It stops proposing in them,
-        and reports no value as chosen. It does not step down: with slow acceptors the learners often know first, so every later
-        leader would step down too."""
+        """Slots up to ``floor`` are chosen, perhaps with other values than this leader proposed. It stops proposing in
+        them, and reports no value as chosen. It does not step down: with slow acceptors the learners often know first,
+        so every later leader would step down too."""
         for value in self.slots.skip_to(floor):
             self.requests.finish(value)
 
@@ -320,8 +325,8 @@ class Proposer(Agent):
     # -- membership changes that take effect --------------------------------------------------------------------------
 
     def check_next_members(self) -> None:
-        """If no quorum of the next slot's members has promised this ballot, others may lead among them, so phase 1 begins
-        again."""
+        """If no quorum of the next slot's members has promised this ballot, others may lead among them,
+        so phase 1 begins again."""
         slots = self.slots
         slot = slots.inherited[0][0] if slots.inherited else slots.next_slot
         members = self.local.members().at(slot)
@@ -333,13 +338,14 @@ class Proposer(Agent):
             self.begin_phase_1()
 
     def resign(self, slot: int) -> None:
-        """This leader was removed, and every earlier slot is chosen. It announces its commit index once more, because it may
-        be switched off afterwards (Ongaro's thesis, section 4.2.2)."""
+        """This leader was removed, and every earlier slot is chosen. It announces its commit index once more, because
+        it may be switched off afterwards (Ongaro's thesis, section 4.2.2)."""
         self.send_heartbeat()
         self.election.step_down(f"it is no member from slot {slot} on")
 
     def fill_to_new_members(self) -> None:
-        """Propose no-ops up to the first slot of the new membership, so that it takes effect even without client commands."""
+        """Propose no-ops up to the first slot of the new membership,
+        so that it takes effect even without client commands."""
         slots = self.slots
         while slots.next_slot < self.local.members().last_change and self.phases.may_begin(slots.next_slot):
             self.phases.propose(slots.take_next(), NO_OP)

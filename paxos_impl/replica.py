@@ -1,8 +1,8 @@
 """Replica: one process that plays all roles (the ``collapsed`` deployment), with the same role code and one log.
 
 The roles send each other messages, which wait for the log to be durable like all others. They call each other directly
-(``LocalRoles``) only where no durability is needed: the learner takes what the proposer counted as chosen, the acceptor's votes
-show which values a leader's commit index confirms, and chosen values go into the acceptor's promises.
+(``LocalRoles``) only where no durability is needed: the learner takes what the proposer counted as chosen, the
+acceptor's votes show which values a leader's commit index confirms, and chosen values go into the acceptor's promises.
 
 A replica that has lost durable data (``marker.py``) keeps learning and asks the leader to admit it as a new member
 (``members.py``). It votes again once it has a snapshot of every slot from before its readmission.
@@ -122,8 +122,8 @@ class Replica(Agent, LocalRoles):
             self.on_join_due()
 
     def log_change(self) -> None:
-        """A membership change is durable before it is acknowledged to the leader. Otherwise the earlier slots would be open
-        again after a restart, when their members may have been switched off.
+        """A membership change is durable before it is acknowledged to the leader. Otherwise the earlier slots would be
+        open again after a restart, when their members may have been switched off.
         """
         first = self.members().last_change
         if self.logged_change < first <= self.chosen_in_log() + 1:
@@ -142,9 +142,9 @@ class Replica(Agent, LocalRoles):
         self.acceptor.on_pre_vote(source, message if is_member else PreVote(message.ballot))
 
     def knows_as_removed(self, candidate: int, learned: int) -> bool:
-        """A node that does not know of its removal must not disrupt the cluster. The node that has learned more knows the
-        membership better: the candidate may also have been added without this replica knowing. A node that knows of its removal
-        campaigns only to get its last slots chosen, which perhaps no other node can do."""
+        """A node that does not know of its removal must not disrupt the cluster. The node that has learned more knows
+        the membership better: the candidate may also have been added without this replica knowing. A node that knows of
+        its removal campaigns only to get its last slots chosen, which perhaps no other node can do."""
         members = self.members()
         knows_it = members.in_force_from(learned) >= members.last_change
         if knows_it and candidate in members.at(self.learner.chosen.learned + 1):
@@ -152,8 +152,8 @@ class Replica(Agent, LocalRoles):
         return learned <= self.learner.chosen.learned and candidate not in members.latest
 
     def ask_for_missing_values(self) -> None:
-        """A non-member polls its peers for chosen values. A decree may have made it a member, and if the nodes that know this
-        were removed, no other node would campaign and inform it."""
+        """A non-member polls its peers for chosen values. A decree may have made it a member, and if the nodes that
+        know this were removed, no other node would campaign and inform it."""
         self.learner.catch_up.ask_next_peer()
 
     # -- lost memory --------------------------------------------------------------------------------------------------
@@ -190,8 +190,8 @@ class Replica(Agent, LocalRoles):
         self.proposer.leadership.begin_as_new_member()
 
     def knows_all_before(self, slot: int) -> bool:
-        """A durable snapshot covers every slot before this node's readmission. Its promises are therefore complete, even after
-        a restart: the earlier slots are chosen, and it remembers its votes in the later ones."""
+        """A durable snapshot covers every slot before this node's readmission. Its promises are therefore complete,
+        even after a restart: the earlier slots are chosen, and it remembers its votes in the later ones."""
         return self.learner.snapshots.durable_slot >= slot - 1
 
     # -- bounded log --------------------------------------------------------------------------------------------------

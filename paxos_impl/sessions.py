@@ -8,8 +8,8 @@ Rules (Ongaro's thesis, section 6.3, for a log of commands; The Part-Time Parlia
 * A read changes nothing, so its result is not kept: a retry reads again, at its new position in the log.
 * Large results of other commands are kept for the most recently used sessions, up to 1 kB times ``max_sessions``:
   4 MB by default.
-* There are at most ``max_sessions``. The least recently used one is evicted, *by log order*, never by a clock. A command of a
-  removed session is not executed, and its client is told so.
+* There are at most ``max_sessions``. The least recently used one is evicted, *by log order*, never by a clock. A
+  command of a removed session is not executed, and its client is told so.
 * Sessions are part of the state: every snapshot has them.
 """
 
@@ -40,7 +40,8 @@ SHORT_RESULT_BYTES = 256
 
 
 class Outcome(msgspec.Struct, array_like=True, gc=False):
-    """The result of executing a command. ``how``: applied, duplicate, expired or outdated; ``status`` goes to the client."""
+    """The result of executing a command.
+    ``how``: applied, duplicate, expired or outdated; ``status`` goes to the client."""
 
     how: str
     status: str
@@ -134,7 +135,8 @@ class StateMachine(Epochs):
         return session if session is not None and session.id == command.session else None
 
     def without_session(self, command: Command) -> Outcome:
-        """The session is gone, so it is unknown whether an earlier attempt was executed. This attempt is not executed."""
+        """The session is gone, so it is unknown whether an earlier attempt was executed.
+        This attempt is not executed."""
         return Outcome(EXPIRED, EXPIRED, None)
 
     def is_duplicate(self, session: Session, command: Command) -> bool:
@@ -156,8 +158,8 @@ class StateMachine(Epochs):
         self.sessions[command.client] = self.sessions.pop(command.client)
 
     def result_to_keep(self, command: Command, result: Any) -> Any:
-        """Sessions are part of every snapshot, and a client may stay idle forever. So the result of a read is not kept, nor
-        is a long list that a compare-and-set found. A retry of the latter gets an unknown outcome.
+        """Sessions are part of every snapshot, and a client may stay idle forever. So the result of a read is not kept,
+        nor is a long list that a compare-and-set found. A retry of the latter gets an unknown outcome.
         """
         if command.f == "read":
             return None
@@ -168,7 +170,8 @@ class StateMachine(Epochs):
         return result
 
     def forget_long_results(self) -> None:
-        """Drop old large results, because their clients may never return. Every replica calls this after the same slots."""
+        """Drop old large results, because their clients may never return.
+        Every replica calls this after the same slots."""
         room = self.max_sessions * KEPT_BYTES_PER_SESSION
         for session in reversed(self.sessions.values()):
             if type(session.result) is list and (size := len(_encode(session.result))) > SHORT_RESULT_BYTES:
@@ -188,8 +191,8 @@ class StateMachine(Epochs):
         return None if command.f == "read" else self.answer_again(session, command)
 
     def digest(self) -> int:
-        """Checksum of the whole state, including the order of the sessions. It is computed from the live state, not from a
-        snapshot, so it detects a snapshot that omits something."""
+        """Checksum of the whole state, including the order of the sessions. It is computed from the live state, not
+        from a snapshot, so it detects a snapshot that omits something."""
         state = [sorted(self.store.data.items()), self.sessions]
         return zlib.crc32(self.encode([*state, self.members.terms] if self.members.terms else state))
 

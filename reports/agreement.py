@@ -1,4 +1,5 @@
-"""The agreement view: each node's value per slot (or per key matched in its log), where nodes differ, and who led when."""
+"""The agreement view: each node's value per slot (or per key matched in its log), where nodes differ,
+and who led when."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -57,7 +58,8 @@ class Slots:
 
 @dataclass(frozen=True)
 class Leadership:
-    """A leader's term: from the end of phase 1 until the agent steps down, stops or is killed, or until the run ends."""
+    """A leader's term: from the end of phase 1 until the agent steps down, stops or is killed,
+    or until the run ends."""
 
     agent: str
     ballot: Ballot
@@ -201,7 +203,9 @@ def leaders(model: RunModel) -> Leaders:
     for index, (name, ballot, begin, end) in enumerate(terms[:MAX_LEADERSHIPS]):
         x = GUTTER + begin * scale
         width = max(2.0, (end - begin) * scale)
-        leaderships.append(Leadership(name, ballot, begin, end, x, width, ballot_name(ballot), index in duelling))
+        leaderships.append(
+            Leadership(name, ballot, begin, end, x, width, label=ballot_name(ballot), duel=index in duelling)
+        )
     began = [item for item in model.protocol if item.event.kind == "prepare"]
     attempts = tuple(
         Attempt(item.agent, GUTTER + item.time_ns * scale, ballot_name(item.event.ballot), item.time_ns)
@@ -209,7 +213,9 @@ def leaders(model: RunModel) -> Leaders:
     )
     active = {term.agent for term in terms} | {item.agent for item in began}
     lanes = tuple(name for name in model.agents if name in active)
-    return Leaders(lanes, tuple(leaderships), len(terms), duels, attempts, len(began))
+    return Leaders(
+        lanes, tuple(leaderships), total=len(terms), duels=duels, attempts=attempts, attempts_total=len(began)
+    )
 
 
 def _terms(model: RunModel) -> Iterator[_Term]:

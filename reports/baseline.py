@@ -1,6 +1,7 @@
 """Compares a run's figures with those of another run, the baseline. It gives no verdict.
 
-One pair of runs cannot tell a slower program from a busy machine or from chance. For that, ``torture compare`` uses many runs.
+One pair of runs cannot tell a slower program from a busy machine or from chance.
+For that, ``torture compare`` uses many runs.
 """
 
 import math

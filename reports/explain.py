@@ -23,7 +23,8 @@ from reports.model import ProtocolEvent
 from reports.wording import ballot_name, command_text, shown, value_text
 
 FAULT = "fault"
-"""The kind of a step that stands for a fault. Its ``extra`` has kind, word (begins or ends) and fault (a description)."""
+"""The kind of a step that stands for a fault.
+Its ``extra`` has kind, word (begins or ends) and fault (a description)."""
 VERDICT = "verdict"
 """The kind of the step at which a checker saw the violation. Its ``extra`` is the violation's sentence."""
 
@@ -73,8 +74,8 @@ class _Slot:
 class Reader:
     """Reads steps in the order of time. ``read`` only remembers a step; ``remark`` also says what it means.
 
-    ``told``: (agent, ballot, slot) of every promise (slot 0) and vote that the trace shows to have been sent. None if the trace
-    has no messages.
+    ``told``: (agent, ballot, slot) of every promise (slot 0) and vote that the trace shows to have been sent.
+    None if the trace has no messages.
     """
 
     def __init__(self, acceptors: int, told: Collection[tuple[str, Ballot, int]] | None = None) -> None:

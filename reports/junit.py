@@ -3,8 +3,8 @@
 A violation is a ``failure``; a check that crashed or lacked evidence is an ``error``. Both fail the build, but only
 ``failure`` says that the tested system is wrong.
 
-A case is named after the test, its backend and the check, not after the seed: build servers use the name to tell whether a
-failure is new. The seed is a property of the suite.
+A case is named after the test, its backend and the check, not after the seed: build servers use the name to tell
+whether a failure is new. The seed is a property of the suite.
 """
 
 from collections import Counter
@@ -72,7 +72,8 @@ def _text(check: CheckResult) -> str:
 
 
 def _whole_run(model: RunModel, suite: str) -> ET.Element:
-    """A test case for the overall verdict when no check explains it, as in an interrupted run or one without results."""
+    """A test case for the overall verdict when no check explains it,
+    as in an interrupted run or one without results."""
     case = ET.Element("testcase", name="run", classname=suite, time="0")
     results = model.results
     if results is None:

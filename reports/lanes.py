@@ -33,7 +33,8 @@ class Lane(msgspec.Struct, frozen=True):
 
 
 def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
-    """One lane per fault kind, or more where faults overlap. A fault that never ended lasts until the end of the run."""
+    """One lane per fault kind, or more where faults overlap.
+    A fault that never ended lasts until the end of the run."""
     bars: dict[str, list[Bar]] = {}
     for fault in sorted(faults, key=lambda fault: (fault.begin_ns or 0, fault.index)):
         if fault.begin_ns is None:
@@ -51,7 +52,8 @@ def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
 
 
 def leader_lane(model: RunModel) -> Lane:
-    """The leaders that ``System.leader`` reported. A leadership ends when another node leads or the leader is taken down."""
+    """The leaders that ``System.leader`` reported.
+    A leadership ends when another node leads or the leader is taken down."""
     notes = model.notes("leader")
     starts = [row.time_ns - model.started_ns for row in notes]
     bars = []
@@ -62,20 +64,54 @@ def leader_lane(model: RunModel) -> Lane:
             if start > begin and set(row.targets) <= set(fault.targets) and takes_down(fault.kind)
         ]
         if following > 0:
-            bars.append(Bar(-1, "leader", "leader", row.targets, max(0, begin), min([following, *downs]), True))
+            bars.append(
+                Bar(
+                    fault=-1,
+                    kind="leader",
+                    device="leader",
+                    targets=row.targets,
+                    begin_ns=max(0, begin),
+                    end_ns=min([following, *downs]),
+                    landed=True,
+                )
+            )
     return Lane("leader", "leader", tuple(bars))
 
 
 def event_lanes(model: RunModel) -> list[Lane]:
-    """Lanes to put below the faults: the leader, each of the system's ``log_events`` that matched, and the violations."""
+    """Lanes to put below the faults: the leader, each of the system's ``log_events`` that matched,
+    and the violations."""
     lanes = [leader_lane(model)]
     for name, lines in list(model.log_events.items())[:MAX_LANES]:
         during = [line for line in lines if line.time_ns >= 0]
         thinned = during[:: 1 + len(during) // MAX_MARKS]
-        marks = (Bar(-1, name, "event", (line.source,), line.time_ns, line.time_ns, True) for line in thinned)
+        marks = (
+            Bar(
+                fault=-1,
+                kind=name,
+                device="event",
+                targets=(line.source,),
+                begin_ns=line.time_ns,
+                end_ns=line.time_ns,
+                landed=True,
+            )
+            for line in thinned
+        )
         lanes.append(Lane(name, "event", tuple(marks)))
     found = [one for check in model.checks for one in check.violations]
-    marks = (Bar(-1, one.anomaly, "alarm", one.agents, one.time_ns, one.time_ns, True) for one in found if one.events)
+    marks = (
+        Bar(
+            fault=-1,
+            kind=one.anomaly,
+            device="alarm",
+            targets=one.agents,
+            begin_ns=one.time_ns,
+            end_ns=one.time_ns,
+            landed=True,
+        )
+        for one in found
+        if one.events
+    )
     lanes.append(Lane("violation", "alarm", tuple(marks)))
     return [lane for lane in lanes if lane.bars]
 

@@ -93,12 +93,12 @@ def _program(outline: Outline, reached: set[int], without_faults: set[int]) -> P
     never_ran = (part for (function, _), part in functions.items() if function not in ran and part.size)
     fault_only = (part for part in functions.values() if part.fault_only)
     return Program(
-        total,
-        "line" if outline.lines[0].number else "function",
-        sorted(packages.values(), key=lambda one: -one.lines),
-        sorted(files, key=lambda one: -one.lines),
-        sorted(never_ran, key=lambda one: (-one.lines, -one.size)),
-        sorted(fault_only, key=lambda one: (-len(one.fault_only), -one.size)),
+        total=total,
+        unit="line" if outline.lines[0].number else "function",
+        packages=sorted(packages.values(), key=lambda one: -one.lines),
+        files=sorted(files, key=lambda one: -one.lines),
+        never_ran=sorted(never_ran, key=lambda one: (-one.lines, -one.size)),
+        fault_only=sorted(fault_only, key=lambda one: (-len(one.fault_only), -one.size)),
     )
 
 

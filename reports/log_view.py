@@ -1,8 +1,8 @@
 """The log lines of all nodes around a violation, merged with its operations, faults and leader changes.
 
-A chatty node can print thousands of lines in that time. The notable ones are kept first: those that the violation quotes, that
-match ``log_events``, that mention one of its values, or that are unlike most other lines. The remaining space goes to the lines
-closest in time to one of the violation's events.
+A chatty node can print thousands of lines in that time. The notable ones are kept first: those that the violation
+quotes, that match ``log_events``, that mention one of its values, or that are unlike most other lines. The remaining
+space goes to the lines closest in time to one of the violation's events.
 """
 
 import re
@@ -73,7 +73,7 @@ def log_view(model: RunModel, violation: Violation) -> LogView | None:
     ]
     entries.sort(key=lambda entry: entry.time_ns)
     nodes = tuple(sorted({lines[index].source for index in kept}))
-    return LogView(tuple(entries), nodes, begin, end, len(kept), len(lines))
+    return LogView(tuple(entries), nodes, begin, end, lines=len(kept), total=len(lines))
 
 
 def classify_lines(model: RunModel, violation: Violation, lines: list[LogLine]) -> list[str]:

@@ -1,4 +1,5 @@
-"""messages.html: a space-time diagram of a Maelstrom run's messages. The page draws only those near the selected message."""
+"""messages.html: a space-time diagram of a Maelstrom run's messages.
+The page draws only those near the selected message."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -29,7 +30,8 @@ def write_messages_page(directory: Path, results: Results) -> Path:
 
 
 def page_data(case: Case, broken_us: int | None) -> dict[str, Any]:
-    """The page's data. A message is [sent, arrived, from lane, to lane, label, lost]; times are µs since the run began."""
+    """The page's data. A message is [sent, arrived, from lane, to lane, label, lost];
+    times are µs since the run began."""
     lanes = [CLIENTS, *(name for name, _ in members(case.plan.cluster))]
     messages = sorted([*_between_nodes(case, lanes), *_client_messages(case)])
     first = 0

@@ -74,11 +74,12 @@ class RunModel:
     duration_ns: int
     operations: pd.DataFrame
     """One row per operation, ordered by intended_ns. The columns are process, seq, f, key, value, seen, node, error,
-    intended_ns (its scheduled start), invoke_ns, end_ns, latency_ns (end minus intended), outcome (ok, fail or info) and
-    answered. An unanswered operation ends with the run, as info."""
+    intended_ns (its scheduled start), invoke_ns, end_ns, latency_ns (end minus intended), outcome (ok, fail or info)
+    and answered. An unanswered operation ends with the run, as info."""
     faults: tuple[FaultResult, ...]
     final_faults: tuple[FaultResult, ...]
-    """Unplanned faults that the harness injects after the workload, such as a power cut (index -1, kind ``final power``)."""
+    """Unplanned faults that the harness injects after the workload, such as a power cut (index -1,
+    kind ``final power``)."""
     learned: pd.DataFrame
     """One row each time a learner learned a slot: time_ns, agent, incarnation, slot, value_id, ballot."""
     values: tuple[tuple[Command, ...], ...]
@@ -453,6 +454,7 @@ def takes_down(kind: str) -> bool:
 
 
 def device(kind: str) -> str:
-    """The category of a fault kind, such as process, link, disk or clock; ``other`` if it is unknown or has no colour."""
+    """The category of a fault kind, such as process, link, disk or clock;
+    ``other`` if it is unknown or has no colour."""
     known = KINDS.get(kind.removeprefix("final "))
     return known.device if known and known.device in DEVICE_COLOURS else "other"

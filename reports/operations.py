@@ -1,4 +1,5 @@
-"""A violation's operations, and others on the same key, as bars over time. Each has its own row, so labels never overlap."""
+"""A violation's operations, and others on the same key, as bars over time.
+Each has its own row, so labels never overlap."""
 
 import math
 from collections.abc import Callable
@@ -143,7 +144,17 @@ def _context(
         width = x(bar.end_ns) - x(bar.begin_ns)
         name = shown(joined(bar.targets), 24)
         label = name if width > LETTER_WIDTH * (len(name) + 1) else ""
-        bars.append(ContextBar(left, _y(0), max(2.0, width - 1), label, left, f"{name} is the leader", "leader"))
+        bars.append(
+            ContextBar(
+                left,
+                _y(0),
+                width=max(2.0, width - 1),
+                label=label,
+                label_x=left,
+                title=f"{name} is the leader",
+                device="leader",
+            )
+        )
     if terms:
         lanes.append(("leader", _y(0)))
     named = {event["fault"]: event.get("suspect", False) for event in violation.events if event["kind"] == "fault"}
@@ -156,7 +167,9 @@ def _context(
         left = x(start)
         width = max(3.0, x(until) - left)
         lanes.append(("fault", y))
-        bars.append(ContextBar(left, y, width, label, _label_x(left, label), title, device(fault.kind)))
+        bars.append(
+            ContextBar(left, y, width, label, label_x=_label_x(left, label), title=title, device=device(fault.kind))
+        )
     return lanes, bars
 
 

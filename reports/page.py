@@ -68,7 +68,8 @@ class Finding:
 def report_html(
     model: RunModel, pictures: Sequence[Path], warnings: Sequence[str], baseline: RunModel | None = None
 ) -> str:
-    """The whole page. ``pictures``: PNGs to embed; ``warnings``: errors from drawing them; ``baseline``: a run to compare."""
+    """The whole page. ``pictures``: PNGs to embed; ``warnings``: errors from drawing them;
+    ``baseline``: a run to compare."""
     all_warnings = [*model.warnings, *warnings]
 
     def part(name: str, make: Callable[[], Part]) -> Part | None:
@@ -117,7 +118,8 @@ def report_html(
 
 
 def render(template: str, context: dict[str, Any], *, scripts: Sequence[str], data: Any = None) -> str:
-    """Render a template with its style, scripts and data inlined, and a content-security policy that allows nothing else."""
+    """Render a template with its style, scripts and data inlined,
+    and a content-security policy that allows nothing else."""
     style = stylesheet()
     script = "\n".join(asset(name) for name in scripts)
     policy = (
@@ -214,7 +216,8 @@ def _shrunk_run(model: RunModel) -> RunModel | None:
 def _findings(
     model: RunModel, part: Callable[[str, Callable[[], Any]], Any], rules: int = MAX_RULES
 ) -> tuple[list[Finding], int]:
-    """Returns one finding per violated rule, and the number of rules left out. The rule that shrinking preserved is first."""
+    """Returns one finding per violated rule, and the number of rules left out.
+    The rule that shrinking preserved is first."""
     groups: dict[tuple[str, str], list[Violation]] = {}
     if model.results:
         for check, violation in violations(model.results):
@@ -254,7 +257,8 @@ def _findings(
 
 
 def _fault_before(model: RunModel, time_ns: int) -> str:
-    """``kill of r0, over for 158 ms``: the last fault that ended before ``time_ns``, when none is active; "" if none did."""
+    """``kill of r0, over for 158 ms``: the last fault that ended before ``time_ns``, when none is active;
+    "" if none did."""
     over = [(fault, end_ns) for fault, _, end_ns in model.fault_spans(0, time_ns) if fault.end_ns is not None]
     if not over:
         return ""

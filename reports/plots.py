@@ -2,7 +2,8 @@
 
 Rules
 -----
-* matplotlib's object interface only, no global figure. The same run gives the same bytes: files contain no date or version.
+* matplotlib's object interface only, no global figure.
+  The same run gives the same bytes: files contain no date or version.
 * The title shows the verdict, name and seed; axes have units; legends have counts; windows scale with the run.
 * Untrusted text is escaped to ASCII, because the bundled font has few glyphs.
 """
@@ -124,7 +125,8 @@ def availability_png(model: RunModel) -> bytes:
 def figure_with_header(
     model: RunModel, heights: tuple[float, ...], *, shared: bool, below: float = 0.62
 ) -> tuple[Figure, list[Axes]]:
-    """A figure with its header, and the panels below each other; heights in inches, ``below`` is left free at the bottom."""
+    """A figure with its header, and the panels below each other; heights in inches,
+    ``below`` is left free at the bottom."""
     sentence = model.results.sentence if model.results else "No verdict: results.json is missing."
     lines = textwrap.wrap(ascii_shown(sentence.replace("`", ""), 440), 118)
     header = 0.92 + 0.2 * len(lines)
@@ -425,7 +427,8 @@ def _empty(panel: Axes, words: str) -> None:
 
 
 def _label_decades(axis: Axis, label: Callable[[float, object], str]) -> None:
-    """Label a log axis at powers of ten. Add 2 and 5 if it spans under two decades, and 2 to 9 if under half a decade."""
+    """Label a log axis at powers of ten.
+    Add 2 and 5 if it spans under two decades, and 2 to 9 if under half a decade."""
 
     def between(value: float, index: object) -> str:
         low, high = sorted(axis.get_view_interval())

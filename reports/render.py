@@ -36,8 +36,8 @@ class Rendered(list[Path]):
 def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: bool = True) -> Rendered:
     """Write every report of the run into its directory; the page compares it with ``baseline``, another run, if given.
 
-    A report that cannot be built or written becomes a warning, in the result and on the page. Raises only NotADirectoryError,
-    if the directory does not exist.
+    A report that cannot be built or written becomes a warning, in the result and on the page. Raises only
+    NotADirectoryError, if the directory does not exist.
     """
     model = load(directory)
     compared = None if baseline is None else load(baseline)
@@ -59,7 +59,8 @@ def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: 
 
 
 def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:
-    """Write the run's pictures and remove stale ones. Returns the paths, and a warning for each that could not be drawn."""
+    """Write the run's pictures and remove stale ones.
+    Returns the paths, and a warning for each that could not be drawn."""
     written, warnings = [], []
     for name, draw in PICTURES.items():
         path = model.directory / name

@@ -1,10 +1,12 @@
-"""The counterexample of the built-in Paxos as a space-time diagram: a lane per process, a row per step, time running downwards.
+"""The counterexample of the built-in Paxos as a space-time diagram: a lane per process, a row per step,
+time running downwards.
 
 ``wire.py`` builds the same diagram for black-box systems.
 
 Rules
 -----
-* Rows are evenly spaced, because the order matters more than the scale. The left edge shows the time, and marks long pauses.
+* Rows are evenly spaced, because the order matters more than the scale.
+  The left edge shows the time, and marks long pauses.
 * Values are letters (A, B, …), so that two values for one slot can be distinguished without colour.
 * Messages are drawn only if the network recorded them (trace rows of kind ``message``).
 * A promise or vote is sent only once it is durable, so each such message adds a "disk" note beside the sender's lane.
@@ -119,7 +121,8 @@ class Arrow:
 
 @dataclass(frozen=True)
 class Durable:
-    """A "disk" note: a promise or vote that must be durable from here on. It is drawn left of ``x``, the lane's middle."""
+    """A "disk" note: a promise or vote that must be durable from here on.
+    It is drawn left of ``x``, the lane's middle."""
 
     x: float
     y: float
@@ -157,7 +160,8 @@ class Diagram:
 
 
 class Layout:
-    """The pixel positions of lanes and rows. ``times``: the time of each row; ``margin``: the room right of the last lane."""
+    """The pixel positions of lanes and rows.
+    ``times``: the time of each row; ``margin``: the room right of the last lane."""
 
     def __init__(self, lanes: Sequence[str], times: Sequence[int], margin: int) -> None:
         self.times = times
@@ -193,7 +197,14 @@ class Layout:
             bottom = self.y_at(until)
             title = f"{shown(fault.describe)}, on {joined([shown(name, 16) for name in fault.targets])}"
             for left in (self.xs[name] - self.lane_width / 2 + 4 for name in fault.targets if name in self.xs):
-                yield Band(left, top, max(6.0, bottom - top), device(fault.kind), shown(fault.kind, 16), title)
+                yield Band(
+                    left,
+                    top,
+                    height=max(6.0, bottom - top),
+                    device=device(fault.kind),
+                    label=shown(fault.kind, 16),
+                    title=title,
+                )
 
 
 def diagram(model: RunModel, violation: Violation) -> Diagram | None:
@@ -348,7 +359,8 @@ def _fault_steps(model: RunModel, wanted: Sequence[ProtocolEvent]) -> list[Proto
 def _first_sent(model: RunModel) -> _SentAt | None:
     """When each promise and vote was first sent; None if the network recorded nothing.
 
-    Messages to oneself count too: an acceptor's promise counts as sent when it leads, and its vote when it learns the value.
+    Messages to oneself count too: an acceptor's promise counts as sent when it leads,
+    and its vote when it learns the value.
     """
     acceptors = {item.agent for item in model.protocol if item.event.kind == "promised"}
     found: _SentAt = {}
@@ -452,4 +464,4 @@ def _arrows(model: RunModel, layout: Layout, slots: tuple[int, ...], ballots: se
         title = f"{shown(extra.get('name', 'message'), 24)} from {source} to {target}" + (", lost" if lost else "")
         side = MARK_RADIUS if x2 > x1 else -MARK_RADIUS
         stop = x1 + 0.8 * (x2 - x1) if lost else x2 - side
-        yield Arrow(x1 + side, layout.y_at(sent), stop, layout.y_at(item.time_ns), lost, title)
+        yield Arrow(x1 + side, y1=layout.y_at(sent), x2=stop, y2=layout.y_at(item.time_ns), lost=lost, title=title)

@@ -5,8 +5,8 @@ Rules
 * The sampling unit is the run or the fault, never the operation, since operations of one run are not independent.
 * If nothing succeeds after a fault, its recovery time is unknown but longer than the run (right-censored): it ranks as
   infinite.
-* A difference counts only if its whole confidence interval exceeds a threshold chosen in advance. Several metrics share one
-  error probability (Holm's correction).
+* A difference counts only if its whole confidence interval exceeds a threshold chosen in advance. Several metrics share
+  one error probability (Holm's correction).
 """
 
 import functools
@@ -39,7 +39,8 @@ def windowed_counts(times_ns: Ints, duration_ns: int, width_ns: int) -> Ints:
 
 
 def censored_quantile(times: Iterable[float | None], at: float) -> float | None:
-    """The nearest-rank quantile of times: infinite if it falls among the censored ones (None), and None without times."""
+    """The nearest-rank quantile of times: infinite if it falls among the censored ones (None),
+    and None without times."""
     ranked = sorted(math.inf if time is None else float(time) for time in times)
     if not ranked:
         return None
@@ -47,7 +48,8 @@ def censored_quantile(times: Iterable[float | None], at: float) -> float | None:
 
 
 class RatioInterval(msgspec.Struct, frozen=True):
-    """A metric's ratio, new code / old, with a bootstrap interval. ``worse``: the whole interval exceeds 1 + ``floor``."""
+    """A metric's ratio, new code / old, with a bootstrap interval.
+    ``worse``: the whole interval exceeds 1 + ``floor``."""
 
     ratio: float
     low: float
@@ -152,11 +154,14 @@ def _interval(estimate: float, logs: Floats, floor: float, confidence: float, pa
     low, high = np.quantile(logs, [1.0 - confidence, confidence], method="nearest")
     beyond = int((logs <= math.log1p(floor)).sum())
     p_value = (beyond + 1) / (len(logs) + 1)
-    return RatioInterval(math.exp(estimate), math.exp(low), math.exp(high), floor, p_value, pairs)
+    return RatioInterval(
+        ratio=math.exp(estimate), low=math.exp(low), high=math.exp(high), floor=floor, p_value=p_value, pairs=pairs
+    )
 
 
 def sign_test(base_only: int, head_only: int) -> float:
-    """One-sided p-value that an event is more frequent in head than in base, from the pairs in which only one side had it."""
+    """One-sided p-value that an event is more frequent in head than in base,
+    from the pairs in which only one side had it."""
     trials = base_only + head_only
     at_least = sum(math.comb(trials, count) for count in range(head_only, trials + 1))
     return float(at_least / 2**trials)

@@ -2,8 +2,8 @@
 
 Rules
 -----
-* Every operation that did not succeed is kept, and every slow one; the rest are sampled evenly in time, and the page says "N of
-  M". Unsuccessful and slow operations are sampled too only if they alone exceed ``MAX_POINTS``.
+* Every operation that did not succeed is kept, and every slow one; the rest are sampled evenly in time, and the page
+  says "N of M". Unsuccessful and slow operations are sampled too only if they alone exceed ``MAX_POINTS``.
 * Columns are encoded as base64 of little-endian numbers: a third of the size of JSON, and no parsing of untrusted text.
 """
 

@@ -1,12 +1,13 @@
-"""The space-time diagram of a black-box run: the messages around a violation, with log lines and syncs on each node's lane.
+"""The space-time diagram of a black-box run: the messages around a violation,
+with log lines and syncs on each node's lane.
 
 A backend that sees the traffic writes ``trace/wire.jsonl``, one JSON array per line, with raw timestamps::
 
     ["message", sent_ns, delivered_ns or null if lost, source, target, bytes, preview]
     ["sync", begin_ns, end_ns, node, file]
 
-The diagram shows the violation's own events, and divides the remaining rows equally among them to show nearby messages, syncs
-and log lines.
+The diagram shows the violation's own events, and divides the remaining rows equally among them to show nearby messages,
+syncs and log lines.
 """
 
 import re
@@ -72,7 +73,8 @@ class _Focus:
         return self.begin_ns - NEAR_NS <= time_ns <= self.end_ns
 
     def rank(self, item: _Item) -> tuple[bool, bool, bool, int]:
-        """Sort key: prefer items that mention the violation's values, then those during this event, then those on its node."""
+        """Sort key: prefer items that mention the violation's values, then those during this event,
+        then those on its node."""
         gap = max(0, self.begin_ns - item.time_ns, item.time_ns - self.end_ns)
         return not item.notable, gap > 0, self.node not in (item.lane, item.target), gap or self.end_ns - item.time_ns
 
@@ -113,16 +115,35 @@ def _violation_rows(model: RunModel, violation: Violation) -> tuple[list[_Item],
         elif kind == "operation":
             row = model.commands.get((event["process"], event["seq"]))
             begin_ns = int(model.operations["invoke_ns"][row]) if row in rows else time_ns
-            items.append(_Item(time_ns, CLIENTS, "circle", text, f"{node or 'The cluster'} completes {text}.", True))
+            items.append(
+                _Item(
+                    time_ns,
+                    CLIENTS,
+                    mark="circle",
+                    label=text,
+                    sentence=f"{node or 'The cluster'} completes {text}.",
+                    notable=True,
+                )
+            )
             foci.append(_Focus(begin_ns, time_ns, node))
         else:
             mark, verb = {"leader": ("star", ""), "log": ("diamond", "logs: ")}.get(kind, ("cross", ""))
-            items.append(_Item(time_ns, node, mark, text, f"{node} {verb}{text}", kind != "leader"))
+            items.append(_Item(time_ns, node, mark, text, sentence=f"{node} {verb}{text}", notable=kind != "leader"))
             foci += [_Focus(time_ns, time_ns, node)] * (kind != "leader")
     last = max((index for index, item in enumerate(items) if item.notable), default=None)
     if last is None:
         node = violation.agents[0] if violation.agents else CLIENTS
-        items.append(_Item(violation.time_ns, node, "burst", "violation", violation.sentence, True, True))
+        items.append(
+            _Item(
+                violation.time_ns,
+                node,
+                mark="burst",
+                label="violation",
+                sentence=violation.sentence,
+                notable=True,
+                conflict=True,
+            )
+        )
         return items, [_Focus(violation.time_ns, violation.time_ns, node)]
     items[last] = replace(items[last], conflict=True)
     return items, foci
@@ -150,7 +171,17 @@ def _message(row: _Message, zero_ns: int, notable: bool) -> _Item:
     sentence = f"{row.source} sends {count(row.size, 'byte')} to {row.target}; {fate}: {row.preview}"
     arrives_ns = None if row.delivered_ns is None else row.delivered_ns - zero_ns
     label = row.preview or count(row.size, "byte")
-    return _Item(row.sent_ns - zero_ns, row.source, "dot", label, sentence, notable, False, row.target, arrives_ns)
+    return _Item(
+        time_ns=row.sent_ns - zero_ns,
+        lane=row.source,
+        mark="dot",
+        label=label,
+        sentence=sentence,
+        notable=notable,
+        conflict=False,
+        target=row.target,
+        arrives_ns=arrives_ns,
+    )
 
 
 def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool]) -> Iterator[_Item]:
@@ -159,7 +190,14 @@ def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool
     for line, weight in zip(lines, classify_lines(model, violation, lines), strict=True):
         if weight != "evidence" and line.text.strip():
             notable = bool(mentioned.search(line.text))
-            yield _Item(line.time_ns, line.node, "diamond", line.text, f"{line.source} logs: {line.text}", notable)
+            yield _Item(
+                line.time_ns,
+                line.node,
+                mark="diamond",
+                label=line.text,
+                sentence=f"{line.source} logs: {line.text}",
+                notable=notable,
+            )
 
 
 def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int], bool]) -> list[_Item]:
@@ -185,7 +223,22 @@ def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
         when = f"{item.time_ns / 1e9:.6f}"
         pause = layout.pauses[row]
         sentence = shown(item.sentence, 300)
-        steps.append(Step(row + 1, item.lane, x, y, item.mark, "", 0, label, when, sentence, item.conflict, pause))
+        steps.append(
+            Step(
+                number=row + 1,
+                lane=item.lane,
+                x=x,
+                y=y,
+                mark=item.mark,
+                letter="",
+                hue=0,
+                label=label,
+                when=when,
+                sentence=sentence,
+                conflict=item.conflict,
+                pause=pause,
+            )
+        )
         if item.target and item.target != item.lane:
             lost = item.arrives_ns is None
             to_x = layout.xs[item.target]

@@ -1,7 +1,8 @@
 """Formats times, counts and untrusted values for reports.
 
-Keys, values and error texts are whatever a client or a faulty system wrote: markup, control characters, text that runs from
-right to left, megabytes. ``shown`` makes any of them one harmless line; callers must still escape it for HTML, XML or Markdown.
+Keys, values and error texts are whatever a client or a faulty system wrote: markup, control characters, text that runs
+from right to left, megabytes. ``shown`` makes any of them one harmless line; callers must still escape it for HTML, XML
+or Markdown.
 """
 
 import json

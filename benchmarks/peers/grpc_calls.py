@@ -1,8 +1,9 @@
 """As much of gRPC as etcd's ``Put`` needs: unary calls over one HTTP/2 connection without encryption.
 
 HTTP/2 (RFC 9113): frames ``length u24 | type u8 | flags u8 | stream u32``, a stream for each call. gRPC: a message is
-``compressed u8 | length u32 | protobuf``; a call that failed answers without a message. Headers are sent as literals that
-change no table (RFC 7541), so sending needs no state; headers received are skipped, because any message means success.
+``compressed u8 | length u32 | protobuf``; a call that failed answers without a message. Headers are sent as literals
+that change no table (RFC 7541), so sending needs no state; headers received are skipped, because any message means
+success.
 
 A client library would use several times as much CPU, and take it from the servers that are being measured.
 """

@@ -1,7 +1,7 @@
 """The PyPI package ``paxos`` 0.1: a demonstration of Paxos in Python, with one process per role.
 
-Its clients cannot wait for replies, so all requests are sent at once and timed until a learner has learned them all. Each
-request is one Paxos instance. It keeps nothing on disk, and may hang, so its time is bounded.
+Its clients cannot wait for replies, so all requests are sent at once and timed until a learner has learned them all.
+Each request is one Paxos instance. It keeps nothing on disk, and may hang, so its time is bounded.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """PySyncObj: Raft in Python, https://github.com/bakwc/PySyncObj. Three processes over TCP on this machine.
 
-``appendEntriesUseBatch=False``: its default of waiting up to 100 ms for a batch would make the comparison unfair. It has no
-client protocol, so the load is generated inside the leader's process, which saves it a network round trip.
+``appendEntriesUseBatch=False``: its default of waiting up to 100 ms for a batch would make the comparison unfair. It
+has no client protocol, so the load is generated inside the leader's process, which saves it a network round trip.
 """
 
 from __future__ import annotations

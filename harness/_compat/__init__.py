@@ -2,7 +2,8 @@
 
 ``old_modules.py``, ``old_names.py`` and ``old_members.py`` list them, and an import hook applies these tables:
 
-* An old module name refers to the current module itself, not a copy, so patching either affects both. ``python -m`` works too.
+* An old module name refers to the current module itself, not a copy, so patching either affects both.
+  ``python -m`` works too.
 * An old name in a module is imported on first use. Patching an old constant patches the current one.
 * An old class member forwards to the new one, and a subclass that overrides the old method overrides the new one. This
   includes members that have moved into a component of the object, as in ``Proposer`` and ``Learner``.
@@ -189,7 +190,8 @@ def _forward_overrides_to_parts(owner: type, subclass: type[Any]) -> None:
 
 
 def overridden_old_members(owner: type, subclass: type) -> dict[str, object]:
-    """Name -> forwarding descriptor, for each member that has moved out of ``owner`` and that ``subclass`` overrides."""
+    """Name -> forwarding descriptor,
+    for each member that has moved out of ``owner`` and that ``subclass`` overrides."""
     names = (name for base in subclass.__mro__[: subclass.__mro__.index(owner)] for name in vars(base))
     return {name: vars(owner)[name] for name in names if isinstance(vars(owner).get(name), MovedMember | _OldMethod)}
 
@@ -250,7 +252,8 @@ class _RenamedMember:
 
 
 class FunctionAndModule:
-    """A public function, such as ``harness.run``, whose name used to be a module. Attribute access goes to that module."""
+    """A public function, such as ``harness.run``, whose name used to be a module.
+    Attribute access goes to that module."""
 
     def __init__(self, function: Callable[..., Any], module: str) -> None:
         copied = {name: getattr(function, name) for name in ("__name__", "__qualname__", "__doc__", "__module__")}

@@ -1,7 +1,9 @@
-"""Runs planted bugs that were written when ``Proposer`` and ``Learner`` (the *roles*) were each a chain of base classes.
+"""Runs planted bugs that were written when ``Proposer`` and ``Learner`` (the *roles*) were each a chain of base
+classes.
 
-Such a bug overrides a method that has since moved from the role to one of its components (*parts*); see ``old_members.py``.
-The role then builds that part from a subclass that calls the override. This module also replaces the old base classes' modules.
+Such a bug overrides a method that has since moved from the role to one of its components (*parts*); see
+``old_members.py``. The role then builds that part from a subclass that calls the override. This module also replaces
+the old base classes' modules.
 """
 
 import functools
@@ -81,7 +83,8 @@ def _is_ready_for(quorums: Any, slot: int) -> Any:
 
 
 def bundled_bug(id_: str) -> type:
-    """Return a bundled planted bug in its old form, a subclass of the role. Its current form is a replacement for one part."""
+    """Return a bundled planted bug in its old form, a subclass of the role.
+    Its current form is a replacement for one part."""
     place, bug = all_mutants()[id_].classes[-1]
     part = getattr(CORRECT, place)
     role = Proposer if part.__module__.startswith("paxos_impl.proposing.") else Learner

@@ -1,4 +1,5 @@
-"""The plugin under its old name, for ``-p harness.pytest_plugin``. The hooks are imported eagerly, so pytest finds them."""
+"""The plugin under its old name, for ``-p harness.pytest_plugin``.
+The hooks are imported eagerly, so pytest finds them."""
 
 import sys
 from importlib.util import find_spec

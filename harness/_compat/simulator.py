@@ -1,4 +1,5 @@
-"""Compatibility adapters for the old simulator, which was a single object. They forward its members to today's components."""
+"""Compatibility adapters for the old simulator, which was a single object.
+They forward its members to today's components."""
 
 from typing import Any, Unpack
 

@@ -1,6 +1,7 @@
 """The harness's side of the processes that run a black-box system's client code (``harness/clients/processes.py``).
 
-The *load* process runs the workload. The *probe* process calls the system's ``setup``, then polls for readiness and leadership.
+The *load* process runs the workload.
+The *probe* process calls the system's ``setup``, then polls for readiness and leadership.
 """
 
 import queue

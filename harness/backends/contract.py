@@ -1,14 +1,14 @@
 """The contract between a run and a backend: the backend hosts the nodes and their clients, and owns the clock.
 
-A backend is one class that satisfies ``Backend`` (``BlackBoxBackend`` to run users' programs) and one line in ``registry.py``.
-``tests/harness/backends/test_contract.py`` runs against every registered backend.
+A backend is one class that satisfies ``Backend`` (``BlackBoxBackend`` to run users' programs) and one line in
+``registry.py``. ``tests/harness/backends/test_contract.py`` runs against every registered backend.
 
 Rules
 * The run reads only the backend's clock, so its behaviour is a deterministic function of the backend's responses.
 * Queries (``now_ns``, ``agents``, ``leader``, ``client_totals``, ...) do not change the run. How often they are called
   depends on whether progress is displayed.
-* The backend raises ``NotSupported`` for a fault that it cannot inject, ``CannotRun`` for a program that it cannot run, and
-  ``BackendError`` if it fails itself. None of these is ever reported as a failure of the system under test.
+* The backend raises ``NotSupported`` for a fault that it cannot inject, ``CannotRun`` for a program that it cannot run,
+  and ``BackendError`` if it fails itself. None of these is ever reported as a failure of the system under test.
 """
 
 from collections import deque
@@ -28,7 +28,8 @@ Note = Callable[[str, tuple[str, ...], Evidence], None]
 
 
 class BackendError(HarnessFault):
-    """The backend's own processes failed, and the run cannot continue. The message says which one, and where to look."""
+    """The backend's own processes failed, and the run cannot continue.
+    The message says which one, and where to look."""
 
 
 class CannotRun(UserError, EndsTheRun):
@@ -63,8 +64,8 @@ class Backend(FaultHost, Protocol):
         """Start all nodes."""
 
     def heal_everything(self, broken: frozenset[int] = ..., faults: Collection[int] = ...) -> Evidence:
-        """Undo every fault that is still active and restart the nodes that are down, except for the nodes in ``broken`` and
-        the link faults in ``faults``."""
+        """Undo every fault that is still active and restart the nodes that are down, except for the nodes in ``broken``
+        and the link faults in ``faults``."""
 
     def network(self) -> Evidence:
         """Counters of the traffic so far."""
@@ -82,11 +83,12 @@ class Backend(FaultHost, Protocol):
 
     @property
     def heartbeats(self) -> int:
-        """A counter that increases while a long call makes progress or waits for the system under test. If a call neither
-        returns nor increments it for ``watchdog.STALL_S`` seconds, the harness is considered stalled."""
+        """A counter that increases while a long call makes progress or waits for the system under test. If a call
+        neither returns nor increments it for ``watchdog.STALL_S`` seconds, the harness is considered stalled."""
 
     def abort(self) -> None:
-        """Kill the backend's processes without waiting, so that a blocked call fails. Only ``close`` and ``facts`` follow."""
+        """Kill the backend's processes without waiting, so that a blocked call fails.
+        Only ``close`` and ``facts`` follow."""
 
     # Clock. ``now_ns()`` is the clock on which the plan's faults are scheduled.
 
@@ -122,8 +124,8 @@ class Backend(FaultHost, Protocol):
         ``read_back`` the final state, or ``finish`` (returns when the history is written)."""
 
     def client_totals(self) -> dict[str, int] | None:
-        """The workload's counters: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since ``mark``).
-        None until the clients have reported after the last command."""
+        """The workload's counters: invoke, ok, fail, info, in_flight, clients, and progressed (clients served since
+        ``mark``). None until the clients have reported after the last command."""
 
 
 @runtime_checkable
@@ -158,7 +160,8 @@ class ClientStatus(Protocol):
         """Whether the clients have reported since ``start_clients``."""
 
     def final_reads(self) -> dict[str, str]:
-        """After ``read_back``: node -> "answered", "answers" (only partly), "refuses", "asked", or why it did not answer."""
+        """After ``read_back``: node -> "answered", "answers" (only partly), "refuses", "asked",
+        or why it did not answer."""
 
     def nothing_is_missing(self) -> bool:
         """Whether the final reads found every acknowledged value on every node."""

@@ -1,7 +1,9 @@
-"""When a program counts as exited, and what is recorded about the exit. Shared by the backends ``boxes`` and ``virtual``.
+"""When a program counts as exited, and what is recorded about the exit.
+Shared by the backends ``boxes`` and ``virtual``.
 
-A program whose first process exits with code 0 has gone into the background and lives as long as any of its processes. If
-the first process fails, or a process in the background crashes, the backend kills the others, as an init system would.
+A program whose first process exits with code 0 has gone into the background and lives as long as any of its processes.
+If the first process fails, or a process in the background crashes, the backend kills the others, as an init system
+would.
 """
 
 import re
@@ -12,7 +14,8 @@ from nemesis.port import Evidence
 EXIT_OUTPUT_LINES = 5
 """How many of a program's last lines are recorded with its exit."""
 BUG_LINES = 100
-"""How many final output lines are searched for the system's ``bug_line`` pattern. A stack trace may follow the match."""
+"""How many final output lines are searched for the system's ``bug_line`` pattern.
+A stack trace may follow the match."""
 CRASHES = frozenset(-one for one in (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE))
 
 

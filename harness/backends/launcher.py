@@ -1,8 +1,9 @@
-"""Shared code for the real-time backends' launchers. A launcher is a small process that forks and reaps a run's processes.
+"""Shared code for the real-time backends' launchers.
+A launcher is a small process that forks and reaps a run's processes.
 
-It is separate from the harness because the kernel's parent-death signal is tied to the forking *thread*, and because forking
-the large harness would be slow. The two exchange requests and notices over one SOCK_SEQPACKET pair. The kernel attaches the
-sender's pid to every notice, because a process in a pid namespace does not know its pid on the host.
+It is separate from the harness because the kernel's parent-death signal is tied to the forking *thread*, and because
+forking the large harness would be slow. The two exchange requests and notices over one SOCK_SEQPACKET pair. The kernel
+attaches the sender's pid to every notice, because a process in a pid namespace does not know its pid on the host.
 """
 
 import os
@@ -21,7 +22,8 @@ from harness.ipc.children import wait_or_kill
 
 MESSAGE_BYTES_MAX = 1 << 16
 LONG = b"long"
-"""Sent in place of an oversized request. The request itself is then in a file, which is passed as the last descriptor."""
+"""Sent in place of an oversized request.
+The request itself is then in a file, which is passed as the last descriptor."""
 FDS_MAX = 250
 """The number of descriptors that one request can carry. The kernel's limit is 253."""
 

@@ -1,7 +1,8 @@
-"""Shared code for the proxy processes that carry a system's messages, apply link faults and take commands from the harness.
+"""Shared code for the proxy processes that carry a system's messages,
+apply link faults and take commands from the harness.
 
-Depending on the proxy, a message is an IP packet (boxes), a line of JSON (Maelstrom), or a frame (the built-in Paxos). A
-command is ``[name, request id, arguments…]``, and its reply is ``["answer", request id, result]``.
+Depending on the proxy, a message is an IP packet (boxes), a line of JSON (Maelstrom), or a frame (the built-in Paxos).
+A command is ``[name, request id, arguments…]``, and its reply is ``["answer", request id, result]``.
 """
 
 import heapq
@@ -25,7 +26,8 @@ Message = TypeVar("Message")
 
 
 class LinkProxy(Generic[Message]):
-    """The active link faults, and the messages that they delay. ``commands`` maps additional commands to their handlers."""
+    """The active link faults, and the messages that they delay.
+    ``commands`` maps additional commands to their handlers."""
 
     def __init__(self, seed: int, commands: Mapping[str, Callable[..., Evidence | None]]) -> None:
         self.links = Links(seed)
@@ -61,7 +63,8 @@ def answer_frames(number: int, result: Evidence) -> list[bytes]:
 
 
 class ProxyConnection:
-    """The harness's connection to the proxy: sends commands to the proxy, nodes and clients, and receives their reports."""
+    """The harness's connection to the proxy: sends commands to the proxy, nodes and clients,
+    and receives their reports."""
 
     def __init__(self, queue_: SeqQueue) -> None:
         self.queue = queue_

@@ -2,8 +2,9 @@
 
 ``harness/record/log_lines.py`` defines the format. If a log grows too large, its middle is replaced by a marker.
 
-Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last block.
-Standard error is a pipe: programs do not buffer it, and logging libraries that write there change their format for a terminal.
+Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last
+block. Standard error is a pipe: programs do not buffer it, and logging libraries that write there change their format
+for a terminal.
 """
 
 import errno
@@ -29,8 +30,8 @@ _COLOUR = re.compile(COLOUR.pattern.encode())
 
 
 def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
-    """Return the descriptors from which the harness reads a program's output, and the program's three standard streams. The
-    program's standard input is an empty pipe that stays open."""
+    """Return the descriptors from which the harness reads a program's output, and the program's three standard streams.
+    The program's standard input is an empty pipe that stays open."""
     ends = os.pipe()
     silent = os.open(f"/proc/self/fd/{ends[0]}", os.O_RDWR)
     for end in ends:
@@ -44,7 +45,8 @@ def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
 
 
 class OutputLog:
-    """The log of one process. ``log_events``: name -> regular expression. ``started_ns``: time 0 on the clock ``now_ns``."""
+    """The log of one process. ``log_events``: name -> regular expression.
+    ``started_ns``: time 0 on the clock ``now_ns``."""
 
     def __init__(
         self, path: Path, log_events: Mapping[str, str], started_ns: int, now_ns: Callable[[], int], decimals: int = 3

@@ -31,7 +31,8 @@ STEP_S = 0.05
 STOPPED_NS = 2 * SECOND
 """A gap this long between two readings of the clock means that the harness was suspended, by Ctrl-Z for instance."""
 PROBE_NS = SECOND
-"""The interval between health checks of the backend's own processes, so that their hangs are not blamed on the system."""
+"""The interval between health checks of the backend's own processes,
+so that their hangs are not blamed on the system."""
 SILENT_PROBES_MAX = 10
 
 
@@ -142,7 +143,8 @@ class RealTimeBackend(Generic[AnyMember]):
         self._unrecorded_ns = 0
 
     def now_ns(self) -> int:
-        """The run's time, excluding any time for which the harness was suspended. The next ``step`` records a suspension."""
+        """The run's time, excluding any time for which the harness was suspended.
+        The next ``step`` records a suspension."""
         now_ns = time.monotonic_ns()
         gap_ns = now_ns - self._awake_ns
         self._awake_ns = now_ns
@@ -306,8 +308,8 @@ class RealTimeBackend(Generic[AnyMember]):
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
         """Heal every active fault, and restart all nodes that are down and may be restarted.
 
-        The nodes in ``broken`` stay paused or down, and the link faults in ``faults`` stay active. Every step is attempted;
-        raises BackendError with those that failed.
+        The nodes in ``broken`` stay paused or down, and the link faults in ``faults`` stay active. Every step is
+        attempted; raises BackendError with those that failed.
         """
         evidence: Evidence = {}
         failures: list[str] = []

@@ -1,7 +1,7 @@
 """Diagnose why a program does not serve its clients.
 
-The usual causes are a program that is not installed, exits at once, daemonizes, listens on localhost or ignores its data
-folder. For each cause, the error message names the problem and the fix.
+The usual causes are a program that is not installed, exits at once, daemonizes, listens on localhost or ignores its
+data folder. For each cause, the error message names the problem and the fix.
 """
 
 import glob
@@ -88,7 +88,8 @@ class SetUp:
         return True
 
     def settled(self) -> bool:
-        """Whether start-up is over: all nodes are up and one serves clients, or it is clear that this will not happen."""
+        """Whether start-up is over: all nodes are up and one serves clients,
+        or it is clear that this will not happen."""
         self._report_errors()
         wrong = any(state.startswith(PERMANENT_FAILURES) for state in self.backend.clients.nodes.values())
         return bool(self.ended) or wrong or self._ready()
@@ -205,7 +206,8 @@ class SetUp:
         return f"\n  its program listens on port {ports}; check that your client uses that port, and see {self.logs}"
 
     def disks(self) -> dict[str, Any]:
-        """Node -> its write and sync counts and, if its data folder had no writes, the files that it writes elsewhere."""
+        """Node -> its write and sync counts and, if its data folder had no writes,
+        the files that it writes elsewhere."""
         found: dict[str, Any] = {}
         for node in self.backend.cluster.nodes:
             counts = self.backend.disk_counts(node.name)

@@ -1,4 +1,5 @@
-"""Replace symbols that the terminal's encoding lacks (such as ✔ in Latin-1) with ASCII, so that printing never fails."""
+"""Replace symbols that the terminal's encoding lacks (such as ✔ in Latin-1) with ASCII,
+so that printing never fails."""
 
 import codecs
 import io

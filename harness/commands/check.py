@@ -96,8 +96,8 @@ class ModelName(Name):
 def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> int:
     """Check a stored run again (default: store/latest), or check a history that another tool recorded.
 
-    A history can be Jepsen's history.edn, log or store folder, JSON, CSV, or a report of etcd's robustness tests, and may be
-    compressed. Use - for standard input. See docs/histories.md.
+    A history can be Jepsen's history.edn, log or store folder, JSON, CSV, or a report of etcd's robustness tests, and
+    may be compressed. Use - for standard input. See docs/histories.md.
     """
     from harness.histories.source import is_history_folder
 

@@ -55,8 +55,8 @@ def command(
 
     BASE and HEAD are git revisions of this project (`.` is the working tree); each runs the built-in Paxos in its own
     worktree. They can also be recordings of any system: two baselines from `torture gate`, two run directories, or two
-    directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of `torture
-    gate`.
+    directories of runs. With a single run on each side, the result is inconclusive. The exit codes are those of
+    `torture gate`.
     """
     from harness.commands.gate_output import finish
     from harness.devtools.calibration import calibrate_wall, table

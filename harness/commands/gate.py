@@ -61,9 +61,9 @@ def command(
 ) -> int:
     """Run stored plans in virtual time, and compare recovery time and latency with a baseline.
 
-    Start with --write-baseline and commit the files that it writes. Without --system, the built-in Paxos is compared with
-    the baseline that comes with it. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive. Reports are
-    written to STORE/gate.
+    Start with --write-baseline and commit the files that it writes. Without --system, the built-in Paxos is compared
+    with the baseline that comes with it. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive. Reports
+    are written to STORE/gate.
     """
     from harness.commands.gate_output import finish
     from harness.paxos.planning import plant_of

@@ -37,8 +37,8 @@ LEGENDS = {
 def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
     """List the runs in the store (the default), or what you can choose from.
 
-    WHAT is runs, systems, backends, workloads, strategies, faults, targets, checks or models; for the built-in Paxos also
-    mutants (planted bugs) and situations (coverage points).
+    WHAT is runs, systems, backends, workloads, strategies, faults, targets, checks or models; for the built-in Paxos
+    also mutants (planted bugs) and situations (coverage points).
     """
     if system is not None and what not in ("strategies", "backends"):
         raise click.UsageError("--system applies only to `list strategies` and `list backends`")

@@ -112,7 +112,8 @@ def note(text: str) -> None:
 
 @contextmanager
 def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> Iterator[None]:
-    """If ``asked`` (--like-maelstrom), use Maelstrom's exit codes for user errors: 254 for arguments, 255 for the program."""
+    """If ``asked`` (--like-maelstrom), use Maelstrom's exit codes for user errors: 254 for arguments,
+    255 for the program."""
     try:
         yield
     except (UserError, click.UsageError) as error:
@@ -187,8 +188,8 @@ def maelstrom_codes(ctx: click.Context, asked: bool, running: bool = False) -> I
 def command(ctx: click.Context, /, store: Path, as_json: bool, **options: Any) -> int:
     """Test a program that speaks the Maelstrom protocol, with one process per node.
 
-    It takes the flags of `maelstrom test` and needs no JVM. Arguments after `--` go to your program. Besides partitions, it can
-    kill and pause nodes, and drop, duplicate and reorder messages.
+    It takes the flags of `maelstrom test` and needs no JVM. Arguments after `--` go to your program. Besides
+    partitions, it can kill and pause nodes, and drop, duplicate and reorder messages.
     """
     code = 0
     for number in range(options["test_count"]):

@@ -22,7 +22,8 @@ ECHO_S, OTHERS_S = 1.0, 60.0
 LOCAL_WORKLOADS, LOCAL_SETTLE_S = ("echo", "unique-ids"), 2.0
 """Workloads that need no communication between nodes, and how long their fault-free runs wait for the last replies."""
 PARTITIONS = ("isolate", "halves", "majority", "ring")
-"""Maelstrom's partition shapes: one isolated node, two halves, a majority and a minority, and overlapping majorities."""
+"""Maelstrom's partition shapes: one isolated node, two halves, a majority and a minority,
+and overlapping majorities."""
 SINGLE_REQUEST_RATE = 1e-6
 """The rate used for --rate 0, so low that only the first request is sent."""
 SETTINGS = {"key_count": "keys", "max_txn_length": "steps", "max_writes_per_key": "writes"}
@@ -41,12 +42,12 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
     command = (*command_at(options["program"]), *options["arguments"])
     log_net = LOGGED[options["log_net_send"] + 2 * options["log_net_recv"]]
     setting = Setting(
-        workload,
-        command,
-        options["topology"],
-        options["latency"],
-        options["latency_dist"],
-        log_net,
+        workload=workload,
+        command=command,
+        topology=options["topology"],
+        latency_ms=options["latency"],
+        latency_dist=options["latency_dist"],
+        log_net=log_net,
         one_mistake=options["like_maelstrom"],
     )
     seed = options["seed"] if options["seed"] is not None else int(time.time()) % 1_000_000

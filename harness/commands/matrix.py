@@ -138,12 +138,12 @@ class Options(msgspec.Struct, frozen=True):
 def command(**given: Any) -> int:
     """Plant bugs in the built-in Paxos one at a time, and count the simulated runs (schedules) needed to find each.
 
-    A bug counts as found ("killed") only if the same plan passes without it. Use --mutants FILE.py to measure your own bugs.
-    Every bug gets a few runs first; the survivors then get ten times as many, and so on up to the budget. For each survivor,
-    the output shows how often its code was called.
+    A bug counts as found ("killed") only if the same plan passes without it. Use --mutants FILE.py to measure your own
+    bugs. Every bug gets a few runs first; the survivors then get ten times as many, and so on up to the budget. For
+    each survivor, the output shows how often its code was called.
 
-    After an interrupt, or with a larger --budget, the same command resumes where it stopped. Bugs that you have edited are
-    measured again.
+    After an interrupt, or with a larger --budget, the same command resumes where it stopped.
+    Bugs that you have edited are measured again.
     """
     from harness.commands.matrix_output import ProgressPrinter
     from paxos_impl.mutants.registry import held
@@ -291,7 +291,8 @@ def _in_file(name: str, mutants: Path, known: list[str]) -> str:
 
 
 def _confirm(result: MatrixResult, options: Options) -> int:
-    """Rerun each detection on real processes in lockstep. Returns 0 if all reproduce, 1 if not, and 3 if there are none."""
+    """Rerun each detection on real processes in lockstep.
+    Returns 0 if all reproduce, 1 if not, and 3 if there are none."""
     from harness.devtools.kill_matrix import confirmation
 
     def show(done: confirmation.Confirmation, number: int, total: int) -> None:

@@ -1,7 +1,7 @@
 """The output of `torture matrix`, as text and as JSON: progress, the table and a summary.
 
-A *schedule* is one simulated run, and a planted bug is *killed* when a run detects it. ``own`` is the user's file of planted
-bugs (``--mutants``), if there is one.
+A *schedule* is one simulated run, and a planted bug is *killed* when a run detects it. ``own`` is the user's file of
+planted bugs (``--mutants``), if there is one.
 """
 
 import shlex
@@ -34,7 +34,8 @@ TYPO_ERRORS = {
 
 
 class ProgressPrinter:
-    """Prints a line for each round and each finished trial. With many trials, it prints one line every ten seconds instead."""
+    """Prints a line for each round and each finished trial.
+    With many trials, it prints one line every ten seconds instead."""
 
     def __init__(self, own: Path | None) -> None:
         self._own = own

@@ -85,7 +85,8 @@ class Name(click.ParamType[str]):
 
 
 class StrategyName(Name):
-    """Accepts a strategy's descriptive name or its older alias, and returns the older one, which plans and records store."""
+    """Accepts a strategy's descriptive name or its older alias, and returns the older one,
+    which plans and records store."""
 
     def __init__(self) -> None:
         super().__init__("strategy", strategy_names)
@@ -199,7 +200,8 @@ def given_flags(*names: str) -> list[str]:
 
 
 def only_with(option: str, given: bool, *names: str) -> None:
-    """The parameters ``names`` require ``option``. Raise a usage error if any of them was used and ``given`` is false."""
+    """The parameters ``names`` require ``option``.
+    Raise a usage error if any of them was used and ``given`` is false."""
     if not given and (misplaced := given_flags(*names)):
         raise click.UsageError(f"{', '.join(misplaced)}: only with {option}")
 

@@ -18,7 +18,8 @@ _FLOAT = re.compile(r"[-+]?(\.\d+|\d+(\.\d*)?)([eE][-+]?\d{1,2})?")
 
 
 class Replacement(NamedTuple):
-    """A value tagged ``!override``, or None for ``!reset``. It replaces an earlier file's value instead of extending it."""
+    """A value tagged ``!override``, or None for ``!reset``.
+    It replaces an earlier file's value instead of extending it."""
 
     value: Any
 
@@ -63,7 +64,8 @@ def _override(loader: Any, node: Any) -> Replacement:
 
 
 def _plain_scalar(text: str) -> str:
-    """Compose parses unquoted numbers and booleans, and prints them again: ``010`` becomes 8, and ``1.50`` becomes 1.5."""
+    """Compose parses unquoted numbers and booleans, and prints them again: ``010`` becomes 8,
+    and ``1.50`` becomes 1.5."""
     if text in ("True", "TRUE", "False", "FALSE"):
         return text.lower()
     digits = text[:1] + text[1:].replace("_", "")

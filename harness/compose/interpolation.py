@@ -1,4 +1,5 @@
-"""Compose's variable syntax: ``$NAME``, ``${NAME}``, ``${NAME:-default}``, ``${NAME:+other}``, ``${NAME:?error}``, ``$$``."""
+"""Compose's variable syntax: ``$NAME``, ``${NAME}``, ``${NAME:-default}``, ``${NAME:+other}``, ``${NAME:?error}``,
+``$$``."""
 
 import re
 from collections.abc import Callable, Iterator
@@ -52,7 +53,8 @@ def variable_names(template: str) -> list[str]:
 
 
 def interpolate(template: str, lookup: Lookup, on_unset: Callable[[str], None]) -> str:
-    """Expand the template. ``on_unset`` gets each variable that has neither a value nor a default. Raises ValueError."""
+    """Expand the template. ``on_unset`` gets each variable that has neither a value nor a default.
+    Raises ValueError."""
     pieces = []
     position = length = 0
     for reference in references(template):

@@ -83,8 +83,8 @@ class Variables:
     def environment(
         self, values: Mapping[str, str | None], env_file: Sequence[str | Mapping[str, object]] = ()
     ) -> dict[str, str]:
-        """The variables of the files in ``env_file``, overridden by ``values``, in which None passes a variable on if it
-        is set. A file is a path, or a dict with ``path`` and optionally ``required`` and ``format``."""
+        """The variables of the files in ``env_file``, overridden by ``values``, in which None passes a variable on if
+        it is set. A file is a path, or a dict with ``path`` and optionally ``required`` and ``format``."""
         own = {name: self.get(name) if value is None else value for name, value in values.items()}
         from_files: dict[str, str] = {}
 

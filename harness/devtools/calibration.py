@@ -1,10 +1,10 @@
 """Measures the regression gate's false-alarm rate and statistical power, by comparing the same code with itself.
 
-* In virtual time, every stored plan is run with several salts (different random numbers). Each comparison samples plans with
-  replacement, and gives base and head different salts. To measure power, head's metrics are artificially made 20 % worse. A
-  real slowdown (a longer election timeout) is measured as well.
-* In real time, each comparison samples blocks of ``BLOCK`` consecutive runs with replacement, and treats each block as base,
-  head, head, base. This preserves the correlation between neighbouring runs.
+* In virtual time, every stored plan is run with several salts (different random numbers). Each comparison samples plans
+  with replacement, and gives base and head different salts. To measure power, head's metrics are artificially made 20 %
+  worse. A real slowdown (a longer election timeout) is measured as well.
+* In real time, each comparison samples blocks of ``BLOCK`` consecutive runs with replacement, and treats each block as
+  base, head, head, base. This preserves the correlation between neighbouring runs.
 * Decisions are made by ``harness.regression.decision``, but with fewer bootstrap resamples.
 """
 
@@ -96,7 +96,14 @@ def calibrate_virtual(
         measured = measure_all(longer, salts, jobs=jobs, progress=progress)
         if measured.interrupted:
             nothing = Rate("interrupted", 0, 0)
-            return Calibration("virtual time", "interrupted", nothing, nothing, (), True)
+            return Calibration(
+                kind="virtual time",
+                of_what="interrupted",
+                false_alarms=nothing,
+                cannot_tell=nothing,
+                power=(),
+                interrupted=True,
+            )
         all_figures.append([[run.figures for run in runs_of_plan] for runs_of_plan in measured.runs])
     same, *slow = all_figures
     draw = Random(0).random

@@ -1,9 +1,11 @@
-"""Measures two versions of the code for `torture compare`. ``harness.regression.decision`` decides whether one is worse.
+"""Measures two versions of the code for `torture compare`.
+``harness.regression.decision`` decides whether one is worse.
 
-* Each revision runs in its own worktree, through its own command line (``revisions.py``). In virtual time both run the current
-  stored plans with the same salts. In real time, fault-free runs alternate base, head, head, base, so that drift affects both.
-* Earlier recordings can be compared too: two baselines, or two sets of runs. Those runs did not alternate, so their times
-  are weaker evidence, and a single run on each side is always inconclusive.
+* Each revision runs in its own worktree, through its own command line (``revisions.py``). In virtual time both run the
+  current stored plans with the same salts. In real time, fault-free runs alternate base, head, head, base, so that
+  drift affects both.
+* Earlier recordings can be compared too: two baselines, or two sets of runs. Those runs did not alternate, so their
+  times are weaker evidence, and a single run on each side is always inconclusive.
 * A real-time run that breaks a rule is a violation, and is not retried.
 """
 
@@ -220,7 +222,8 @@ def _wall_figures(name: str, runs: Sequence[Results]) -> list[WallFigures]:
 def repeated_runs(
     repository: Path, count: int, duration_ns: int, say: Say, kept: Path | None = None
 ) -> list[WallFigures]:
-    """Make ``count`` real-time runs of the working tree, resuming from the file ``kept``. Raises HarnessFault if one fails."""
+    """Make ``count`` real-time runs of the working tree, resuming from the file ``kept``.
+    Raises HarnessFault if one fails."""
     found = [] if kept is None else read_runs(kept)
     with (
         checked_out(WORKING_TREE, repository) as revision,

@@ -1,8 +1,9 @@
-"""Measures the unit costs for ``plan.costs``, which the Paxos simulator charges for messages, commands, snapshots and syncs.
+"""Measures the unit costs for ``plan.costs``, which the Paxos simulator charges for messages, commands,
+snapshots and syncs.
 
 A one-node cluster gets several loads that each vary one thing: the number of messages, their size, whether commands are
-executed and logged, and whether snapshots are taken. The unit costs are fitted to the node's processor time. Syncs are timed
-with a small and a large write. Link rates are not measured, because they depend on the network.
+executed and logged, and whether snapshots are taken. The unit costs are fitted to the node's processor time. Syncs are
+timed with a small and a large write. Link rates are not measured, because they depend on the network.
 """
 
 import mmap
@@ -38,7 +39,8 @@ SMALL_BYTES = 16
 LARGE_BYTES = 16_000
 KEYS = 100
 MANY_KEYS, MANY_BYTES = 2_000, 100
-"""Number of keys and bytes per value for the snapshot load. The node can encode a state of this size in a single step."""
+"""Number of keys and bytes per value for the snapshot load.
+The node can encode a state of this size in a single step."""
 SNAPSHOT_SLOTS = 20
 SYNC_BYTES = (4096, 16 << 20)
 SYNCS = 9
@@ -112,7 +114,7 @@ class _Node:
         first, self.seq = self.seq + 1, self.seq + count
         value = "x" * size
         return [
-            Request(Command(CLIENT, seq, self.session, "write", f"key{seq % keys}", value))
+            Request(Command(CLIENT, seq, self.session, f="write", key=f"key{seq % keys}", value=value))
             for seq in range(first, first + count)
         ]
 
@@ -168,13 +170,13 @@ def _measure_load(node: _Node, name: str, requests: list[AnyMessage], in_flight:
     # A snapshot encodes the state twice, for its checksum and for the disk, and is also logged.
     logged = taken * stored if taken else node.stored_bytes() - stored
     return Load(
-        name,
-        node.messages - messages,
-        (node.bytes - size) / 1000,
-        sum(isinstance(one, Request) for one in requests),
-        logged / 1000,
-        2 * taken * stored / 1000,
-        spent_ns,
+        name=name,
+        messages=node.messages - messages,
+        coded_kb=(node.bytes - size) / 1000,
+        commands=sum(isinstance(one, Request) for one in requests),
+        logged_kb=logged / 1000,
+        state_kb=2 * taken * stored / 1000,
+        cpu_ns=spent_ns,
     )
 
 

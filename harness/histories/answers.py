@@ -1,4 +1,5 @@
-"""Apply a completion to its operation: the value read, the outcome of a compare-and-set, or the steps of a transaction."""
+"""Apply a completion to its operation: the value read, the outcome of a compare-and-set,
+or the steps of a transaction."""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,8 +17,8 @@ def apply_completion(
 ) -> str:
     """Store a completion's result in its operation. Returns an error message if the two do not match.
 
-    ``completed_value``: a completion's value overrides the invocation's, as in Jepsen. ``regular``: a fast-path parser read the
-    event, so a value that differs from the invocation's raises NeedsGeneralReader (it may be a status code).
+    ``completed_value``: a completion's value overrides the invocation's, as in Jepsen. ``regular``: a fast-path parser
+    read the event, so a value that differs from the invocation's raises NeedsGeneralReader (it may be a status code).
     """
     f, value = op.f, event.value
     if f == "read":
@@ -64,7 +65,8 @@ def _apply_differing_value(
 
 
 def step_mismatch(asked: Any, answered: Any) -> str:
-    """Describe how a transaction's returned steps differ from the requested ones (function, key or written value), or ""."""
+    """Describe how a transaction's returned steps differ from the requested ones (function, key or written value),
+    or ""."""
     if not asked or not answered or not is_transaction(asked) or not is_transaction(answered):
         return ""
     if len(asked) != len(answered):

@@ -1,8 +1,8 @@
 """A parser for EDN, Clojure's data notation. ``forms`` streams the maps of a file, one megabyte at a time.
 
 It supports maps, vectors, lists, sets, strings, numbers (including ``1/2``, ``12N``, ``0x1F``, ``1.5M`` and ``##Inf``),
-``nil``, booleans, keywords, symbols and characters. It drops comments, discarded forms (``#_``), metadata (``^:m``) and tags
-(``#jepsen.history.Op{…}``). Keywords keep their colon, so ``:a`` and ``"a"`` differ.
+``nil``, booleans, keywords, symbols and characters. It drops comments, discarded forms (``#_``), metadata (``^:m``) and
+tags (``#jepsen.history.Op{…}``). Keywords keep their colon, so ``:a`` and ``"a"`` differ.
 """
 
 import re
@@ -32,7 +32,8 @@ _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", '"': '"', "\\": "\\", "b": "\b", "f
 
 
 class Incomplete(Exception):
-    """Raised if a form continues in the next chunk of the file. ``at`` is the index of the form's first token, if known."""
+    """Raised if a form continues in the next chunk of the file.
+    ``at`` is the index of the form's first token, if known."""
 
     def __init__(self, at: int = 0) -> None:
         super().__init__(at)
@@ -81,7 +82,8 @@ def _character(name: str) -> str:
 
 
 def _parse_number(token: str) -> Any:
-    """Integers (``-3``, ``12N``, ``0x1F``, ``017``, ``2r101``), ratios, floats, decimals (``1.5M``); all else is a symbol."""
+    """Integers (``-3``, ``12N``, ``0x1F``, ``017``, ``2r101``), ratios, floats, decimals (``1.5M``);
+    all else is a symbol."""
     try:
         found = _NUMBER.match(token)
         if found is not None:
@@ -149,7 +151,8 @@ def _parse_collection(tokens: list[str], at: int) -> tuple[Any, int]:
 
 
 def _skip_prefixes(tokens: list[str], at: int) -> int:
-    """Skip the prefixes of a form: a discarded form, metadata (``^:m``, ``^{…}``), or a tag (including ``#`` of ``#"…"``)."""
+    """Skip the prefixes of a form: a discarded form, metadata (``^:m``, ``^{…}``),
+    or a tag (including ``#`` of ``#"…"``)."""
     token = tokens[at]
     if token in ("#_", "^"):
         _, after = parse(tokens, at + 1)

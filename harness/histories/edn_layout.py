@@ -1,7 +1,8 @@
 """The fastest path for EDN: if all lines have the same layout, text substitution turns them into JSON.
 
-``{:type :ok, :f :read, :value [1 nil], :process 3}`` becomes ``["ok","read",[1,null],3]``. If a line has another layout, or
-holds anything but integers, ``nil``, vectors and transaction steps, JSON decoding fails and a slower parser takes over.
+``{:type :ok, :f :read, :value [1 nil], :process 3}`` becomes ``["ok","read",[1,null],3]``. If a line has another
+layout, or holds anything but integers, ``nil``, vectors and transaction steps, JSON decoding fails and a slower parser
+takes over.
 """
 
 import re
@@ -47,7 +48,8 @@ class Layout:
 
     @classmethod
     def of(cls, line: str, key_field: str | None) -> Self | None:
-        """Infer the layout from a line that holds one event. Returns None if text substitution cannot convert the line."""
+        """Infer the layout from a line that holds one event.
+        Returns None if text substitution cannot convert the line."""
         if line[:1] != "{" or line[-1:] != "}" or '"' in line:
             return None
         names = {f":{name}": name for name in ("type", "f", "process", "value", "time", "index")}
@@ -81,7 +83,8 @@ class Layout:
         return cls(replacements, fields)
 
     def events(self, text: str, names: FunctionNames) -> list[Event] | None:
-        """Parse ``text``, which consists of whole lines, into events. Returns None if any line has a different layout."""
+        """Parse ``text``, which consists of whole lines, into events.
+        Returns None if any line has a different layout."""
         if '"' in text or "\\" in text:
             return None
         if not text.endswith("\n"):

@@ -1,8 +1,8 @@
 """Reports of etcd's robustness tests: ``client-*/operations.json``, with one record per request.
 
 A put is a write and a get is a read. A transaction that puts if a key is at a given revision is a compare-and-set; the
-replies show which value that revision had. Other transactions are checked key by key. A key attached to a lease may disappear
-once the lease is revoked. Range reads and reads at old revisions are skipped.
+replies show which value that revision had. Other transactions are checked key by key. A key attached to a lease may
+disappear once the lease is revoked. Range reads and reads at old revisions are skipped.
 """
 
 import re

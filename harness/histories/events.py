@@ -1,4 +1,5 @@
-"""The format-independent history event (an invocation or a completion), and the canonical names of functions and types."""
+"""The format-independent history event (an invocation or a completion),
+and the canonical names of functions and types."""
 
 import re
 from collections.abc import Mapping
@@ -29,7 +30,8 @@ class FormatError(ValueError):
 
 
 class NeedsGeneralReader(ValueError):
-    """A fast path met a record that it cannot interpret. The file must be read again with ``ReadTask.general_reader``."""
+    """A fast path met a record that it cannot interpret. The file must be read again with
+    ``ReadTask.general_reader``."""
 
 
 def decode_utf8(data: bytes, path: Path | str, line: int = 1, hint: str = "") -> str:
@@ -102,7 +104,8 @@ IGNORED = "ignore"
 class FunctionNames(dict[Any, str]):
     """Maps a function as written (``:compare-and-set``, ``GET``, ``compareAndSet``) to its canonical name.
 
-    The user's mappings (``own``) take precedence; mapping to ``ignore`` drops an operation. Unknown names are kept as they are.
+    The user's mappings (``own``) take precedence; mapping to ``ignore`` drops an operation.
+    Unknown names are kept as they are.
     """
 
     def __init__(self, own: Mapping[str, str] | None = None) -> None:

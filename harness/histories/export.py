@@ -97,7 +97,8 @@ def write_native(path: Path, history: Iterable[Operation], *, metadata: Metadata
 def export_run(directory: Path, target: Path) -> None:
     """Write a run's history in the format that the target's suffix names. Raises UserError."""
     case = Case(RecordedRun(directory), load_plan(directory / "plan.json"))
-    # Omit local reads, which may be stale by design. Export results caused by an injected corruption as indeterminate (info).
+    # Omit local reads, which may be stale by design.
+    # Export results caused by an injected corruption as indeterminate (info).
     excused = {(call.process, call.seq) for call in case.calls if call.index in case.excused}
     history = [
         msgspec.structs.replace(op, type="info") if op.type == "ok" and (op.process, op.seq) in excused else op

@@ -1,4 +1,5 @@
-"""When faults were active, according to a history's nemesis events: ``:start`` to ``:stop``, ``:kill`` to ``:start``, …"""
+"""When faults were active, according to a history's nemesis events: ``:start`` to ``:stop``, ``:kill`` to ``:start``,
+…"""
 
 import re
 from bisect import bisect_left, bisect_right

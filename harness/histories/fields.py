@@ -1,9 +1,10 @@
-"""Infer the role of each field of a record: ``client``, ``op``, ``start_ms`` and the other names that custom formats use.
+"""Infer the role of each field of a record: ``client``, ``op``,
+``start_ms`` and the other names that custom formats use.
 
-A record is either an *event* (an invocation or a completion, distinguished by its ``type``) or a whole *operation* with its
-call and return. Names are compared without case, separators and units. A nested field is named by its path,
-``result.error`` (see ``flatten``). The user assigns any remaining roles with ``--fields``, and ``unknown_fields`` decides
-whether a field without a role may be ignored.
+A record is either an *event* (an invocation or a completion, distinguished by its ``type``) or a whole *operation* with
+its call and return. Names are compared without case, separators and units. A nested field is named by its path,
+``result.error`` (see ``flatten``). The user assigns any remaining roles with ``--fields``, and ``unknown_fields``
+decides whether a field without a role may be ignored.
 """
 
 import re
@@ -60,7 +61,8 @@ ROLES: dict[str, str] = {
     "new": "new newval swap desired to",
     "id": "id opid operationid requestid callid",
 }
-"""Each role's field names, least ambiguous first. If a record has both ``end`` and ``return``, ``return`` is the result."""
+"""Each role's field names, least ambiguous first.
+If a record has both ``end`` and ``return``, ``return`` is the result."""
 ROLE_BY_NAME = {name: role for role, names in ROLES.items() for name in [role, *names.split()]} | {
     "start": "call",
     "found": "found",
@@ -267,7 +269,8 @@ _TYPE_SPELLINGS = {
     "deadlineexceeded cancelled canceled disconnected lost noresponse noanswer",
 }
 EVENT_TYPES: dict[str, str] = {name: type_ for type_, names in _TYPE_SPELLINGS.items() for name in names.split()}
-"""Maps an event type in the file to Jepsen's type. Errors map to ``info``, since the operation may have taken effect."""
+"""Maps an event type in the file to Jepsen's type.
+Errors map to ``info``, since the operation may have taken effect."""
 
 
 _FLAGS = frozenset({"ok", "success", "succeeded", "successful", "completedok"})
@@ -301,7 +304,8 @@ def _fits(role: str, column: str, rows: Sequence[Mapping[str, Any]]) -> bool:
 
 
 def parse_pairs(texts: Iterable[str], option: str) -> dict[str, str]:
-    """Parse ``a=b,c=d`` into a dict. In ``--fields``, the fields of a repeated role are joined by ``+``. Raises ValueError."""
+    """Parse ``a=b,c=d`` into a dict. In ``--fields``, the fields of a repeated role are joined by ``+``.
+    Raises ValueError."""
     found: dict[str, str] = {}
     for pair in filter(None, map(str.strip, ",".join(texts).split(","))):
         left, _, right = map(str.strip, pair.partition("="))

@@ -70,15 +70,24 @@ def check_file(
     encoding: str | None = None,
     level: str | None = None,
 ) -> CheckResult:
-    """Check whether the history in a file is linearizable: PASS, FAIL with the operations that prove it, or INCONCLUSIVE.
+    """Check whether the history in a file is linearizable: PASS, FAIL with the operations that prove it,
+    or INCONCLUSIVE.
 
-    ``init``: the initial value of every key, or ``ANY`` if unknown. ``nothing``: the meaning of a nil read; by default as
-    in the format's own tools. ``level``: an isolation or consistency level.
+    ``init``: the initial value of every key, or ``ANY`` if unknown. ``nothing``: the meaning of a nil read; by default
+    as in the format's own tools. ``level``: an isolation or consistency level.
 
-    Raises FormatError or OSError for an unreadable file, and ValueError for a model that is unknown or does not support the
-    history's functions.
+    Raises FormatError or OSError for an unreadable file,
+    and ValueError for a model that is unknown or does not support the history's functions.
     """
-    given = ReadOptions(format, key_field, fails, nothing or "strict", dict(fields or {}), dict(names or {}), order)
+    given = ReadOptions(
+        format,
+        key_field,
+        fails,
+        nothing=nothing or "strict",
+        fields=dict(fields or {}),
+        names=dict(names or {}),
+        order=order,
+    )
     options = _Options(model, init, nothing, engine, steps, configurations, level)
     with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
         stream = Stream(stored, given)
@@ -115,7 +124,8 @@ def _check_export(export: Export, stream: Stream, options: _Options) -> CheckRes
 
 
 def _expect_same_verdict(stricter: Stream, options: _Options) -> None:
-    """Raise ValueError if the history fails once an unsuccessful compare-and-set is taken to have found another value."""
+    """Raise ValueError if the history fails once an unsuccessful compare-and-set is taken to have found another
+    value."""
     if _check_history(stricter.history(), stricter, options).verdict is Verdict.FAIL:
         raise ValueError(
             f"{stricter.stored.name}: the verdict depends on what an unsuccessful compare-and-set means. Choose one:\n"
@@ -139,7 +149,8 @@ class _Options(NamedTuple):
 
 
 def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _Options) -> CheckResult | None:
-    """Check only the key that the fast path rejected. Returns FAIL, or None if the verdict may depend on the other keys."""
+    """Check only the key that the fast path rejected.
+    Returns FAIL, or None if the verdict may depend on the other keys."""
     notes = list(illegal.part.notes)
     result = _check_history(illegal.part, stream, options, whole=False)
     if result.verdict is not Verdict.FAIL or result.stats.get("notes", []) != notes:
@@ -155,7 +166,8 @@ def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _Options)
 def _check_history(
     history: History, stream: Stream, options: _Options, known: Model | None = None, *, whole: bool = True
 ) -> CheckResult:
-    """Check a history. ``known``: the model, if the file names it. ``whole``: False if this is only part of the file."""
+    """Check a history. ``known``: the model, if the file names it.
+    ``whole``: False if this is only part of the file."""
     model, init, level = options.model, options.init, options.level
     model = known.name if known else model
     if all(op.pending for op in history.ops):

@@ -1,4 +1,5 @@
-"""Interpret a history: parse its initial value, and find other interpretations under which an illegal history is legal."""
+"""Interpret a history: parse its initial value,
+and find other interpretations under which an illegal history is legal."""
 
 import shlex
 from collections.abc import Iterable
@@ -30,7 +31,8 @@ def parse_init(text: str | None) -> Any:
 def legal_interpretations(
     history: History, model: Model, result: Result, *, init_given: bool, steps: int = 200_000
 ) -> list[str]:
-    """Other interpretations under which an illegal history would be legal. They are hints and do not change the verdict."""
+    """Other interpretations under which an illegal history would be legal.
+    They are hints and do not change the verdict."""
     if model.consistency in WEAK:
         return []
     part = history.only(result.key) if model.keyed else history
@@ -97,7 +99,8 @@ def _observed_values(history: History) -> list[Any]:
 
 
 def unify_numbers_and_strings(history: History) -> History | None:
-    """If integers are written but strings are read (1 and "1"), or the reverse, convert all to integers. Otherwise None."""
+    """If integers are written but strings are read (1 and "1"), or the reverse, convert all to integers.
+    Otherwise None."""
     written_types = _item_types(op.value for op in history.ops if op.f != "read")
     read_types = _item_types(op.result for op in history.ops if op.f == "read")
     if (written_types, read_types) not in (({int}, {str}), ({str}, {int})):

@@ -1,8 +1,9 @@
-"""The ``history.edn`` of Jepsen and Knossos: one map per event, either one per line or all in a vector, list or map field.
+"""The ``history.edn`` of Jepsen and Knossos: one map per event, either one per line or all in a vector,
+list or map field.
 
-Field names may be keywords or strings. A transaction ``[[f key value] …]`` needs no ``:f``. Simple lines are parsed with
-one regular expression per chunk, and all others by the full parser (``edn``). Maps with other fields than Jepsen's are
-treated as records of a custom format (``records``).
+Field names may be keywords or strings. A transaction ``[[f key value] …]`` needs no ``:f``. Simple lines are parsed
+with one regular expression per chunk, and all others by the full parser (``edn``). Maps with other fields than Jepsen's
+are treated as records of a custom format (``records``).
 """
 
 import itertools
@@ -88,7 +89,8 @@ def _key_field(task: ReadTask) -> str:
 
 
 def _has_custom_fields(form: dict[Any, Any]) -> bool:
-    """Whether a successful completion has a field that Jepsen's checkers would ignore, but that may hold a result or status."""
+    """Whether a successful completion has a field that Jepsen's checkers would ignore,
+    but that may hold a result or status."""
     for name, value in form.items():
         if name in FIELDS or name == ":key" or is_context(name):
             continue
@@ -98,7 +100,8 @@ def _has_custom_fields(form: dict[Any, Any]) -> bool:
 
 
 def _may_have_custom_fields(piece: bytes) -> bool:
-    """Like ``_has_custom_fields`` for a chunk of text. It parses one line for each keyword that is not one of Jepsen's."""
+    """Like ``_has_custom_fields`` for a chunk of text.
+    It parses one line for each keyword that is not one of Jepsen's."""
     tried = set()
     for found in _OTHER_FIELD.finditer(piece):
         line = piece[piece.rfind(b"\n", 0, found.start()) + 1 : piece.find(b"\n", found.end()) + 1 or None]
@@ -258,7 +261,8 @@ class _LineReader:
 
     @classmethod
     def of(cls, text: bytes, task: ReadTask) -> Self | None:
-        """Build a reader for the field order of the text's first map. Returns None if that map needs the full parser."""
+        """Build a reader for the field order of the text's first map.
+        Returns None if that map needs the full parser."""
         first = next((line for line in text.splitlines() if line.strip() and line.lstrip()[:1] != b";"), b"")
         opened = re.match(_OPENING, line := first.decode(errors="replace"))
         if opened is None:
@@ -306,7 +310,8 @@ class _LineReader:
     ) -> tuple[list[Event], int]:
         """Parse the remaining lines one by one, and merge their events with those that are already parsed.
 
-        Stops at the first line that is not a complete event. Returns the events and that line's number (0 if there is none).
+        Stops at the first line that is not a complete event.
+        Returns the events and that line's number (0 if there is none).
         """
         events: list[Event] = []
         remaining = iter(parsed)

@@ -1,8 +1,8 @@
 """Jepsen's logs and ``history.txt``: ``INFO  jepsen.util - 3<TAB>:invoke<TAB>:cas<TAB>[1 2]``, also wrapped in JSON.
 
-Other lines are skipped. In this format ``:fail :cas`` means that the operation ran and found another value, and a completion
-may have a keyword such as ``:timed-out`` in place of its value. Failed reads and writes did not happen. Nor did any failed
-operation with an error message after its value, as newer Jepsen versions write it.
+Other lines are skipped. In this format ``:fail :cas`` means that the operation ran and found another value, and a
+completion may have a keyword such as ``:timed-out`` in place of its value. Failed reads and writes did not happen. Nor
+did any failed operation with an error message after its value, as newer Jepsen versions write it.
 """
 
 import csv
@@ -106,7 +106,8 @@ def _events(file: BinaryIO, task: ReadTask) -> Iterator[Event]:
 
 
 def _split_events(tokens: list[str]) -> Iterator[tuple[str, str, str, list[str]]]:
-    """(process, type, function, remaining tokens) of each event on a line; concurrent writers can put several on one."""
+    """(process, type, function, remaining tokens) of each event on a line;
+    concurrent writers can put several on one."""
     starts = [0]
     depth = 0
     for at in range(3, len(tokens) - 2):

@@ -1,7 +1,8 @@
 """The fast path for long histories of read/write registers: numeric columns instead of one object per operation.
 
-It either passes the history or names a key that violates linearizability, which the general path then explains. For anything
-unusual (faults, mismatched replies, contradictory orders) it returns None, and the general path reads the file again.
+It either passes the history or names a key that violates linearizability, which the general path then explains. For
+anything unusual (faults, mismatched replies, contradictory orders) it returns None, and the general path reads the file
+again.
 """
 
 from collections.abc import Iterable
@@ -80,7 +81,8 @@ def _numbers(found: Iterable[Any], count: int) -> Ints:
 
 
 def _numbered(values: list[Any]) -> tuple[Ints, dict[Any, int]]:
-    """Assign an integer id to each distinct value. Returns the values as an array of ids, and the map from value to id."""
+    """Assign an integer id to each distinct value.
+    Returns the values as an array of ids, and the map from value to id."""
     numbers = {value: number for number, value in enumerate(dict.fromkeys(values))}
     return _numbers(map(numbers.__getitem__, values), len(values)), numbers
 
@@ -130,7 +132,8 @@ class _Table:
         self.values += values
 
     def columns(self, init: Any) -> tuple[Columns, dict[str, Any]]:
-        """Return the input columns for the zones algorithm (Gibbons and Korach's register check), and operation counts."""
+        """Return the input columns for the zones algorithm (Gibbons and Korach's register check),
+        and operation counts."""
         kinds = np.concatenate(self.kinds)
         processes = np.concatenate(self.processes)
         if not {len(self.times), len(self.indices)} <= {0, len(self.kinds)} or (self.by_time and not self.times):

@@ -1,7 +1,7 @@
 """JSON histories. The native format has one ``NativeEvent`` per line; ``schema()`` returns its JSON schema.
 
-This module also reads arrays of objects, a map that holds one (``{"history": […]}``), objects that span lines, other field
-names, and one object per whole operation (see ``records``). Markers between phases are skipped.
+This module also reads arrays of objects, a map that holds one (``{"history": […]}``), objects that span lines, other
+field names, and one object per whole operation (see ``records``). Markers between phases are skipped.
 """
 
 import ast
@@ -48,17 +48,20 @@ class NativeEvent(msgspec.Struct, omit_defaults=True):
     """A function of the model: read, write, cas, delete, append, …"""
     key: Any = None
     value: Any = None
-    """Invocation: the value to write, or [expected, new] for a cas. Completion: the value read, or the invocation's value."""
+    """Invocation: the value to write, or [expected, new] for a cas.
+    Completion: the value read, or the invocation's value."""
     index: int | None = None
     time_ns: int | None = None
-    """When the request was first sent (invocation) or the reply was read (completion). If absent, line order is used."""
+    """When the request was first sent (invocation) or the reply was read (completion).
+    If absent, line order is used."""
     intended_ns: int | None = None
     """When the operation was scheduled."""
     error: str | None = None
     node: int | str | None = None
     """The node that answered."""
     applied: bool | None = None
-    """Whether a completed cas swapped. A cas that found another value is ``ok``, with ``applied: false`` and ``seen``."""
+    """Whether a completed cas swapped.
+    A cas that found another value is ``ok``, with ``applied: false`` and ``seen``."""
     seen: Any = msgspec.UNSET
     """The value that a failed cas found, or the length of the list after an append."""
     model: str | None = None
@@ -88,7 +91,8 @@ EXAMPLE = '{"type": "invoke", "process": 0, "f": "read", "key": "x", "value": nu
 
 
 def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
-    """The events in a JSON file. A truncated last line is skipped with a note; any other bad line raises FormatError."""
+    """The events in a JSON file. A truncated last line is skipped with a note;
+    any other bad line raises FormatError."""
     head = b"".join(itertools.islice(file, SAMPLE_LINES)).removeprefix(BOM_UTF8)
     fields = None if task.general_reader else _event_fields(head, task)
     if fields is None:
@@ -114,7 +118,8 @@ def blocks(file: BinaryIO, task: ReadTask) -> Iterator[Block]:
 
 
 def _expect_regular(events: list[Event], *, errors: bool) -> None:
-    """Raise NeedsGeneralReader if an ``ok`` event may hide a failure: it has an error, or its value may be or hold a status."""
+    """Raise NeedsGeneralReader if an ``ok`` event may hide a failure: it has an error,
+    or its value may be or hold a status."""
     if errors and any(event.error and event.type == "ok" for event in events):
         raise NeedsGeneralReader
     arguments = None

@@ -1,7 +1,7 @@
 """Decide the order of events if their times, indexes and line order disagree.
 
-If two of the three agree, their order is used. If only two exist, times or indexes override line order. A note reports which
-order was used.
+If two of the three agree, their order is used. If only two exist, times or indexes override line order.
+A note reports which order was used.
 """
 
 import itertools
@@ -77,7 +77,8 @@ class OrderTracker:
 
 
 def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: list[str]) -> tuple[Clock, list[Event]]:
-    """Return what orders the events ("time", or "place" for their position in the list), and the events sorted by it."""
+    """Return what orders the events ("time", or "place" for their position in the list),
+    and the events sorted by it."""
     by_index = events
     if tally.has_indices:
         by_index = sorted(events, key=lambda event: -1 if event.index is None else event.index)

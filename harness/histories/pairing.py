@@ -19,7 +19,8 @@ LOCKS = frozenset({"acquire", "renew", "release"})
 class Block(NamedTuple):
     events: list[Event]
     line: int = 0
-    """The line number of the first event, if events are on consecutive lines; 0 if each event stores its own line number."""
+    """The line number of the first event, if events are on consecutive lines;
+    0 if each event stores its own line number."""
 
     def numbered_events(self) -> list[Event]:
         if self.line:
@@ -58,8 +59,9 @@ class Reading(NamedTuple):
 class Pairing:
     """Builds a history from events. Each client's events must be fed in the order in which they happened.
 
-    An operation stays pending if it never completes, or if its client first invokes another. An ``info`` may still be followed
-    by a real completion. Raises FormatError for a completion without an invocation, and for missing or decreasing times.
+    An operation stays pending if it never completes, or if its client first invokes another. An ``info`` may still be
+    followed by a real completion. Raises FormatError for a completion without an invocation, and for missing or
+    decreasing times.
     """
 
     def __init__(self, reading: Reading) -> None:
@@ -201,7 +203,8 @@ class Pairing:
         raise self.error(event, f"expected [key value] as the value, found {show_value(value)}")
 
     def _lock(self, key: Any, value: Any) -> tuple[Any, Any]:
-        """Return (key, value) with the lock's name as the key. The name is a string value, or a map's ``lock`` or ``name``."""
+        """Return (key, value) with the lock's name as the key.
+        The name is a string value, or a map's ``lock`` or ``name``."""
         if key is not None or value is None or not self.reading.locks_by_name:
             return key, value
         if isinstance(value, str):
@@ -254,7 +257,8 @@ def _matches(invocation: Event, event: Event) -> bool:
 
 
 def _process_of(event: Event, in_flight: list[tuple[int, Event]], path: Path | str) -> int:
-    """Find the process of a completion that names none: that of the only operation in flight, or of the only matching one."""
+    """Find the process of a completion that names none: that of the only operation in flight,
+    or of the only matching one."""
     fitting = [one for one in in_flight if len(in_flight) == 1 or _matches(one[1], event)]
     if len(fitting) == 1:
         in_flight.remove(fitting[0])

@@ -1,4 +1,5 @@
-"""Records inside a program's log, such as ``12:00:01 INFO {"type": "invoke", …}``. The prefix of each line is dropped."""
+"""Records inside a program's log, such as ``12:00:01 INFO {"type": "invoke", …}``.
+The prefix of each line is dropped."""
 
 import io
 import re

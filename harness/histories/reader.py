@@ -78,12 +78,14 @@ def read_history(
 ) -> History:
     """The operations in a file, a folder of Jepsen's store, or an archive. Raises FormatError or OSError.
 
-    ``key_field``: the field with the key, or ``value`` for ``[key value]``; by default ``key`` if it exists. ``fails``: the
-    meaning of a failed compare-and-set; by default the format's. ``fields`` (role -> field) and ``names`` (function in the
-    file -> function of the model) supply what cannot be inferred. ``order``: which of time, index and lines wins if they
-    disagree.
+    ``key_field``: the field with the key, or ``value`` for ``[key value]``; by default ``key`` if it exists. ``fails``:
+    the meaning of a failed compare-and-set; by default the format's. ``fields`` (role -> field) and ``names`` (function
+    in the file -> function of the model) supply what cannot be inferred. ``order``: which of time, index and lines wins
+    if they disagree.
     """
-    given = ReadOptions(format, key_field, fails, nothing, dict(fields or {}), dict(names or {}), order)
+    given = ReadOptions(
+        format, key_field, fails, nothing, fields=dict(fields or {}), names=dict(names or {}), order=order
+    )
     with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
         return Stream(stored, given).history()
 
@@ -123,7 +125,14 @@ class Stream:
     def new_task(self) -> ReadTask:
         given = self.given
         field = None if given.key_field == "value" else given.key_field
-        task = ReadTask(self.stored.name, [], FunctionNames(given.names), given.fields, field, given.fails)
+        task = ReadTask(
+            self.stored.name,
+            notes=[],
+            names=FunctionNames(given.names),
+            fields=given.fields,
+            key_field=field,
+            fails=given.fails,
+        )
         task.general_reader = self.general_reader
         return task
 
@@ -188,7 +197,8 @@ class Stream:
         return pair_blocks(blocks, reading)
 
     def in_order(self, wrong: FormatError | None) -> tuple[Clock, History]:
-        """Reread the file and sort its events. ``wrong``, the first read's error, is raised again if sorting does not help."""
+        """Reread the file and sort its events.
+        ``wrong``, the first read's error, is raised again if sorting does not help."""
         tracker = OrderTracker()
         events = [event for block in tracker.watch(self.blocks()) for event in block.numbered_events()]
         if wrong is not None and not tracker.contradicts:
@@ -200,7 +210,8 @@ class Stream:
             raise wrong or error from None
 
     def expect_keys(self, history: History) -> None:
-        """Refuse a --key-field that no operation has: operations on many keys, checked as one key, are almost never legal."""
+        """Refuse a --key-field that no operation has: operations on many keys, checked as one key,
+        are almost never legal."""
         field = self.given.key_field
         every = (*history.ops, *history.failed)
         if not field or field == "value":
@@ -228,7 +239,8 @@ def _without_ignored(block: Block) -> Block:
 
 
 def drop_anonymous_events(blocks: Iterable[Block], task: ReadTask, *, strict: bool = False) -> Iterator[Block]:
-    """Drop events that name no process, unless no event names one. With ``strict``, raise FormatError unless they are info."""
+    """Drop events that name no process, unless no event names one.
+    With ``strict``, raise FormatError unless they are info."""
     named = False
     held: list[Event] = []
     for block in blocks:

@@ -56,7 +56,8 @@ _FUNCTION_CODES = {0: "read", 1: "write", 2: "append"}
 
 
 def _decode_function_codes(rows: list[Row], fields: Fields, task: ReadTask) -> None:
-    """Translate numeric functions with ``_FUNCTION_CODES``, provided that function 0 looks like a read (it has no value)."""
+    """Translate numeric functions with ``_FUNCTION_CODES``,
+    provided that function 0 looks like a read (it has no value)."""
     name = fields.names.get("f")
     if name is None or not fields.whole_operations or not {"key", "value", "result"} <= fields.names.keys():
         return
@@ -274,7 +275,8 @@ class _Reader:
     def duration_units(
         self, times: list[Any], durations: list[Any], unit: int | None, scale: int, line: int
     ) -> tuple[int, int]:
-        """Return the nanoseconds per unit for timestamps and for durations, so that a duration can be added to a timestamp."""
+        """Return the nanoseconds per unit for timestamps and for durations,
+        so that a duration can be added to a timestamp."""
         known = self.fields.units.get("duration")
         if known is None:
             duration_scale = scale if scale > 1 else ns_per_unit(_present(durations))

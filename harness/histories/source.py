@@ -1,7 +1,8 @@
 """Open a history from a file, a folder of Jepsen's store, or an archive. All unpacking and decoding happens here.
 
-The result is always UTF-8 with ``\n`` line endings and no byte-order mark. The input may be UTF-16 or UTF-32, have CR or CRLF
-line endings, and be packed with gzip, bzip2, xz, zip or tar. A code page cannot be detected, so it needs ``encoding``.
+The result is always UTF-8 with ``\n`` line endings and no byte-order mark. The input may be UTF-16 or UTF-32, have CR
+or CRLF line endings, and be packed with gzip, bzip2, xz, zip or tar. A code page cannot be detected, so it needs
+``encoding``.
 """
 
 import bz2
@@ -203,7 +204,8 @@ def is_history_folder(path: Path) -> bool:
 
 
 class HistorySource:
-    """A context manager for the text files of the history at a path. Raises FormatError if there is none, or several."""
+    """A context manager for the text files of the history at a path.
+    Raises FormatError if there is none, or several."""
 
     def __init__(self, path: Path, encoding: str | None = None) -> None:
         self.path = path

@@ -1,7 +1,7 @@
 """Histories in CSV, TSV and spreadsheet exports. A row is an event or a whole operation (see ``records``).
 
-Cells may be separated by commas, semicolons, tabs or bars. A leading ``sep=;``, a title above the header, empty rows and
-columns, quoted cells, decimal commas, and JSON or EDN lists in a cell are all supported.
+Cells may be separated by commas, semicolons, tabs or bars. A leading ``sep=;``, a title above the header, empty rows
+and columns, quoted cells, decimal commas, and JSON or EDN lists in a cell are all supported.
 """
 
 import csv

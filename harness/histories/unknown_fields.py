@@ -1,8 +1,9 @@
 """The rule for fields whose meaning is unknown: refuse the file if one of them could change the verdict.
 
-An unknown field is harmless only if it cannot be the value or the outcome of an operation that would count as successful. It
-could be the *value* if it is set in operations that have no value. It could be the *outcome* (or the key) if successful
-operations share a few distinct values of it, or if it mentions a failure. Identifiers, measurements and constants are harmless.
+An unknown field is harmless only if it cannot be the value or the outcome of an operation that would count as
+successful. It could be the *value* if it is set in operations that have no value. It could be the *outcome* (or the
+key) if successful operations share a few distinct values of it, or if it mentions a failure. Identifiers, measurements
+and constants are harmless.
 """
 
 import re
@@ -72,7 +73,8 @@ class _Suspect(NamedTuple):
 def reject_ambiguous_fields(
     successes: Sequence[Success], unknown: Sequence[str], fields: Fields, task: ReadTask
 ) -> None:
-    """Raise FormatError if an unknown field could change the verdict. The message suggests ``--fields`` options for it."""
+    """Raise FormatError if an unknown field could change the verdict.
+    The message suggests ``--fields`` options for it."""
     written = set()
     if unknown:
         written = {op.argument for op in successes if op.f in WRITES} - {None}
@@ -93,7 +95,8 @@ def reject_ambiguous_fields(
 
 
 def ask_for_role(name: str, example: Any, roles: Sequence[str], *, required: bool = False) -> str:
-    """Build the message that asks the user to pick one of ``roles`` (likeliest first). ``required``: do not offer "ignore"."""
+    """Build the message that asks the user to pick one of ``roles`` (likeliest first).
+    ``required``: do not offer "ignore"."""
     roles = roles if required else [*roles, "ignore"]
     options = [(f"--fields {shlex.quote(f'{role}={name}')}", _MEANINGS[role]) for role in roles]
     width = max(len(option) for option, _ in options)

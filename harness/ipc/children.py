@@ -16,7 +16,8 @@ Label = TypeVar("Label")
 
 
 class Children(Generic[Label]):
-    """The children of a single-threaded supervisor, each with a label. ``wake`` becomes readable when one may have exited."""
+    """The children of a single-threaded supervisor, each with a label.
+    ``wake`` becomes readable when one may have exited."""
 
     def __init__(self) -> None:
         self.labels: dict[int, Label] = {}
@@ -79,7 +80,8 @@ def wait_or_kill(process: subprocess.Popen[bytes], within_s: float) -> None:
 
 
 def die_with_parent(parent: int) -> None:
-    """Make the kernel kill this process, even if paused, when the thread that forked it ends. Linux only, else OSError."""
+    """Make the kernel kill this process, even if paused, when the thread that forked it ends.
+    Linux only, else OSError."""
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
     if prctl is None or prctl(_PR_SET_PDEATHSIG, signal.SIGKILL):
         raise OSError(

@@ -1,7 +1,7 @@
 """The wire format of a ``SeqQueue``: frames of msgpack messages, with a header that names the sender and recipients.
 
-Frame: ``source u32 | incarnation u32 | message count u16 | target count u16 | one u32 per target``, little endian, then one
-msgpack array of messages. The network reads the header and nothing else.
+Frame: ``source u32 | incarnation u32 | message count u16 | target count u16 | one u32 per target``, little endian, then
+one msgpack array of messages. The network reads the header and nothing else.
 """
 
 import struct

@@ -1,10 +1,12 @@
 """A queue between two processes that keeps working correctly if either of them dies.
 
 Rules
-* SOCK_SEQPACKET: a packet is sent in one call and arrives whole or not at all; the other end sees EOF when its peer dies.
-* A kernel refuses packets above the socket's buffer, which may be small. A frame that is too long for one packet is sent in
-  pieces, and the receiver drops an incomplete frame whose sender died or gave up before the last piece.
-* If the peer died with unread input, recv fails once with ECONNRESET *before* returning the peer's last packets, so we retry.
+* SOCK_SEQPACKET: a packet is sent in one call and arrives whole or not at all;
+  the other end sees EOF when its peer dies.
+* A kernel refuses packets above the socket's buffer, which may be small. A frame that is too long for one packet is
+  sent in pieces, and the receiver drops an incomplete frame whose sender died or gave up before the last piece.
+* If the peer died with unread input, recv fails once with ECONNRESET *before* returning the peer's last packets,
+  so we retry.
 """
 
 import queue
@@ -23,7 +25,8 @@ KERNEL_BYTES = 32
 MAX_FRAME_BYTES = 131_072
 """The limit for frames with more than one message."""
 MAX_PACKET_BYTES = MAX_FRAME_BYTES + 4096
-"""Longer items are split even if the socket would take them, because every receiver keeps a buffer of twice this size."""
+"""Longer items are split even if the socket would take them,
+because every receiver keeps a buffer of twice this size."""
 LONGEST_BYTES = 128 << 20
 """The maximum frame size. It is enough for a message that carries a maximum-length list of maximum-size values."""
 PIECE = struct.Struct("<IHH")
@@ -38,7 +41,8 @@ class SeqQueue:
         self._socket = sock
         space = sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) - KERNEL_BYTES - PIECE.size
         self.packet_bytes = min(MAX_PACKET_BYTES, space // 2)
-        """Packets up to this size are whole items; longer ones are pieces of a split item. Both ends compute the same value."""
+        """Packets up to this size are whole items; longer ones are pieces of a split item.
+        Both ends compute the same value."""
         self.send_packet = sock.send
         """Sends an item of at most ``packet_bytes``, without waiting; raises the errors of the socket."""
         self._buffer = memoryview(bytearray(PIECE.size + 2 * self.packet_bytes))
@@ -68,10 +72,11 @@ class SeqQueue:
         self.__init__(socket.socket(fileno=duplicate.detach()))  # type: ignore[misc]
 
     def put(self, item: bytes, block: bool = True, timeout: float | None = None) -> None:
-        """Send an item. Raises queue.Full on timeout, EOFError if the peer is gone, and ValueError if the item is too long.
+        """Send an item. Raises queue.Full on timeout, EOFError if the peer is gone,
+        and ValueError if the item is too long.
 
-        An item that exceeds the socket's buffer can be sent only while the peer reads. If ``put`` times out, the peer drops
-        the part that it has received.
+        An item that exceeds the socket's buffer can be sent only while the peer reads. If ``put`` times out, the peer
+        drops the part that it has received.
         """
         if not item:
             raise ValueError("an empty frame would look like the end of the queue")
@@ -88,7 +93,8 @@ class SeqQueue:
                     raise EOFError("the other end of the mailbox is gone") from None
 
     def packets(self, item: bytes) -> list[bytes]:
-        """Split an item into packets. Pieces exceed ``packet_bytes``, which marks them as pieces. ValueError if too long."""
+        """Split an item into packets. Pieces exceed ``packet_bytes``, which marks them as pieces.
+        ValueError if too long."""
         length, whole = len(item), self.packet_bytes
         if length <= whole:
             return [item]
@@ -129,7 +135,8 @@ class SeqQueue:
                 return item
 
     def _join(self, size: int) -> bytes | None:
-        """Store the piece just received, and return the item if it is now complete. An item with a missing piece is dropped."""
+        """Store the piece just received, and return the item if it is now complete.
+        An item with a missing piece is dropped."""
         number, index, count = PIECE.unpack_from(self._buffer)
         if index == 0:
             self._joining_number, self._pieces = number, []
@@ -157,7 +164,8 @@ class SeqQueue:
         self._socket.close()
 
     def _wait(self, event: int, until: float | None) -> bool:
-        """Return whether the poll ``event`` occurs before ``until``, a ``time.monotonic()`` deadline (None: wait forever)."""
+        """Return whether the poll ``event`` occurs before ``until``,
+        a ``time.monotonic()`` deadline (None: wait forever)."""
         poll = select.poll()
         poll.register(self._socket, event)
         return bool(poll.poll(None if until is None else max(0.0, (until - time.monotonic()) * 1000)))

@@ -1,4 +1,5 @@
-"""The services that Maelstrom nodes can use: ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``. No fault affects them."""
+"""The services that Maelstrom nodes can use: ``lin-kv``, ``seq-kv``, ``lww-kv`` and ``lin-tso``.
+No fault affects them."""
 
 import json
 import random
@@ -26,12 +27,14 @@ def key_of(body: dict[str, Any]) -> Any:
 
 
 def _identity(value: Any) -> str:
-    """A canonical form for comparing JSON values: ``1``, ``"1"`` and ``true`` differ, and field order does not matter."""
+    """A canonical form for comparing JSON values: ``1``, ``"1"`` and ``true`` differ,
+    and field order does not matter."""
     return json.dumps(value, sort_keys=True)
 
 
 def operate(held: Any, body: dict[str, Any], create: bool = True) -> tuple[dict[str, Any], Any]:
-    """Apply a request to a key whose value is ``held`` or ABSENT. Returns (reply, new value or UNCHANGED). Raises Refusal."""
+    """Apply a request to a key whose value is ``held`` or ABSENT. Returns (reply, new value or UNCHANGED).
+    Raises Refusal."""
     kind = body.get("type")
     if kind == "read":
         if held is ABSENT:
@@ -69,7 +72,8 @@ class Sequential:
         self.newest = 0
         """The number of changes so far, which identifies the newest state."""
         self.values: dict[Any, list[tuple[int, Any]]] = {}
-        """Each key's versions as (state number, value), oldest first. Versions that no read can return any more are dropped."""
+        """Each key's versions as (state number, value), oldest first.
+        Versions that no read can return any more are dropped."""
         self.seen: dict[str, int] = {}
 
     def ask(self, caller: str, body: dict[str, Any]) -> dict[str, Any]:

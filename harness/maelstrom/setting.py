@@ -60,5 +60,11 @@ def read_setting(words: Iterable[str]) -> Setting:
             raise UserError(f"{name}={given[name]}: expected one of {', '.join(values)}")
     one_mistake = given["one-mistake"] == "yes"
     return Setting(
-        workload, command, given["topology"], latency_ms, given["latency-dist"], given["log-net"], one_mistake
+        workload=workload,
+        command=command,
+        topology=given["topology"],
+        latency_ms=latency_ms,
+        latency_dist=given["latency-dist"],
+        log_net=given["log-net"],
+        one_mistake=one_mistake,
     )

@@ -1,7 +1,7 @@
 """Measures one run of the built-in Paxos for the regression gate, in memory.
 
-Besides the figures that every system has, it counts *messages* between agents before the final heal, and *decisions*: slots
-that some learner had learned by then.
+Besides the figures that every system has, it counts *messages* between agents before the final heal, and *decisions*:
+slots that some learner had learned by then.
 """
 
 from typing import Any

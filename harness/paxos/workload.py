@@ -1,9 +1,9 @@
 """The standard workload: reads, writes, compare-and-sets, deletes and appends over a few keys.
 
-Every written value is unique and every delete has an identity, so each read identifies the write that it saw. Appends use
-their own keys, and move to a new list before one grows long, because a read returns the whole list. Without
-``lists_apart``, all kinds of operation share all keys and lists keep growing. Multi-key operations (``MULTI_KEY``) always use
-their own keys. A local read may be stale, but never older than what its client saw before.
+Every written value is unique and every delete has an identity, so each read identifies the write that it saw. Appends
+use their own keys, and move to a new list before one grows long, because a read returns the whole list. Without
+``lists_apart``, all kinds of operation share all keys and lists keep growing. Multi-key operations (``MULTI_KEY``)
+always use their own keys. A local read may be stale, but never older than what its client saw before.
 """
 
 from bisect import bisect_right
@@ -31,7 +31,8 @@ EXPECTS_NONE_SHARE = 0.1
 MAX_LIST_LENGTH = 256
 """The number of values that one generator appends to a list."""
 MAX_READ_BACK = 100_000
-"""The most keys to read back, since more would not fit into the end of a run. Every write is still checked against the log."""
+"""The most keys to read back, since more would not fit into the end of a run.
+Every write is still checked against the log."""
 
 MIXES: dict[str, dict[str, float]] = {
     "register": {"read": 0.5, "write": 0.25, "cas": 0.25},

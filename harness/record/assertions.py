@@ -1,9 +1,9 @@
 """Assertions that nodes write in the JSON-lines format of the Antithesis SDKs.
 
-An SDK writes to the file named by ``ANTITHESIS_SDK_LOCAL_OUTPUT`` and truncates it at start, so each incarnation gets its own:
-``assertions/<name>.<incarnation>.jsonl``. A backend adds ``environment(...)`` to a node's environment and lets the node
-write that file directly, outside the disk that faults reach. Child processes inherit the variable, so the backend moves
-the file aside (``….jsonl.1``, ``….jsonl.2``) before another process can truncate it.
+An SDK writes to the file named by ``ANTITHESIS_SDK_LOCAL_OUTPUT`` and truncates it at start, so each incarnation gets
+its own: ``assertions/<name>.<incarnation>.jsonl``. A backend adds ``environment(...)`` to a node's environment and lets
+the node write that file directly, outside the disk that faults reach. Child processes inherit the variable, so the
+backend moves the file aside (``….jsonl.1``, ``….jsonl.2``) before another process can truncate it.
 """
 
 from collections.abc import Iterator

@@ -1,8 +1,8 @@
 """Availability: how well clients were served over time. The checker and all reports share this definition.
 
-The run is divided into windows of equal width. A window *counts* if an operation was pending in it, and it begins before both
-the scheduled start of the last operation and the final heal. It is *available* if an operation succeeded in it. An *outage* is
-a sequence of windows that count and are not available.
+The run is divided into windows of equal width. A window *counts* if an operation was pending in it, and it begins
+before both the scheduled start of the last operation and the final heal. It is *available* if an operation succeeded in
+it. An *outage* is a sequence of windows that count and are not available.
 """
 
 from collections.abc import Iterable
@@ -92,8 +92,8 @@ def by_kind(
 ) -> dict[str, Availability]:
     """The availability of ``reads`` and of ``writes``, if there were any.
 
-    ``operations``: as for ``availability``, plus whether each is a read. Under a light load the windows are wider, so that a
-    healthy system rarely has one without a success.
+    ``operations``: as for ``availability``, plus whether each is a read. Under a light load the windows are wider, so
+    that a healthy system rarely has one without a success.
     """
     kinds: dict[str, list[tuple[int, int, bool]]] = {"reads": [], "writes": []}
     for intended_ns, ended_ns, ok, reads in operations:

@@ -25,7 +25,18 @@ class Figures(msgspec.Struct, frozen=True, array_like=True):
     succeeded: int
 
 
-NOTHING = Figures(0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
+NOTHING = Figures(
+    runs=0,
+    recovery_ns=0,
+    recovered=0,
+    never_recovered=0,
+    p99_ns=0,
+    with_latency=0,
+    messages=0,
+    decisions=0,
+    wanted=0,
+    succeeded=0,
+)
 
 
 def pooled(many: Sequence[Figures]) -> Figures:

@@ -9,7 +9,8 @@ import msgspec
 from msgspec.structs import replace
 
 Kind = Literal["exception", "error", "network"]
-"""From the most to the least remarkable. ``network`` is a lost connection or a timeout, which faults are expected to cause."""
+"""From the most to the least remarkable.
+``network`` is a lost connection or a timeout, which faults are expected to cause."""
 MAX_WARNINGS = 200
 MAX_WITHOUT_FAULTS = 2000
 

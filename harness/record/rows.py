@@ -3,12 +3,12 @@
 Rules
 -----
 * Recording never checks. A run writes its record as it goes; checkers and reports work from the run directory alone.
-* Each file has one writer and consists of *blocks* of ``length u32 | crc32 u32 | msgpack array of rows``, little endian,
-  handed to the kernel in one ``write``. A writer killed in the middle leaves at most one torn block, at the end, which
-  the reader reports and leaves out.
-* ``CLOCK_MONOTONIC`` (or the simulator's virtual clock) is common to all writers, so files are merged by time afterwards.
-  That puts causes before effects: every CPU reads the same clock, in steps of a nanosecond or little more, and no message
-  takes less than some microseconds. No logical clock is needed; a checker verifies the order.
+* Each file has one writer and consists of *blocks* of ``length u32 | crc32 u32 | msgpack array of rows``, little
+  endian, handed to the kernel in one ``write``. A writer killed in the middle leaves at most one torn block, at the
+  end, which the reader reports and leaves out.
+* ``CLOCK_MONOTONIC`` (or the simulator's virtual clock) is common to all writers, so files are merged by time
+  afterwards. That puts causes before effects: every CPU reads the same clock, in steps of a nanosecond or little more,
+  and no message takes less than some microseconds. No logical clock is needed; a checker verifies the order.
 
 Run directory::
 
@@ -188,7 +188,8 @@ class FaultEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def joint_evidence(events: Iterable[FaultEvent]) -> dict[str, Any]:
-    """Merge the evidence of all events of one fault. If a value changes, the later one is stored as ``<name>_at_end``."""
+    """Merge the evidence of all events of one fault.
+    If a value changes, the later one is stored as ``<name>_at_end``."""
     return reduce(_joined, (event.evidence for event in events), {})
 
 
@@ -256,8 +257,8 @@ class TornTail(msgspec.Struct, frozen=True):
     offset: int
     lost_bytes: int
     damaged: bool = False
-    """False: the last block is incomplete because its writer was killed, and nothing that anybody relied on is lost. True: a
-    complete block does not match its checksum, so the file was changed afterwards."""
+    """False: the last block is incomplete because its writer was killed, and nothing that anybody relied on is lost.
+    True: a complete block does not match its checksum, so the file was changed afterwards."""
 
 
 def read_rows(path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:

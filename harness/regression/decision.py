@@ -2,10 +2,11 @@
 
 * All ratios are head / base, of a quantity where lower is better.
 * The unit of observation is a plan in virtual time and a run in real time, never a single operation.
-* A metric is *worse* if the whole confidence interval of its ratio lies above the metric's tolerance (``floor``), a test with
-  the Holm correction for all metrics agrees, and the slowdown exceeds the noise between runs of base, where that is known.
-* The decision is *cannot tell* if the interval is so wide that it includes a slowdown of ``MUST_DETECT``. A noisy measurement
-  therefore never passes as "no regression".
+* A metric is *worse* if the whole confidence interval of its ratio lies above the metric's tolerance (``floor``), a
+  test with the Holm correction for all metrics agrees, and the slowdown exceeds the noise between runs of base, where
+  that is known.
+* The decision is *cannot tell* if the interval is so wide that it includes a slowdown of ``MUST_DETECT``. A noisy
+  measurement therefore never passes as "no regression".
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -218,7 +219,7 @@ def _ratio_of_plans(
     base_text = metric.written(fmean(base_values))
     head_text = metric.written(fmean(head_values))
     ratios = tuple(after / before for before, after in pairs)
-    return Finding(metric.name, base_text, head_text, "same", "", interval, pairs=ratios)
+    return Finding(metric.name, base_text, head_text, decision="same", sentence="", interval=interval, pairs=ratios)
 
 
 def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidence: float, resamples: int) -> Finding:
@@ -236,12 +237,20 @@ def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidenc
     for (base_lost, base_wanted), (head_lost, head_wanted) in zip(base_values, head_values, strict=True):
         if base_wanted and head_wanted:
             pairs.append((head_lost + 0.5) / head_wanted * base_wanted / (base_lost + 0.5))
-    return Finding(LOST, f"{base_share:.2%}", f"{head_share:.2%}", "same", "", interval, pairs=tuple(pairs))
+    return Finding(
+        LOST,
+        base=f"{base_share:.2%}",
+        head=f"{head_share:.2%}",
+        decision="same",
+        sentence="",
+        interval=interval,
+        pairs=tuple(pairs),
+    )
 
 
 def _never_recovered(base: Sequence[Figures], head: Sequence[Figures]) -> Finding:
     counts = [sum(one.never_recovered for one in side) for side in (base, head)]
-    return Finding(NEVER, str(counts[0]), str(counts[1]), "same", "", None)
+    return Finding(NEVER, base=str(counts[0]), head=str(counts[1]), decision="same", sentence="", interval=None)
 
 
 def _never_recovered_p_value(base: Sequence[Figures], head: Sequence[Figures]) -> float:
@@ -285,7 +294,9 @@ def _ratio_of_runs(metric: Metric, base: Sequence[WallFigures], head: Sequence[W
     ratios = tuple(after / before for before, after in zip(base_values, head_values, strict=True))
     base_text = metric.written(median(base_values))
     head_text = metric.written(median(head_values))
-    return Finding(metric.name, base_text, head_text, "same", "", interval, noise, ratios)
+    return Finding(
+        metric.name, base_text, head_text, decision="same", sentence="", interval=interval, noise=noise, pairs=ratios
+    )
 
 
 def _base_against_base(values: Sequence[float], floor: float, resamples: int) -> RatioInterval | None:
@@ -305,7 +316,8 @@ def _base_against_base(values: Sequence[float], floor: float, resamples: int) ->
 
 
 def _decide_all(drafts: Sequence[Finding], alpha: float, counted: Mapping[str, float]) -> tuple[Finding, ...]:
-    """Decide all metrics together. ``counted`` has the p-values of the metrics that are counts, and so have no interval."""
+    """Decide all metrics together. ``counted`` has the p-values of the metrics that are counts,
+    and so have no interval."""
     p_values = {one.metric: one.interval.p_value for one in drafts if one.interval is not None} | dict(counted)
     significant = holm(p_values, alpha)
     return tuple(_decide(one, significant.get(one.metric, False), one.metric in counted) for one in drafts)
@@ -342,7 +354,7 @@ def _decide(draft: Finding, significant: bool, counted: bool) -> Finding:
 
 def _too_few(metric: str, number: int, noun: str) -> Finding:
     sentence = f"{count(number, noun)} with a value on both sides: at least {PAIRS_AT_LEAST} are needed"
-    return Finding(metric, "-", "-", "unknown", sentence, None)
+    return Finding(metric, base="-", head="-", decision="unknown", sentence=sentence, interval=None)
 
 
 def _percent(ratio: float) -> str:

@@ -2,8 +2,8 @@
 
 * Plans are stored, one per line, so they stay the same when strategies change. Fields that a line omits, above all the
   timeouts, come from the current code, so the gate also measures a changed default.
-* Each plan runs with several *salts*, which keep its faults but change its random numbers. Any change to the code also changes
-  the random numbers, so a comparison must be robust against that.
+* Each plan runs with several *salts*, which keep its faults but change its random numbers. Any change to the code also
+  changes the random numbers, so a comparison must be robust against that.
 * The baseline holds each plan's figures and the hash of the plans. Code that behaves the same gives the same figures.
 * Every run is checked. A violation fails the gate, and is not retried.
 """

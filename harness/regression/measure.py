@@ -1,7 +1,7 @@
 """Measures one run on a deterministic backend, for the regression gate. No figure depends on the machine.
 
-* *Recovery*: for each fault, the longest time without a success between its start and the first success after its end. If
-  nothing succeeds after a fault, it counts as never recovered. Faults that last for the whole run are left out.
+* *Recovery*: for each fault, the longest time without a success between its start and the first success after its end.
+  If nothing succeeds after a fault, it counts as never recovered. Faults that last for the whole run are left out.
 * *Latency*: measured from an operation's scheduled start, for successful operations scheduled before the final heal.
 """
 

@@ -1,7 +1,8 @@
 """The gate's plans for a user's system.
 
-Each plan has one fault, followed by time to recover. Times are fixed, because a plan that adapted to the system would hide a
-slowdown. The file names neither the system nor its timeouts, so the gate always measures the current system file.
+Each plan has one fault, followed by time to recover. Times are fixed, because a plan that adapted to the system would
+hide a slowdown. The file names neither the system nor its timeouts, so the gate always measures the current system
+file.
 """
 
 from pathlib import Path

@@ -32,8 +32,8 @@ class Antietcd(System):
         "data": ("memory", "disk", "synced"),
         "reads": ("replica", "leader"),
     }
-    """With ``data=synced``, a script that Node.js preloads syncs the directory after each rename. Otherwise a power cut can
-    undo the rename."""
+    """With ``data=synced``, a script that Node.js preloads syncs the directory after each rename.
+    Otherwise a power cut can undo the rename."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         members = ",".join(f"{one.name}=http://{one.address}:{PORT}" for one in cluster.nodes)

@@ -1,7 +1,7 @@
 """Lets blocking code call the ``async`` methods of a system file and its clients.
 
-Each calling thread gets an event loop in a thread of its own. A client's background tasks, such as keep-alives, therefore run
-between its operations, and a coroutine that blocks holds up no other client.
+Each calling thread gets an event loop in a thread of its own. A client's background tasks, such as keep-alives,
+therefore run between its operations, and a coroutine that blocks holds up no other client.
 """
 
 import inspect

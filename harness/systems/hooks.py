@@ -1,7 +1,8 @@
 """Which hooks a system's class defines, and which of its names look like misspelt hooks.
 
-A system file may predate a hook and use the hook's name for something else, such as a helper ``setup(node)`` that ``ready``
-calls. To keep such files working, a method that the class itself uses is a hook only if it has the hook's signature.
+A system file may predate a hook and use the hook's name for something else, such as a helper ``setup(node)`` that
+``ready`` calls. To keep such files working, a method that the class itself uses is a hook only if it has the hook's
+signature.
 """
 
 import difflib
@@ -163,7 +164,8 @@ def _own_members(class_: type[System]) -> dict[str, Any]:
 
 
 def _referenced_names(class_: type[System]) -> set[str]:
-    """The attribute names that the class's methods refer to. A method's own name (a ``super()`` call) does not count."""
+    """The attribute names that the class's methods refer to.
+    A method's own name (a ``super()`` call) does not count."""
     used: set[str] = set()
     for name, member in _own_members(class_).items():
         function = getattr(member, "__func__", getattr(member, "fget", member))  # also in a class method or a property
@@ -190,7 +192,8 @@ def _has_hook_signature(class_: type[System], name: str) -> bool:
 
 
 def undoing_actions(system: System) -> dict[str, str]:
-    """Map each action to the action that it undoes: as declared, or guessed from names like ``add_x`` and ``remove_x``."""
+    """Map each action to the action that it undoes: as declared,
+    or guessed from names like ``add_x`` and ``remove_x``."""
     guessed = {}
     for undo in system.actions:
         undo_verb, _, undo_object = undo.partition("_")

@@ -28,7 +28,8 @@ class Image(msgspec.Struct, frozen=True):
     mounts: dict[str, str] = {}
     """Path in the image -> a file or directory, relative to the system file, that appears there read-only."""
     hostnames: Sequence[Annotated[str, msgspec.Meta(pattern=HOSTNAME)]] = ()
-    """Extra DNS names of the node, resolvable on all nodes and clients. The first is its host name, unless nodes share it."""
+    """Extra DNS names of the node, resolvable on all nodes and clients.
+    The first is its host name, unless nodes share it."""
     more_volumes: Sequence[str] = ()
     """Directories that are on the simulated disk in addition to the image's ``Volumes``."""
     stop_signal: str | None = None

@@ -21,7 +21,8 @@ PROXIES = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_proxy")
 NOBODY = 65534
 ON_TERMINAL = {"TERM": "dumb", "NO_COLOR": "1"}
 ON_PIPE = {"PYTHONUNBUFFERED": "1"}
-"""For output to a pipe. Unbuffered Python writes each ``print`` argument separately, so lines of two threads can mix."""
+"""For output to a pipe. Unbuffered Python writes each ``print`` argument separately,
+so lines of two threads can mix."""
 
 
 class Process(msgspec.Struct, frozen=True):
@@ -64,8 +65,9 @@ def incarnation(
     inherited: Mapping[str, str] = os.environ,
     container: Container | None = None,
 ) -> Incarnation:
-    """Describe the node's next start; set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk`` is true at the first
-    start and after a wipe. ``inherited`` is the base environment, which the system and image extend. Raises UserError."""
+    """Describe the node's next start; set ``node.incarnation`` and ``node.upgrades`` first. ``empty_disk`` is true at
+    the first start and after a wipe. ``inherited`` is the base environment, which the system and image extend. Raises
+    UserError."""
     if container is not None and service_of(system, node).once:
         return _job(container, inherited)
     with as_system_mistake(system):
@@ -99,7 +101,9 @@ def _job(container: Container, inherited: Mapping[str, str]) -> Incarnation:
     """A job runs its image's command. The system's hooks and arguments are meant for nodes."""
     environment = {**inherited, **ON_PIPE, **container.environment}
     process = Process("", container.command((), environment["PATH"]), environment, terminal=False)
-    return Incarnation((process,), {}, container.user, container.group, True, container.root)
+    return Incarnation(
+        processes=(process,), files={}, user=container.user, group=container.group, isolated=True, root=container.root
+    )
 
 
 def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]]:

@@ -62,7 +62,8 @@ class Client:
         self._socket.close()
 
     def _request(self, kind: str, *wanted: str, **fields: Any) -> Any:
-        """Send a request; return the reply's field ``wanted``. Raises Refused (definite error) or BadAnswer (malformed)."""
+        """Send a request; return the reply's field ``wanted``.
+        Raises Refused (definite error) or BadAnswer (malformed)."""
         number = next(self._numbers)
         self._write(json.dumps({"type": kind, "msg_id": number, **fields}).encode())
         while True:

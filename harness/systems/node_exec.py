@@ -1,8 +1,8 @@
 """The hooks' side of ``Node.exec``.
 
 The caller hands the backend five descriptors (``Channels``). The backend starts the program on the node, and writes its
-exit code to ``status`` as one byte. It closes ``status`` without a code if the node is down, and kills the program if the
-caller closes the other end first.
+exit code to ``status`` as one byte. It closes ``status`` without a code if the node is down, and kills the program if
+the caller closes the other end first.
 """
 
 import os

@@ -1,8 +1,8 @@
 """The PyPI package ``paxos`` 0.1, a demonstration of Paxos in Python. It keeps nothing on disk.
 
-The package normally runs its agents as processes of one program that talk through queues. Here each node runs the package's
-unmodified proposer, acceptor and learner, and ``Mailbox`` carries their messages between nodes. Each Paxos instance decides one
-value: a compare-and-set from None proposes a value and returns the decided one.
+The package normally runs its agents as processes of one program that talk through queues. Here each node runs the
+package's unmodified proposer, acceptor and learner, and ``Mailbox`` carries their messages between nodes. Each Paxos
+instance decides one value: a compare-and-set from None proposes a value and returns the decided one.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ PACKET_BYTES = 1 << 16
 
 
 class Mailbox:
-    """The transport of the package's agents. Agent ``pid`` lives on node ``pid % nodes``. Each message between nodes is one
-    UDP packet, so link faults lose, delay, duplicate and reorder messages."""
+    """The transport of the package's agents. Agent ``pid`` lives on node ``pid % nodes``. Each message between nodes is
+    one UDP packet, so link faults lose, delay, duplicate and reorder messages."""
 
     def __init__(self, own: int, addresses: list[str]) -> None:
         self.own = own

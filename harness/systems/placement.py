@@ -1,4 +1,5 @@
-"""Places a system's services on machines. Each job gets a machine of its own, which is not one of the cluster's nodes."""
+"""Places a system's services on machines.
+Each job gets a machine of its own, which is not one of the cluster's nodes."""
 
 from collections.abc import Callable
 

@@ -40,9 +40,9 @@ class PostgreSQL(System):
         "reads": ("primary", "standby", "fresh-standby"),
         "commit": ("on", "remote_apply", "off"),
     }
-    """``reads``: with ``standby`` each client reads at its own node, which may be the primary; with ``fresh-standby`` all
-    clients read at the last node, once it has replayed its log. ``commit`` sets ``synchronous_commit``; with ``remote_apply`` a
-    commit waits for all standbys."""
+    """``reads``: with ``standby`` each client reads at its own node, which may be the primary; with ``fresh-standby``
+    all clients read at the last node, once it has replayed its log. ``commit`` sets ``synchronous_commit``; with
+    ``remote_apply`` a commit waits for all standbys."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         first = cluster.nodes[0]
@@ -78,7 +78,8 @@ class PostgreSQL(System):
 
 
 class Client:
-    """Writes go to the primary. A standby serves old values until it has replayed its log; ``fresh`` rejects such a standby."""
+    """Writes go to the primary. A standby serves old values until it has replayed its log;
+    ``fresh`` rejects such a standby."""
 
     def __init__(self, primary: str, read_from: str, *, fresh: bool = False) -> None:
         self._connection = _connected(primary)
@@ -102,7 +103,8 @@ class Client:
 
 
 class PrimaryClient(Client):
-    """A client of a node that may be the primary. A read writes the value back, so a deposed primary cannot answer it."""
+    """A client of a node that may be the primary.
+    A read writes the value back, so a deposed primary cannot answer it."""
 
     def __init__(self, address: str) -> None:
         self._connection = self._reads = _connected(address)

@@ -1,7 +1,7 @@
 """PySyncObj, a Raft library in Python. Each node runs a small server, defined in this file, that wraps the library.
 
-Reads go through the log like writes. The journal is enabled, although the library's default is off; ``--system "pysyncobj
---memory"`` disables it.
+Reads go through the log like writes. The journal is enabled, although the library's default is off;
+``--system "pysyncobj --memory"`` disables it.
 """
 
 from __future__ import annotations

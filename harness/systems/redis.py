@@ -39,9 +39,9 @@ class Redis(System):
         "client": ("plain", "redis-py"),
     }
     """``failover=none``: the first node is always the master. ``reads``: with ``replica`` each client reads at its own
-    node, and with ``last`` all read at the last node. ``log``: whether there is an append-only file, and how often it is
-    synced; with ``replicas`` the master has none, and the others sync each write. ``client=redis-py``: counters use that
-    package, which retries commands that got no answer."""
+    node, and with ``last`` all read at the last node. ``log``: whether there is an append-only file, and how often it
+    is synced; with ``replicas`` the master has none, and the others sync each write. ``client=redis-py``: counters use
+    that package, which retries commands that got no answer."""
 
     @property
     def failover_s(self) -> float:  # type: ignore[override]
@@ -76,7 +76,8 @@ class Redis(System):
         return {"redis.conf": "\n".join(server) + "\n", "sentinel.conf": "\n".join(sentinel) + "\n"}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
-        """Connect to the master that this node's Sentinel reports. Depending on ``reads``, reads may go to a replica."""
+        """Connect to the master that this node's Sentinel reports.
+        Depending on ``reads``, reads may go to a replica."""
         master = cluster.nodes[0].address if self.setting("failover") == "none" else _master(node)
         if self.setting("client") == "redis-py":
             return RepeatingClient(master)

@@ -17,7 +17,8 @@ EXTENDED_FIELDS = ("env", "mounts", "files")
 
 
 class Service(msgspec.Struct, frozen=True):
-    """An entry of ``System.services``. A role has either one for each of its nodes, in order, or one for all of them."""
+    """An entry of ``System.services``.
+    A role has either one for each of its nodes, in order, or one for all of them."""
 
     name: str
     """It resolves to the node's address, on all nodes and clients."""
@@ -30,7 +31,8 @@ class Service(msgspec.Struct, frozen=True):
     address: str = ""
     """A static IPv4 address."""
     once: bool = False
-    """It is not a node but a job, which must exit with code 0 before the load begins. Leave its role out of ``roles``."""
+    """It is not a node but a job, which must exit with code 0 before the load begins.
+    Leave its role out of ``roles``."""
     retry: bool = False
     """Start the job again while it fails, until ``start_timeout_s`` is over."""
     depends_on: dict[str, Condition] = {}

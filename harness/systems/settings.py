@@ -27,8 +27,8 @@ class OneOf(tuple[str, ...]):
 class Between(tuple[str, ...]):
     """A setting for which each generated plan picks a whole number: ``Between(10, 5000, default=100_000)``.
 
-    Each order of magnitude is equally likely. ``--set`` takes any whole number. A plan that stores no value gets ``default``,
-    or else ``highest``."""
+    Each order of magnitude is equally likely. ``--set`` takes any whole number. A plan that stores no value gets
+    ``default``, or else ``highest``."""
 
     lowest: int
     highest: int

@@ -32,7 +32,8 @@ class StateWatcher:
 
 
 def restore(system: System, changes: bytes, *, classes: bool) -> None:
-    """Apply ``changes``, with ``classes`` also to the classes. Pass False if the process outlives the run, or state leaks."""
+    """Apply ``changes``, with ``classes`` also to the classes.
+    Pass False if the process outlives the run, or state leaks."""
     for (index, name), data in (pickle.loads(changes) if changes else {}).items():
         setattr(_owners(system)[index if classes else 0], name, pickle.loads(data))
 

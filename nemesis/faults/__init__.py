@@ -1,7 +1,7 @@
 """Faults: what can be done to a cluster, as data.
 
-A fault is a record: kind, target, a time *or* a trigger, a length, parameters. The same record drives every backend. Each
-kind is a file in this folder, with its inject and heal steps (``steps.py``), and a word in ``_MODULES``.
+A fault is a record: kind, target, a time *or* a trigger, a length, parameters. The same record drives every backend.
+Each kind is a file in this folder, with its inject and heal steps (``steps.py``), and a word in ``_MODULES``.
 """
 
 from collections.abc import Collection
@@ -54,7 +54,8 @@ Family = TypeVar("Family", bound=Steps)
 
 
 def steps_as(kind: str, family: type[Family]) -> Family:
-    """The steps of ``kind``, which must be an instance of the ``Steps`` subclass ``family``. Raises NotSupported otherwise."""
+    """The steps of ``kind``, which must be an instance of the ``Steps`` subclass ``family``.
+    Raises NotSupported otherwise."""
     steps = KINDS[kind].steps if kind in KINDS else None
     if not isinstance(steps, family):
         raise NotSupported(f"this backend cannot inject the fault {kind!r}")

@@ -20,8 +20,8 @@ class DiskSteps(Steps):
 class DiskCondition(DiskSteps):
     """The disk misbehaves while the node runs. A node that exited on a disk error is restarted when the fault ends.
 
-    ``operation`` is the disk method to call. Its argument is a sum over the active faults: each adds its parameter named
-    ``amount``, or 1 if there is none. ``counter`` names the disk's counter of affected requests.
+    ``operation`` is the disk method to call. Its argument is a sum over the active faults: each adds its parameter
+    named ``amount``, or 1 if there is none. ``counter`` names the disk's counter of affected requests.
     """
 
     def __init__(self, operation: str, counter: str, amount: str = "") -> None:
@@ -33,8 +33,8 @@ class DiskCondition(DiskSteps):
         return int(params[self.amount]) if self.amount else 1
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        """The fault took effect only if it affected a disk call. The built-in simulator and earlier releases do not count
-        affected calls, so the default rule applies to them."""
+        """The fault took effect only if it affected a disk call. The built-in simulator and earlier releases do not
+        count affected calls, so the default rule applies to them."""
         if AFFECTED_CALLS in evidence:
             return any(evidence[AFFECTED_CALLS].values())
         return super().took_effect(targets, evidence)

@@ -25,11 +25,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     after_ns: int = 0
     """The delay between the trigger and the start of the fault."""
     duration_ns: int = 0
-    """How long it lasts. 0: it is healed at once (a killed process restarts); -1 or "forever": until the end of the load."""
+    """How long it lasts. 0: it is healed at once (a killed process restarts);
+    -1 or "forever": until the end of the load."""
     params: dict[str, Parameter] = {}
     """The parameters of its kind. Omitted ones have their defaults."""
     until: str | None = None
-    """An event, written like a trigger, that ends the fault early, such as `failover`. `duration_ns` is then the limit."""
+    """An event, written like a trigger, that ends the fault early, such as `failover`.
+    `duration_ns` is then the limit."""
     linger_ns: int = 0
     """How long it continues after the `until` event."""
     from_ns: int | None = None
@@ -37,11 +39,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     within_ns: int = 0
     """Skip the fault if its trigger has not fired this long after `from_ns`. 0: no limit."""
     scenario: str = ""
-    """The generated episode (fault scenario) that the fault belongs to. If such a fault has no effect, a run can still pass."""
+    """The generated episode (fault scenario) that the fault belongs to.
+    If such a fault has no effect, a run can still pass."""
     process: str = ""
     """Hit only this one of the system's `processes` on each target. For `kill`, `pause`, `terminate` and `upgrade`."""
     name: str = ""
-    """A label by which other faults can wait for this one to begin, with the event `fault:NAME`. Faults may share a name."""
+    """A label by which other faults can wait for this one to begin, with the event `fault:NAME`.
+    Faults may share a name."""
     wait_ns: int = 0
     """The trigger ignores events for this long after `from_ns`."""
 

@@ -99,9 +99,10 @@ def partition(
 ) -> tuple[list[Link], list[list[int]]]:
     """The directed links that a partition cuts, and the groups it makes.
 
-    ``isolate`` and ``one_way`` separate the targets, as a group, from all other nodes and from the clients. If all nodes
-    are targets, each is alone. The other shapes split the *voters*, and put each other node on the side of a random voter.
-    The leader is never the bridge: followers hardly talk to each other, so that partition would drop almost nothing.
+    ``isolate`` and ``one_way`` separate the targets, as a group, from all other nodes and from the clients. If all
+    nodes are targets, each is alone. The other shapes split the *voters*, and put each other node on the side of a
+    random voter. The leader is never the bridge: followers hardly talk to each other, so that partition would drop
+    almost nothing.
     """
     ids = sorted(view.id for view in agents)
     if shape in ("isolate", "one_way"):

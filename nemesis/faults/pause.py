@@ -17,7 +17,8 @@ class Pause(Steps):
         return evidence | (nodes.backend.pause(fresh) if fresh else {})
 
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
-        """The evidence key ``gone`` lists the targets that were killed during the pause, or were already down when it began."""
+        """The evidence key ``gone`` lists the targets that were killed during the pause,
+        or were already down when it began."""
         released = held_only_by(nodes.paused, active)
         evidence = nodes.backend.resume(released)
         gone = {one for one in active.targets if active.index not in nodes.paused.get(one, ())}

@@ -37,8 +37,8 @@ class Active(msgspec.Struct):
 class Nodes:
     """The state that fault steps work on: the backend, and which faults keep each node down or paused.
 
-    Faults may overlap. A node restarts when the last fault that keeps it down ends, and resumes when the last pause ends, in
-    whatever order they began. Taking a node down ends its pauses.
+    Faults may overlap. A node restarts when the last fault that keeps it down ends, and resumes when the last pause
+    ends, in whatever order they began. Taking a node down ends its pauses.
     """
 
     def __init__(self, backend: FaultHost, client_links: bool, restarting: Callable[[int], None]) -> None:
@@ -111,19 +111,21 @@ class Steps:
         return agents
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        """Decide from the combined evidence of ``inject`` and ``heal``. By default, the fault must have hit a running node."""
+        """Decide from the combined evidence of ``inject`` and ``heal``.
+        By default, the fault must have hit a running node."""
         if self.effect_key:
             return bool(evidence.get(self.effect_key))
         away = evidence.get("already_down")
         return bool(targets) and not (isinstance(away, list) and set(targets) <= set(away))
 
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
-        """The nodes that stay unavailable if this fault is left active under ``heal: majority``. Empty if it must always be
-        healed, because a node that is merely slow may still lead and block all progress."""
+        """The nodes that stay unavailable if this fault is left active under ``heal: majority``. Empty if it must
+        always be healed, because a node that is merely slow may still lead and block all progress."""
         return []
 
     def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
-        """A variant of an ineffective fault that almost certainly takes effect. ``params`` has the defaults filled in."""
+        """A variant of an ineffective fault that almost certainly takes effect.
+        ``params`` has the defaults filled in."""
         return fault
 
 

@@ -1,7 +1,8 @@
 """Strategies: ways to make a plan from a seed. No single one finds all bugs, so a portfolio mixes them.
 
-Each strategy is a file with a function ``generate(seed, frame) -> Plan``, plus an entry in the table here or in a plug-in. Its
-module is imported on first use. Equal seeds and frames (fixed settings) give equal plans on every machine and Python version.
+Each strategy is a file with a function ``generate(seed, frame) -> Plan``, plus an entry in the table here or in a
+plug-in. Its module is imported on first use. Equal seeds and frames (fixed settings) give equal plans on every machine
+and Python version.
 """
 
 from importlib import import_module
@@ -26,7 +27,8 @@ class Strategy(msgspec.Struct, frozen=True):
 
 
 def _module_of(name: str, package: str) -> str:
-    """A strategy's module. The file is named after the strategy's descriptive name, in this package or in the plug-in's."""
+    """A strategy's module. The file is named after the strategy's descriptive name,
+    in this package or in the plug-in's."""
     file = descriptive(name).replace("-", "_")
     return f"{__name__ if Path(__file__).with_name(f'{file}.py').exists() else package}.{file}"
 

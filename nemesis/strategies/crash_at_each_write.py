@@ -1,9 +1,9 @@
 """Cut the power once at each write and each sync that follows a node's start.
 
-One node, chosen by the seed, has its writes and syncs counted from each start. Each incarnation loses power at the next untried
-point: the first write, then the first sync, the second write, and so on. The cuts thus move from recovery into serving clients.
-At writes all nodes lose power, and at syncs only the counted node does; odd seeds swap the two. A cut at a write comes before
-its sync, and a cut at a sync comes before the sync returns.
+One node, chosen by the seed, has its writes and syncs counted from each start. Each incarnation loses power at the next
+untried point: the first write, then the first sync, the second write, and so on. The cuts thus move from recovery into
+serving clients. At writes all nodes lose power, and at syncs only the counted node does; odd seeds swap the two. A cut
+at a write comes before its sync, and a cut at a sync comes before the sync returns.
 """
 
 from collections.abc import Iterator

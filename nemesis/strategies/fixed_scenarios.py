@@ -1,8 +1,8 @@
 """For a system file: a fixed sequence of crashes, pauses, partitions, lossy links and power cuts.
 
 The strategy knows only the leader (if the system reports one) and the disk writes. A run is a sequence of the *fault
-scenarios* below, each followed by a quiet period in which the system may recover. Every plan that is long enough has each
-scenario at least once. A single node gets only the scenarios that need no links.
+scenarios* below, each followed by a quiet period in which the system may recover. Every plan that is long enough has
+each scenario at least once. A single node gets only the scenarios that need no links.
 """
 
 from collections.abc import Callable
@@ -25,12 +25,12 @@ QUIET_NS = 2 * SECOND
 """The quiet period after each scenario, in which the system can elect a leader and serve again."""
 EARLY_NS = 30 * SECOND
 LATER_QUIET = 4
-"""After the first ``EARLY_NS``, the quiet period is the settle time divided by this. Longer pauses let the system acknowledge
-new writes, which the next fault could then lose."""
+"""After the first ``EARLY_NS``, the quiet period is the settle time divided by this. Longer pauses let the system
+acknowledge new writes, which the next fault could then lose."""
 WARM_UP_NS = SECOND
 LATEST_WRITE = 300
-"""A triggered power cut waits for a node's Nth write, with N at most this, because every earlier write must be reported too.
-Writes are counted from the start of the run, so cuts late in the run start at a fixed time instead."""
+"""A triggered power cut waits for a node's Nth write, with N at most this, because every earlier write must be reported
+too. Writes are counted from the start of the run, so cuts late in the run start at a fixed time instead."""
 LAGGING_NODES = 3
 LAG_NS = 700 * MILLISECOND
 """How long each node lags."""
@@ -81,8 +81,8 @@ def _ms(draw: Draw, lowest: int, highest: int) -> int:
 
 
 def lagging_nodes(plan: Plan, draw: Draw, at_ns: int) -> list[Fault]:
-    """Delay incoming messages at one node after another, which exposes reads from stale local state. At most one of these
-    nodes is the leader. Each round of scenarios starts with this one, and it needs no quiet period."""
+    """Delay incoming messages at one node after another, which exposes reads from stale local state. At most one of
+    these nodes is the leader. Each round of scenarios starts with this one, and it needs no quiet period."""
     late: dict[str, Parameter] = {"way": "in", "delay_ns": _ms(draw, 100, 300)}
     names = [name for name, _ in sample(draw, members(plan.cluster), LAGGING_NODES)]
     return [

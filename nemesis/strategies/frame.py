@@ -34,13 +34,15 @@ _RATES = (15, 15, 30, 30, 30, 60, 60, 60, 60, 120, 120, 400)
 
 _DURATIONS_MS = (800, 2400)
 _SETTLES_MS = (1200, 1200, 2000)
-"""Settle times. Most are just long enough for a stable leader, since little breaks after healing; some allow for late bugs."""
+"""Settle times. Most are just long enough for a stable leader, since little breaks after healing;
+some allow for late bugs."""
 
 VALUES_PER_PAGE = 4
 """A page (one catch-up message) holds at least this many values, unless that exceeds the maximum message size."""
 
 _SETTLE_RATE = 12.5
-"""The lowest rate after the heal, in operations per second. Every client must send a request in time to show progress."""
+"""The lowest rate after the heal, in operations per second.
+Every client must send a request in time to show progress."""
 
 
 class Frame(msgspec.Struct, frozen=True):
@@ -60,7 +62,8 @@ class Frame(msgspec.Struct, frozen=True):
     """Applies only if the roles are co-located."""
 
     def with_load(self, plan: Plan, **changes: Any) -> Plan:
-        """Change the plan's workload, unless the caller has fixed it. A new ``rate`` implies a matching ``settle_rate``."""
+        """Change the plan's workload, unless the caller has fixed it.
+        A new ``rate`` implies a matching ``settle_rate``."""
         if "rate" in changes:
             changes.setdefault("settle_rate", settle_share(changes["rate"]))
         return replace(plan, workload=self.workload or replace(plan.workload, **changes))
@@ -181,8 +184,8 @@ def _limits(draw: Draw) -> Limits:
 
 
 def sufficient_limits(workload: Workload, limits: Limits) -> Limits:
-    """Raise the limits so that the cluster can serve its clients. With fewer sessions than clients, they would evict each
-    other forever. With one value per page, catching up would take a round trip per slot."""
+    """Raise the limits so that the cluster can serve its clients. With fewer sessions than clients, they would evict
+    each other forever. With one value per page, catching up would take a round trip per slot."""
     return replace(
         limits,
         max_sessions=max(limits.max_sessions, workload.clients),
@@ -197,9 +200,9 @@ def slowest_slot_ns(plan: Plan) -> int:
 
 
 def servable_load(plan: Plan) -> Workload:
-    """Reduce the clients until each can open a session and execute a command before it times out, even if all ask at once
-    and every message and sync is as slow as possible. Otherwise they would time out and reconnect forever, which says
-    nothing about the cluster."""
+    """Reduce the clients until each can open a session and execute a command before it times out, even if all ask at
+    once and every message and sync is as slow as possible. Otherwise they would time out and reconnect forever, which
+    says nothing about the cluster."""
     at_once = plan.limits.window * plan.limits.batch_commands
     served = plan.timing.operation_timeout_ns * at_once // max(1, 2 * slowest_slot_ns(plan))
     return replace(plan.workload, clients=max(1, min(plan.workload.clients, served)))

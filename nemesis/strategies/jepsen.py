@@ -1,7 +1,7 @@
 """Jepsen-style, for comparison: one fault at a time, each some seconds long, with a pause after it.
 
-Only kills, pauses and partitions with random targets, every five election timeouts or slower. The cluster, load and limits
-are random, as for every other strategy. There are no power cuts, not even at the end, and nothing stays broken.
+Only kills, pauses and partitions with random targets, every five election timeouts or slower. The cluster, load and
+limits are random, as for every other strategy. There are no power cuts, not even at the end, and nothing stays broken.
 """
 
 from msgspec.structs import replace

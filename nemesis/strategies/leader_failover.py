@@ -1,7 +1,8 @@
-"""Leader failover, for performance regression checks: each fault takes out the leader until another node has taken over.
+"""Leader failover, for performance regression checks: each fault takes out the leader until another node has taken
+over.
 
-Each fault makes clients wait for one election, so a plan measures the failover time several times, with little noise. It
-finds few bugs, so it is not in the portfolio.
+Each fault makes clients wait for one election, so a plan measures the failover time several times, with little noise.
+It finds few bugs, so it is not in the portfolio.
 """
 
 from msgspec.structs import replace

@@ -1,7 +1,7 @@
 """For a system file: one node after the other loses its disk and is replaced.
 
-A quiet period follows each loss, so that the new node can catch up. No acknowledged write may then be missing, whatever the
-order of replacements. Every other fault targets the leader.
+A quiet period follows each loss, so that the new node can catch up. No acknowledged write may then be missing, whatever
+the order of replacements. Every other fault targets the leader.
 """
 
 from msgspec.structs import replace

@@ -1,4 +1,5 @@
-"""Descriptive aliases for strategies. Plans and records store the names from earlier releases; both are accepted everywhere."""
+"""Descriptive aliases for strategies.
+Plans and records store the names from earlier releases; both are accepted everywhere."""
 
 DESCRIPTIVE = {
     "aimed": "critical-steps",

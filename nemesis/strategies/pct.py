@@ -2,8 +2,8 @@
 
 Two to eight directed links get a random priority, which sets their delay. Each link's priority changes at a few random
 moments. A bug that depends on few orderings needs only a few changes. (After probabilistic concurrency testing,
-Burckhardt et al., ASPLOS 2010. Priorities are expressed as delays of links, because a plan is data that every backend can
-execute.)
+Burckhardt et al., ASPLOS 2010. Priorities are expressed as delays of links, because a plan is data that every backend
+can execute.)
 """
 
 from itertools import pairwise, permutations
@@ -39,7 +39,8 @@ def _is_used(source: str, target: str) -> bool:
 
 
 def _link_delays(plan: Plan, draw: Draw, link: tuple[str, str], rank: int, ranks: int, changes: int) -> list[Fault]:
-    """The delay faults of one link. The first delay follows from ``rank``; each priority change picks a new random rank."""
+    """The delay faults of one link.
+    The first delay follows from ``rank``; each priority change picks a new random rank."""
     moments = sorted({0, *(stepped(int(draw() * plan.duration_ns)) for _ in range(changes)), plan.duration_ns})
     faults: list[Fault] = []
     for begin_ns, end_ns in pairwise(moments):

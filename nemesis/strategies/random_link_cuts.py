@@ -1,7 +1,7 @@
 """Random link cuts: random one-way links are cut, and the set changes about once per election timeout.
 
-Unlike an ordinary partition, this does not divide the cluster into groups. A Prepare reaches some nodes, the Accepts reach
-others, and the replies come from yet others. Meanwhile nodes crash briefly, or the leader is replaced.
+Unlike an ordinary partition, this does not divide the cluster into groups. A Prepare reaches some nodes, the Accepts
+reach others, and the replies come from yet others. Meanwhile nodes crash briefly, or the leader is replaced.
 """
 
 from msgspec.structs import replace

@@ -1,7 +1,7 @@
 """Swarm: each plan uses only some kinds of fault, with its own pace and lengths.
 
-Fault kinds mask each other's effects: a node that is killed all the time never has many slots in flight. Leaving some kinds out
-reaches states that a mix of all kinds never does.
+Fault kinds mask each other's effects: a node that is killed all the time never has many slots in flight. Leaving some
+kinds out reaches states that a mix of all kinds never does.
 """
 
 from msgspec.structs import replace

@@ -1,7 +1,9 @@
-"""The strategy of ``torture run`` for real processes: about a minute of episodes, each with overlapping faults and a pause.
+"""The strategy of ``torture run`` for real processes: about a minute of episodes,
+each with overlapping faults and a pause.
 
 Every kind of process and link fault occurs at least once, partitions in every shape, and every class of target. Faults
-last 0.3 to 3 s; the pause after each episode lets the report measure recovery. The times are real time, and are not scaled.
+last 0.3 to 3 s; the pause after each episode lets the report measure recovery. The times are real time, and are not
+scaled.
 """
 
 from typing import NamedTuple
@@ -32,7 +34,8 @@ _LONGEST_NS = 3 * SECOND
 _SHORTEST_LINK_NS = 600 * MILLISECOND
 """The shortest link fault: two election timeouts, so that some message is sent during it even without a leader."""
 _SPACING_NS = 200 * MILLISECOND
-"""The gap between fault starts in an episode: a few heartbeats, so that each fault affects a message before the next begins."""
+"""The gap between fault starts in an episode: a few heartbeats,
+so that each fault affects a message before the next begins."""
 _QUIET_SHARE = 0.35
 """Share of an episode without faults, at its end."""
 _CRASH_KINDS = ("kill", "power")
@@ -59,7 +62,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def real_time_plan(seed: int, strategy: str, frame: Frame, duration_ns: int, settle_ns: int) -> Plan:
-    """A plan with timeouts for real processes. Settings that the frame leaves open come from its base, and are not random."""
+    """A plan with timeouts for real processes.
+    Settings that the frame leaves open come from its base, and are not random."""
     base = frame.base
     return replace(
         base,
@@ -87,8 +91,8 @@ def _episodes(plan: Plan, draw: Draw) -> list[Fault]:
 
 
 def _episode(draw: Draw, begin_ns: int, faulty_ns: int, items: list[_Item]) -> list[Fault]:
-    """Overlapping faults, ordered so that each can take effect: link faults, cluster-wide partitions, slowdowns and pauses,
-    crashes of few nodes, crashes of many."""
+    """Overlapping faults, ordered so that each can take effect: link faults, cluster-wide partitions, slowdowns and
+    pauses, crashes of few nodes, crashes of many."""
     wide_crashes = [item for item in items if item.kind in _CRASH_KINDS and item.target in _WIDE_TARGETS]
     surplus = wide_crashes[1:]  # they would find their targets down
     items = [item._replace(target="one") if item in surplus else item for item in items]
@@ -114,7 +118,8 @@ def _order_in_episode(item: _Item) -> int:
 
 
 def _items(plan: Plan, draw: Draw, episodes: int) -> list[_Item]:
-    """List the faults to deal out to the episodes: each kind and target once, each partition shape, then random extras."""
+    """List the faults to deal out to the episodes: each kind and target once, each partition shape,
+    then random extras."""
     classic = plan.cluster.deployment == "classic"
     roles = ["role:proposer", "role:acceptor", "role:learner"] if classic else ["role:replica"]
     narrow = ["one", "leader", "minority", *roles]

@@ -58,8 +58,8 @@ class CatchUpClient(Component):
             self.ask_next_peer()
 
     def ask_next_peer(self) -> None:
-        """Non-members get no Accepts, and must fetch every value. In strict rotation they would mostly ask each other, so they
-        keep asking the leader as long as they make progress."""
+        """Non-members get no Accepts, and must fetch every value. In strict rotation they would mostly ask each other,
+        so they keep asking the leader as long as they make progress."""
         learned = self.chosen.learned
         if learned > self.learned_when_asked and self.config.collapsed and self.node not in self.local.members().latest:
             self.asked = 0
@@ -89,7 +89,8 @@ class CatchUpClient(Component):
             self.pages_received += 1
 
     def request_more_values(self, source: int, message: Learn) -> None:
-        """Send the next request once all pages of this one have arrived. A lost page is requested again after a timeout."""
+        """Send the next request once all pages of this one have arrived.
+        A lost page is requested again after a timeout."""
         self.pages_received += 1
         if self.pages_received >= self.config.pages_at_once or message.slot + len(message.values) > message.commit:
             self.ask_for_values(source)

@@ -1,20 +1,20 @@
 """Checksums: replicas compare their states after the same slot, to detect corrupted memory.
 
 Rules (Paxos Made Live, section 6.2)
-* The leader periodically proposes a **checksum decree** (``own_decrees.py``). Every learner computes the checksum of its
-  state after *exactly that slot* (``state_sum.py``) and sends it to all others.
-* A learner whose checksum differs from that of a **majority of the members** has a damaged state. It discards the state, and
-  rebuilds it from its peers and from the uncompacted part of its log.
+* The leader periodically proposes a **checksum decree** (``own_decrees.py``). Every learner computes the checksum of
+  its state after *exactly that slot* (``state_sum.py``) and sends it to all others.
+* A learner whose checksum differs from that of a **majority of the members** has a damaged state. It discards the
+  state, and rebuilds it from its peers and from the uncompacted part of its log.
 * If two checksums differ and neither has a majority yet, both learners are *in doubt*. They **wait for the others**.
 * If all learners are in doubt, each at a different slot, no leader proposes another decree. So a learner in doubt whose
   **state has stopped advancing** computes a checksum of that state, and asks the others to do the same.
-* A learner that is damaged or in doubt answers no clients and does not lead; a damaged one also sends no snapshots. It keeps
-  voting, because promises and votes are not part of the state.
-* Snapshots are taken at checksum slots, and are written or sent **only after a majority has confirmed the checksum**. Damage
-  therefore never survives a restart. The exception is the snapshot with which a node rejoins after losing its disk. Damage
-  in that one is detected at the next decree, unless a majority has fetched it by then.
-* Logs therefore cannot be compacted without such a majority. With separate roles, tolerating a long outage of one learner takes
-  three.
+* A learner that is damaged or in doubt answers no clients and does not lead; a damaged one also sends no snapshots. It
+  keeps voting, because promises and votes are not part of the state.
+* Snapshots are taken at checksum slots, and are written or sent **only after a majority has confirmed the checksum**.
+  Damage therefore never survives a restart. The exception is the snapshot with which a node rejoins after losing its
+  disk. Damage in that one is detected at the next decree, unless a majority has fetched it by then.
+* Logs therefore cannot be compacted without such a majority.
+  With separate roles, tolerating a long outage of one learner takes three.
 
 With ``checksum_every`` 0, nothing is compared and snapshots are used immediately.
 """
@@ -88,8 +88,9 @@ class Checksums(Component):
             self.begin_checksum()
 
     def is_needed_for(self, slot: int) -> bool:
-        """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it. That takes two
-        differing checksums, or just one if this member has lost its disk and so cannot take over as leader."""
+        """Whether to abandon the running checksum for this one, because peers in doubt may be waiting for it. That
+        takes two differing checksums, or just one if this member has lost its disk and so cannot take over as
+        leader."""
         cannot_lead = self.context.forgot and self.node in self.checksum_voters()
         return len(set(self.reported.get(slot, {}).values())) > (0 if cannot_lead else 1)
 
@@ -124,12 +125,13 @@ class Checksums(Component):
         self.compare(summing.slot)
 
     def awaits_checksums(self) -> bool:
-        """Whether this or a slower learner may be computing a checksum. Uses a timer, since reads may not advance the log."""
+        """Whether this or a slower learner may be computing a checksum.
+        Uses a timer, since reads may not advance the log."""
         return self.scans.summing is not None or (self.undecided > 0 and "slower_sums" in self.context.timers)
 
     def last_checksum(self) -> int:
-        """The slot from which a leader counts to the next decree. It allows for slower learners: if each skipped different
-        decrees, they would have nothing to compare."""
+        """The slot from which a leader counts to the next decree. It allows for slower learners: if each skipped
+        different decrees, they would have nothing to compare."""
         if self.scans.summing is not None:
             return self.applier.applied
         margin = TIMES_SLOWER * (self.summed_at - self.undecided) if self.undecided else 0
@@ -175,13 +177,15 @@ class Checksums(Component):
             self.on_damaged(slot, [reported[self.node], agreed])
 
     def agreed_by_majority(self, told: Mapping[int, int]) -> int | None:
-        """The checksum of a majority of all learners, not just of those that have answered; None if there is none yet."""
+        """The checksum of a majority of all learners, not just of those that have answered;
+        None if there is none yet."""
         voters = self.checksum_voters()
         counts = Counter(checksum for learner, checksum in told.items() if learner in voters)
         return next((one for one, count in counts.items() if count > len(voters) // 2), None)
 
     def checksum_voters(self) -> Collection[int]:
-        """The nodes whose checksums count: the current members (removed nodes may be gone), or all separate learners."""
+        """The nodes whose checksums count: the current members (removed nodes may be gone),
+        or all separate learners."""
         if self.config.collapsed:
             return self.applier.machine.members.latest
         return self.config.learners

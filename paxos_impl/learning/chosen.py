@@ -50,7 +50,8 @@ class ChosenValues(Component):
         self.learned = slot
 
     def is_chosen_vote(self, vote: tuple[Ballot, Value], ballot: Ballot) -> bool:
-        """This node's vote is the chosen value only if it was cast in the ballot whose leader reports the slot as chosen."""
+        """This node's vote is the chosen value only if it was cast in the ballot whose leader reports the slot as
+        chosen."""
         return vote[0] == ballot
 
     def on_second_value(self, slot: int, known: Value, value: Value) -> None:

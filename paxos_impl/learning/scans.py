@@ -1,7 +1,7 @@
 """Scans: the two slow passes over the whole state, which encode a large snapshot and compute a checksum.
 
-Both run in pieces between other events, on entries that are frozen at one slot. The store keeps later writes separate until
-the last scan has ended.
+Both run in pieces between other events, on entries that are frozen at one slot. The store keeps later writes separate
+until the last scan has ended.
 """
 
 from paxos_impl.agent import Component, Context

@@ -2,8 +2,8 @@
 
 Rules (Paxos Made Live, sections 4.2 and 5.5)
 * A peer can finish fetching a snapshot even if newer ones are taken meanwhile.
-* While a peer fetches a large snapshot, the values after it stay in memory for one more snapshot interval. Otherwise a peer
-  that is only slightly faster than the clients would need one snapshot after another.
+* While a peer fetches a large snapshot, the values after it stay in memory for one more snapshot interval. Otherwise a
+  peer that is only slightly faster than the clients would need one snapshot after another.
 """
 
 from paxos_impl.agent import Component, Context
@@ -99,6 +99,7 @@ class CatchUpServer(Component):
         self.catching_up = {}
 
     def cut_slot(self) -> int:
-        """The slot to compact up to: ``keep_slots`` before the snapshot, or lower if a lagging peer still needs the values."""
+        """The slot to compact up to: ``keep_slots`` before the snapshot,
+        or lower if a lagging peer still needs the values."""
         slot = max(0, self.snapshots.slot - self.config.keep_slots)
         return slot if self.kept_above is None else min(self.kept_above, slot)

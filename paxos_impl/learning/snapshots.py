@@ -39,7 +39,8 @@ class Snapshots(Component):
         self.durable_slot = 0
         """Slots up to this are covered by a checkpoint that survives a power cut."""
         self.installed_slot = 0
-        """The slot of the last snapshot from a peer. ``installed_over`` is the last slot learned before installing it."""
+        """The slot of the last snapshot from a peer.
+        ``installed_over`` is the last slot learned before installing it."""
         self.installed_over = 0
         self.logged_before = 0
         """``logged_bytes`` when the last snapshot was taken."""
@@ -104,7 +105,8 @@ class Snapshots(Component):
             self.unconfirmed = (slot, data, digest)
 
     def is_usable(self, slot: int) -> bool:
-        """A snapshot is usable at once if checksums are off, or if its checksum was confirmed while it was being encoded."""
+        """A snapshot is usable at once if checksums are off,
+        or if its checksum was confirmed while it was being encoded."""
         return not self.config.checksum_every or slot in (*self.checksums.confirmed, self.extra_slot)
 
     def on_confirmed(self, slot: int) -> None:
@@ -141,7 +143,8 @@ class Snapshots(Component):
     # -- writing ------------------------------------------------------------------------------------------------------
 
     def write_checkpoint(self) -> None:
-        """A separate learner process writes only checkpoints. After a restart it fetches later values from its peers."""
+        """A separate learner process writes only checkpoints.
+        After a restart it fetches later values from its peers."""
         slot = self.slot
         self.context.log.start_checkpoint(Checkpoint(slot, self.data, NO_BALLOT, 0, slot, (), (), slot, 0))
 

@@ -1,6 +1,7 @@
 """Planted bugs: how a mutant is defined, looked up and planted.
 
-A planted bug (a *mutant*) is a deliberate bug that the harness must detect. It is a subclass that overrides one method::
+A planted bug (a *mutant*) is a deliberate bug that the harness must detect.
+It is a subclass that overrides one method::
 
     from paxos_impl.acceptor import Acceptor
     from paxos_impl.mutants.registry import mutant
@@ -12,8 +13,8 @@ A planted bug (a *mutant*) is a deliberate bug that the harness must detect. It 
         def log_promise(self, ballot):
             pass
 
-Such a class may be in a file of your own: ``--mutant FILE.py:X1``. A bug that needs two classes gives the second one the
-same id. Two mutants are planted together as ``A01+P05``.
+Such a class may be in a file of your own: ``--mutant FILE.py:X1``. A bug that needs two classes gives the second one
+the same id. Two mutants are planted together as ``A01+P05``.
 """
 
 from __future__ import annotations
@@ -65,7 +66,8 @@ _MEASURED = {
     "P32 P33 P45 P62 R13 S02 S03 S06 S07 S08 S25 S26",
     "deep": "E18 E23 L23 M21 N08 N09 P03 P35 P46 P48 P49 P50 P54 P56 S22 S23 S39",
 }
-"""The measured difficulty of the bundled bugs; the rest are medium. It is kept here so that measuring changes no hash."""
+"""The measured difficulty of the bundled bugs; the rest are medium.
+It is kept here so that measuring changes no hash."""
 
 
 class MutantError(ValueError):
@@ -120,7 +122,8 @@ def mutant(
 ) -> Callable[[Class], Class]:
     """Mark a class as a planted bug. ``about`` describes it, and defaults to the class's docstring.
 
-    * ``rule``: the protocol rule that it violates. ``paper`` cites the rule, and may use the abbreviations in ``PAPERS``.
+    * ``rule``: the protocol rule that it violates.
+      ``paper`` cites the rule, and may use the abbreviations in ``PAPERS``.
     * ``breaks``: a letter for each property that is lost. A agreement, V validity, I integrity or order, D durability,
       L linearizability, X exactly-once, P progress, R replicas diverge.
     * ``equivalent``: for a harmless change, which must not be detected, the reason why it breaks nothing.
@@ -320,7 +323,8 @@ def hash_of(mutants: Iterable[Mutant]) -> str:
 
 
 def _released_hashes(name: str, mutants: list[Mutant]) -> Iterator[str]:
-    """The hashes that earlier versions stored in plans, when the bundled bugs had another source but the same behaviour."""
+    """The hashes that earlier versions stored in plans,
+    when the bundled bugs had another source but the same behaviour."""
     for version in Path(__file__).with_name("released_hashes.txt").read_text().split("\n\n"):
         known = dict(line.split() for line in version.splitlines() if not line.startswith("#"))
         yield _combine([known.get(part, one.source_hash) for part, one in zip(name.split("+"), mutants, strict=True)])

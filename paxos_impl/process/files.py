@@ -2,14 +2,15 @@
 
 Rules
 * Bytes count as durable when fdatasync has returned *and* the new size is published, before any message relies on them.
-* A create, rename or remove is published before it is made. A file that it destroys is kept in ``.limbo`` until the directory
-  is synced, so that the change can be undone.
+* A create, rename or remove is published before it is made. A file that it destroys is kept in ``.limbo`` until the
+  directory is synced, so that the change can be undone.
 * Sizes are tracked by inode, because a file keeps its bytes when it is renamed.
-* A busy log is **padded** with zeros, which appends overwrite: a sync that need not update the size is a third faster. The
-  panel records where the padding begins. Only the newest segment is padded, so if the panel is lost, recovery truncates the
-  padding as a torn tail.
+* A busy log is **padded** with zeros, which appends overwrite: a sync that need not update the size is a third faster.
+  The panel records where the padding begins. Only the newest segment is padded, so if the panel is lost, recovery
+  truncates the padding as a torn tail.
 
-Faults injected through the panel: a full disk (an append writes half its bytes), a failing sync (its data is lost), slow syncs.
+Faults injected through the panel: a full disk (an append writes half its bytes), a failing sync (its data is lost),
+slow syncs.
 """
 
 import errno
@@ -66,7 +67,8 @@ def read_disk_record(panel: Panel) -> DiskRecord:
 
 
 def publish(panel: Panel, record: DiskRecord) -> None:
-    """Publish the whole record. ``SYNCED_BYTES`` overrides it, so that word is updated first and disabled afterwards."""
+    """Publish the whole record. ``SYNCED_BYTES`` overrides it,
+    so that word is updated first and disabled afterwards."""
     words = panel.words
     if words[Word.SYNCED_INODE]:
         words[Word.SYNCED_BYTES] = record.durable.get(words[Word.SYNCED_INODE], 0)
@@ -232,7 +234,8 @@ class RealFiles:
         return self._sizes[name]
 
     def _pad(self, name: str) -> None:
-        """Pad page by page. One large write would become one large kernel page, which every sync would process whole."""
+        """Pad page by page. One large write would become one large kernel page,
+        which every sync would process whole."""
         if name != self._padded:
             self._end_padding()
         end, words = self._sizes[name], self.panel.words
@@ -259,7 +262,8 @@ class RealFiles:
             self.panel.words[Word.PADDED_INODE] = 0
 
     def _change(self, what: str, name: str, new: str = "", *, in_the_way: str) -> None:
-        """Publish a directory change, then move the file it destroys to ``.limbo``. A rename hard-links it, to stay atomic."""
+        """Publish a directory change, then move the file it destroys to ``.limbo``.
+        A rename hard-links it, to stay atomic."""
         if what == "create" or self._padded in (name, new):
             self._end_padding()
         aside = ""

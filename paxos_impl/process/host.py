@@ -2,9 +2,10 @@
 
 Rules
 * Events are batched: all available frames are handled before the log is written and synced once.
-* Received messages are handled before timers, and agents' messages before clients', because a busy machine may have a large
-  backlog.
-* Messages that need not wait for the sync (above all, a leader's Accepts) are sent before it. Postponed work comes last.
+* Received messages are handled before timers, and agents' messages before clients',
+  because a busy machine may have a large backlog.
+* Messages that need not wait for the sync (above all, a leader's Accepts) are sent before it.
+  Postponed work comes last.
 * The trace is written before the batch's messages are sent, so every step that a peer has seen is recorded.
 * A storage fault or a safety violation ends the process with its own exit code, and its message is recorded.
 * An undecodable request is refused, and any other undecodable message counts as lost.
@@ -45,7 +46,8 @@ from paxos_impl.replica import Replica
 
 FRAMES_AT_ONCE = 512
 MAX_HOLD_S = 5.0
-"""The supervisor can hold an agent at chosen events, like breakpoints. If never released, it continues after this time."""
+"""The supervisor can hold an agent at chosen events, like breakpoints.
+If never released, it continues after this time."""
 
 EXIT_STOPPED = 0
 EXIT_CRASHED = 1

@@ -1,8 +1,8 @@
 """Panel: shared memory between an agent's process and its supervisor. It outlives the process.
 
-It holds what messages cannot carry because the agent may be paused or dead: clock offset and rate, disk faults, watched events,
-progress, and the disk record (which bytes are durable). With that record the harness emulates a power cut after SIGKILL, which
-by itself loses no data.
+It holds what messages cannot carry because the agent may be paused or dead: clock offset and rate, disk faults, watched
+events, progress, and the disk record (which bytes are durable). With that record the harness emulates a power cut after
+SIGKILL, which by itself loses no data.
 
 Each word is a signed 64-bit number, accessed atomically. The disk record alternates between two buffers, so a process
 killed while writing leaves the previous one intact.

@@ -4,9 +4,10 @@ Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
 * A node is added only when it has **caught up**, and is a learner until then. Otherwise slots would wait for its vote.
 * A change is accepted only if a **quorum** of the new members is reachable and has caught up.
 * A new leader changes nothing until it has applied every slot that it inherited, because one of them may hold a change.
-* The leader makes one change at a time. It answers ``ok`` when the change is in force and durable on a quorum of the new
-  members. Only then may a removed node be switched off. Until then the operator retries (``operator.py``).
-* The final answer is like a **read** of the membership: a quorum must confirm the leader after the operator's first request.
+* The leader makes one change at a time. It answers ``ok`` when the change is in force and durable on a quorum of the
+  new members. Only then may a removed node be switched off. Until then the operator retries (``operator.py``).
+* The final answer is like a **read** of the membership: a quorum must confirm the leader after the operator's first
+  request.
 * A node that has lost its disk asks to be readmitted without an operator (``marker.py``).
 """
 
@@ -104,8 +105,8 @@ class Changes(Component):
         return self.asked_after.get((message.client, message.seq), self.followers.beat)
 
     def has_led_since_asked(self, message: ChangeMembers) -> bool:
-        """A quorum has answered a heartbeat since the operator first asked. Otherwise another leader may have changed the
-        members (Ongaro's thesis, section 6.4)."""
+        """A quorum has answered a heartbeat since the operator first asked. Otherwise another leader may have changed
+        the members (Ongaro's thesis, section 6.4)."""
         return self.followers.is_quorum_of(
             self.slots.commit + 1, self.followers.answered_after(self.beat_before(message))
         )
@@ -147,7 +148,8 @@ class Changes(Component):
         return BUSY, "proposed"
 
     def would_undo(self, members: Membership) -> bool:
-        """Whether this membership undoes a change whose operator still awaits the reply. Two operators could loop forever."""
+        """Whether this membership undoes a change whose operator still awaits the reply.
+        Two operators could loop forever."""
         if self.unanswered is None:
             return False
         request, since_ns = self.unanswered
@@ -182,8 +184,8 @@ class Changes(Component):
         return node in members and self.beat_of.get(node) != NO_BEAT
 
     def knows_latest_members(self) -> bool:
-        """Every slot that this leader inherited is applied. One of them may hold a change that an earlier leader proposed
-        (the bug of Raft's single-server changes, 2015)."""
+        """Every slot that this leader inherited is applied. One of them may hold a change that an earlier leader
+        proposed (the bug of Raft's single-server changes, 2015)."""
         applied, _ = self.local.progress()
         return applied >= self.slots.last_open
 

@@ -1,17 +1,18 @@
 """Election: when a proposer campaigns, when it waits and when it steps down.
 
 Rules
-* Campaign only after an election timeout without a leader. Each timeout is random, or two candidates could disrupt each other
-  forever.
-* **Pre-vote**: ask a quorum whether it would promise before raising the round, so that a node that returns from a partition
-  does not depose a healthy leader.
-* **Caught up**: deny the pre-vote of a replica that lacks slots which the others have compacted. Otherwise all clients would
-  wait until it has fetched a snapshot.
-* **Backoff**: wait longer, at random, after each lost election (Paxos Made Simple, section 2.4). A failed pre-vote does not
-  count: it disrupts nobody, and a node that was partitioned should retry soon after the heal.
+* Campaign only after an election timeout without a leader.
+  Each timeout is random, or two candidates could disrupt each other forever.
+* **Pre-vote**: ask a quorum whether it would promise before raising the round, so that a node that returns from a
+  partition does not depose a healthy leader.
+* **Caught up**: deny the pre-vote of a replica that lacks slots which the others have compacted. Otherwise all clients
+  would wait until it has fetched a snapshot.
+* **Backoff**: wait longer, at random, after each lost election (Paxos Made Simple, section 2.4). A failed pre-vote does
+  not count: it disrupts nobody, and a node that was partitioned should retry soon after the heal.
 * A leader or candidate that sees a higher ballot steps down.
 * A node that may have forgotten which ballots it used (``marker.py``) does not campaign.
-* A node whose state is damaged or in doubt (``checksums.py``) steps down, and does not campaign until its state is verified.
+* A node whose state is damaged or in doubt (``checksums.py``) steps down,
+  and does not campaign until its state is verified.
 """
 
 from collections.abc import Callable
@@ -24,7 +25,8 @@ from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARI
 from paxos_impl.proposing.quorums import Quorums
 
 MAX_BACKOFF = 4
-"""The largest backoff factor. A wait lasts under twice this many election timeouts, so ten fault-free ones elect a leader."""
+"""The largest backoff factor. A wait lasts under twice this many election timeouts,
+so ten fault-free ones elect a leader."""
 
 
 @dataclass(eq=False, repr=False)
@@ -66,7 +68,8 @@ class Election(Component):
         return 1 + int(self.context.draw() * min(MAX_BACKOFF, 1 << min(self.failures, MAX_BACKOFF)))
 
     def follow(self, ballot: Ballot) -> None:
-        """The leader of ``ballot`` was heard. Called for every Heartbeat, and with co-located roles for every Accept."""
+        """The leader of ``ballot`` was heard.
+        Called for every Heartbeat, and with co-located roles for every Accept."""
         leadership = self.leadership
         if ballot == leadership.leader_ballot:
             if leadership.state == FOLLOWING:
@@ -124,12 +127,14 @@ class Election(Component):
         self.await_leader()
 
     def position(self) -> int:
-        """The last slot learned here, which lets acceptors refuse a lagging candidate; -1 for a proposer without a learner."""
+        """The last slot learned here, which lets acceptors refuse a lagging candidate;
+        -1 for a proposer without a learner."""
         learned = self.local.learned()
         return -1 if learned is None else learned
 
     def on_pre_vote_reply(self, source: int, message: PreVoteReply) -> None:
-        """A granted pre-vote counts even if the acceptor has promised a higher round: phase 1 then uses a round above that."""
+        """A granted pre-vote counts even if the acceptor has promised a higher round: phase 1 then uses a round above
+        that."""
         self.leadership.note_round(message.promised)
         if self.counts_pre_vote(message):
             self.pre_votes.add(source)
@@ -137,11 +142,13 @@ class Election(Component):
                 self.begin_phase_1()
 
     def counts_pre_vote(self, message: PreVoteReply) -> bool:
-        """A pre-vote counts only if it is granted for the current ballot. The answer to an earlier request may be stale."""
+        """A pre-vote counts only if it is granted for the current ballot.
+        The answer to an earlier request may be stale."""
         return self.leadership.state == POLLING and message.granted and message.ballot == self.polled
 
     def has_pre_votes(self) -> bool:
-        """A quorum would promise. With leases, this node must also not have just promised another candidate's ballot."""
+        """A quorum would promise. With leases,
+        this node must also not have just promised another candidate's ballot."""
         return self.quorums.could_elect(self.pre_votes) and not (
             self.config.reads == BY_LEASE and self.local.promised_other_node()
         )

@@ -63,11 +63,13 @@ class Leadership(Component):
         return self.leader if self.leader != self.node else -1
 
     def may_lead(self) -> bool:
-        """A leader's state must not be damaged or in doubt: it answers clients from it (Paxos Made Live, section 6.2)."""
+        """A leader's state must not be damaged or in doubt: it answers clients from it (Paxos Made Live,
+        section 6.2)."""
         return self.local.is_sound()
 
     def begin_as_new_member(self) -> None:
-        """Start well above all rounds seen. Reusing a ballot would be safe in other slots, but would confuse the trace."""
+        """Start well above all rounds seen.
+        Reusing a ballot would be safe in other slots, but would confuse the trace."""
         self.round += ROUNDS_APART
         self.trace("recovered_round", (self.round, self.node))
 

@@ -3,10 +3,11 @@
 It is needed with separate roles (the ``classic`` deployment), where learners are processes that store only snapshots.
 
 Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
-* Slots are **stable** when a majority of the reachable learners has them in durable snapshots. The leader keeps all later
-  values for learners that miss them. If one learner is left, its disk alone has these slots until another one is back.
-* Snapshots of a large state are rare, and a new leader would fetch and propose again everything chosen since the last one. So
-  its phase 1 **skips the slots that a learner has applied**, if that learner has just reported them.
+* Slots are **stable** when a majority of the reachable learners has them in durable snapshots. The leader keeps all
+  later values for learners that miss them. If one learner is left, its disk alone has these slots until another one is
+  back.
+* Snapshots of a large state are rare, and a new leader would fetch and propose again everything chosen since the last
+  one. So its phase 1 **skips the slots that a learner has applied**, if that learner has just reported them.
 * That learner may restart, or be gone. If a learner **cannot get such a slot from any peer**, the leader begins phase 1
   again, for all slots that are not stable.
 """
@@ -119,7 +120,8 @@ class LearnerWatch(Component):
         return self.stable < slot < self.slots.first_slot
 
     def needs_skipped_slot(self, learner: int, slot: int) -> bool:
-        """Phase 1 skipped this slot, and no peer has supplied it for an election timeout. The acceptors still have it."""
+        """Phase 1 skipped this slot, and no peer has supplied it for an election timeout.
+        The acceptors still have it."""
         missed, since_ns = self.missed.get(learner, (0, 0))
         is_overdue = missed == slot and self.context.now_ns - since_ns >= self.config.election_timeout_ns
         return is_overdue and self.was_skipped(slot)

@@ -1,8 +1,8 @@
 """The leader's side of leases: while a quorum has granted one, it can answer reads immediately.
 
 Rules (Paxos Made Live, section 5.2)
-* The leader **counts a lease from when it sent the heartbeat**, which is before the acceptor began to count, and shortens it
-  by the allowed clock drift.
+* The leader **counts a lease from when it sent the heartbeat**, which is before the acceptor began to count, and
+  shortens it by the allowed clock drift.
 * A leader that steps down gives up its leases.
 
 ``paxos_impl/leases.py`` has the acceptor's side and the assumptions about clocks.
@@ -30,7 +30,8 @@ class Leases(Component):
         self.beat_sent_ns[beat] = now_ns
 
     def note_lease(self, source: int, beat: int) -> None:
-        """Count the lease from when the heartbeat was sent. The acceptor granted it later, but perhaps long before now."""
+        """Count the lease from when the heartbeat was sent.
+        The acceptor granted it later, but perhaps long before now."""
         sent_ns = self.beat_sent_ns.get(beat)
         if sent_ns is not None:
             self.leased_from_ns[source] = max(sent_ns, self.leased_from_ns.get(source, sent_ns))

@@ -1,11 +1,12 @@
 """The commands ("decrees") that a leader proposes by itself: to compare state checksums, and to begin its epoch.
 
 Rules
-* When ``checksum_every`` slots have passed since the last **checksum decree** that is known here, the next one goes before
-  the commands of a batch (Paxos Made Live, section 6.2). An idle cluster has none.
-* Reads may bypass the log. So the next decree is also due after ``checksum_every`` heartbeat intervals with such reads, counted
-  from when the last comparison finished or timed out. Local reads do not reach the leader, and do not count.
-* The first new value that a leader proposes contains the decree that begins its **epoch** (Paxos Made Live, section 5.3).
+* When ``checksum_every`` slots have passed since the last **checksum decree** that is known here, the next one goes
+  before the commands of a batch (Paxos Made Live, section 6.2). An idle cluster has none.
+* Reads may bypass the log. So the next decree is also due after ``checksum_every`` heartbeat intervals with such reads,
+  counted from when the last comparison finished or timed out. Local reads do not reach the leader, and do not count.
+* The first new value that a leader proposes contains the decree that begins its **epoch** (Paxos Made Live,
+  section 5.3).
 """
 
 from collections.abc import Callable
@@ -45,7 +46,8 @@ class OwnDecrees(Component):
     # -- epochs -------------------------------------------------------------------------------------------------------
 
     def begin_epoch(self) -> None:
-        """The epoch decree goes into the leader's first new slot, before any client command (Paxos Made Live, section 5.3)."""
+        """The epoch decree goes into the leader's first new slot, before any client command (Paxos Made Live,
+        section 5.3)."""
         self.epoch = self.slots.next_slot
         self.requests.queue.appendleft(Command(EPOCHS, self.leadership.ballot[0] << 8 | self.node, 0, EPOCH, ""))
 
@@ -64,16 +66,17 @@ class OwnDecrees(Component):
     # -- checksums ----------------------------------------------------------------------------------------------------
 
     def next_batch(self) -> Value:
-        """The value for the newly allocated slot: a batch of waiting commands, preceded by a checksum decree if one is due."""
+        """The value for the newly allocated slot: a batch of waiting commands,
+        preceded by a checksum decree if one is due."""
         slot = self.slots.next_slot - 1
         if self.config.checksum_every and self.is_checksum_due(slot):
             self.ask_for_checksum(slot)
         return self.requests.take_batch()
 
     def is_checksum_due(self, slot: int) -> bool:
-        """``checksum_every`` slots have passed since the last decree. An earlier leader's decree counts only once applied,
-        since it may be lost. No decree is due while a learner is computing a checksum, or learners would skip different
-        decrees."""
+        """``checksum_every`` slots have passed since the last decree. An earlier leader's decree counts only once
+        applied, since it may be lost. No decree is due while a learner is computing a checksum, or learners would skip
+        different decrees."""
         last = max(self.checksum_asked, self.local.last_checksum())
         return slot != self.epoch and slot > last + self.config.checksum_every and not self.learners_busy()
 

@@ -1,15 +1,16 @@
 """The two phases of Paxos: a candidate runs phase 1 once for all open slots, then phase 2 for one slot after the other.
 
 Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3)
-* **Phase 1** asks a quorum about all slots that are not known to be chosen. Promises are collected by sender and ballot. A
-  long promise arrives in pages, and counts only when it is complete.
-* **P2c**: in each slot, propose the value of the highest-ballot vote reported. Only a slot without any reported vote is free.
+* **Phase 1** asks a quorum about all slots that are not known to be chosen. Promises are collected by sender and
+  ballot. A long promise arrives in pages, and counts only when it is complete.
+* **P2c**: in each slot, propose the value of the highest-ballot vote reported.
+  Only a slot without any reported vote is free.
 * **Gaps** below the highest reported slot are closed with no-ops before anything new is proposed after them.
 * A new command takes the next slot above everything known, at most ``window`` slots beyond the commit index.
 * Proposals in flight, inherited ones included, are also bounded **in bytes**, because heartbeats queue behind them.
 * A slot is **chosen** when a quorum of acceptors, counted by sender, has accepted it in this ballot.
-* **Retransmission** repeats the same value in the same slot and ballot. If values are large, only the first few slots are
-  resent.
+* **Retransmission** repeats the same value in the same slot and ballot.
+  If values are large, only the first few slots are resent.
 """
 
 from collections.abc import Callable, Iterable
@@ -25,7 +26,8 @@ from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Proposal, Slots
 
 RECOVERY_WINDOW = 64
-"""The limit on in-flight slots inherited from earlier leaders. They are already open, so a low limit only slows failover."""
+"""The limit on in-flight slots inherited from earlier leaders.
+They are already open, so a low limit only slows failover."""
 FLIGHT_BYTES = 1 << 18
 """No new slot is started while the values in flight have this many bytes."""
 REPEATED_BYTES = 1 << 16
@@ -117,8 +119,9 @@ class Phases(Component):
             self.propose(slots.take_next(), self.next_batch())
 
     def may_begin(self, slot: int) -> bool:
-        """No slot is begun further than ``window`` from the first one that is not known to be chosen (Paxos Made Simple,
-        section 3: a leader may be alpha commands ahead). This limits how many slots can wait behind a slow one."""
+        """No slot is begun further than ``window`` from the first one that is not known to be chosen (Paxos Made
+        Simple, section 3: a leader may be alpha commands ahead). This limits how many slots can wait behind a slow
+        one."""
         return self.quorums.is_ready_for(slot) and slot <= self.slots.commit + self.config.window
 
     def has_room(self) -> bool:
@@ -162,14 +165,15 @@ class Phases(Component):
         self.slots.advance_commit()
 
     def learn_chosen(self, slot: int, value: Value) -> None:
-        """The learner in this process takes the value at once. Without one, the value is kept for learners that miss it."""
+        """The learner in this process takes the value at once.
+        Without one, the value is kept for learners that miss it."""
         self.learners.deliver(slot, self.leadership.ballot, value)
 
     # -- retransmission -----------------------------------------------------------------------------------------------
 
     def retransmit(self) -> None:
-        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer. Large values
-        are more often delayed than lost, and resending all of them would delay them further."""
+        """Repeat what is undecided, with the same value, slot and ballot, to the acceptors that did not answer. Large
+        values are more often delayed than lost, and resending all of them would delay them further."""
         before_ns = self.context.now_ns - self.config.retransmit_ns
         room = REPEATED_BYTES
         for slot, proposal in self.slots.proposals.items():

@@ -1,13 +1,14 @@
 """Quorums: which acceptors a proposer asks, and how many of their answers are enough.
 
-With fixed members, a quorum is a majority of the acceptors in every slot. The rules below apply if the members can change
-by decree (``members.py``).
+With fixed members, a quorum is a majority of the acceptors in every slot. The rules below apply if the members can
+change by decree (``members.py``).
 
 Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
-* A quorum is counted among the **members of its slot**. Phase 1 needs a quorum in every membership whose slots it covers.
+* A quorum is counted among the **members of its slot**. Phase 1 needs a quorum in every membership whose slots it
+  covers.
 * A node readmitted after losing its disk is a new member: messages from its earlier incarnations do not count for it.
-* A node that is not a member of any open slot **does not campaign**. A removed member may still campaign, because the slots
-  before its removal takes effect must still be chosen.
+* A node that is not a member of any open slot **does not campaign**. A removed member may still campaign, because the
+  slots before its removal takes effect must still be chosen.
 * A leader must hear from a quorum of the members of its first open slot.
 """
 
@@ -58,8 +59,8 @@ class Quorums(Component):
         return tuple(dict.fromkeys(node for members in self.memberships_from(open_from) for node in members))
 
     def may_campaign(self) -> bool:
-        """A node campaigns only while it is a member of some open slot. A removed node may be needed until then (Ongaro's
-        thesis, section 4.2.2)."""
+        """A node campaigns only while it is a member of some open slot. A removed node may be needed until then
+        (Ongaro's thesis, section 4.2.2)."""
         return self.fixed or self.node in self.electors()
 
     def could_elect(self, nodes: set[int]) -> bool:
@@ -98,8 +99,8 @@ class Quorums(Component):
     # -- phase 2 ------------------------------------------------------------------------------------------------------
 
     def is_ready_for(self, slot: int) -> bool:
-        """A slot may begin only within ``window`` of the applied slot, or an unknown decree could change its members (Paxos
-        Made Simple, section 3). This leader must be among them, and a quorum of them must have promised."""
+        """A slot may begin only within ``window`` of the applied slot, or an unknown decree could change its members
+        (Paxos Made Simple, section 3). This leader must be among them, and a quorum of them must have promised."""
         if self.fixed:
             return True
         applied, _ = self.local.progress()

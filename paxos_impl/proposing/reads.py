@@ -1,19 +1,19 @@
 """Reads: a leader answers reads from its state, without using a log slot.
 
 Rules (Ongaro's thesis, section 6.4)
-* **Read index**: a read must see everything that was chosen before it arrived. The leader notes the last slot that it knows
-  to be chosen, or the last slot that phase 1 found open if that is higher, because an earlier leader may have acknowledged
-  it.
-* **Still leading**: another leader may have been elected and chosen more values. So a quorum must answer a heartbeat, or
-  vote for a proposal, that was sent after the read arrived. All waiting reads share one such round.
+* **Read index**: a read must see everything that was chosen before it arrived. The leader notes the last slot that it
+  knows to be chosen, or the last slot that phase 1 found open if that is higher, because an earlier leader may have
+  acknowledged it.
+* **Still leading**: another leader may have been elected and chosen more values. So a quorum must answer a heartbeat,
+  or vote for a proposal, that was sent after the read arrived. All waiting reads share one such round.
 * **Applied**: the read is answered when the noted slot has been applied.
 * A read must follow its client's earlier commands. While one of them is in progress, the read goes through the log.
 * A leader that steps down refuses the waiting reads. They changed nothing, so another leader can answer them.
 
 These reads need no session, and do not keep one alive. Reads inside a MultiOp go through the log with their command.
 
-``Config.reads`` selects the mode. Bypassing the log needs co-located roles, because a proposer without a learner has no state
-to read.
+``Config.reads`` selects the mode. Bypassing the log needs co-located roles,
+because a proposer without a learner has no state to read.
 """
 
 from collections.abc import Callable
@@ -96,7 +96,8 @@ class Reads(Component):
         )
 
     def needs_heartbeat(self) -> bool:
-        """No heartbeat or proposal was sent since the oldest waiting read arrived, so no reply can confirm that read."""
+        """No heartbeat or proposal was sent since the oldest waiting read arrived,
+        so no reply can confirm that read."""
         first = next(iter(self.waiting.values()), None)
         return first is not None and first.beat == self.followers.beat and first.slot == self.slots.next_slot
 

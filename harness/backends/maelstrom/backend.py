@@ -1,7 +1,7 @@
 """The backend for Maelstrom nodes and their clients.
 
-Process faults affect a node and all its children. Link faults act on individual messages in the host process (``host.py``).
-Nodes use the real disks and clocks, so disk and clock faults are not supported.
+Process faults affect a node and all its children. Link faults act on individual messages in the host process
+(``host.py``). Nodes use the real disks and clocks, so disk and clock faults are not supported.
 """
 
 import pickle
@@ -43,7 +43,8 @@ STARTED_S = 30.0
 POLL_S = 0.25
 """The polling interval for programs that have not answered ``init``."""
 IDLE_MAX_S = 10.0
-"""How long an idle program may take to answer ``init``. The original Maelstrom applies this limit even to busy programs."""
+"""How long an idle program may take to answer ``init``.
+The original Maelstrom applies this limit even to busy programs."""
 START_MAX_S = 300.0
 """How long a busy program may take to answer ``init``: 25 JVMs on a small machine need minutes."""
 NO_DEVICE_FAULTS = "Maelstrom nodes are ordinary processes: the harness does not control their disks, clocks or memory"
@@ -122,7 +123,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
         self._await_init()
 
     def _await_init(self) -> None:
-        """Wait until all nodes are ready or one exits. Raises BackendError if a node clearly will never answer ``init``."""
+        """Wait until all nodes are ready or one exits.
+        Raises BackendError if a node clearly will never answer ``init``."""
         began_s = time.monotonic()
         detector, tried = IdleDetector(), False
         while not self._wait(self._all_ready_or_exited, POLL_S, for_system=True):
@@ -147,7 +149,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
                 )
 
     def heal_everything(self, broken: frozenset[int] = frozenset(), faults: Collection[int] = frozenset()) -> Evidence:
-        """Heal, then wait for restarted nodes to be ready. A node that never gets ready shows up as failed client requests."""
+        """Heal, then wait for restarted nodes to be ready.
+        A node that never gets ready shows up as failed client requests."""
         evidence = super().heal_everything(broken, faults)
         with suppress(BackendError):
             self._await_init()

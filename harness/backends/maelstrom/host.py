@@ -1,13 +1,14 @@
 """The host: one single-threaded process that delivers every message between nodes, services and clients.
 
-* Whether a message between nodes is delayed, lost or duplicated depends only on the seed, the link and the message's sequence
-  number on that link. Runs with the same seed therefore agree, as long as the nodes send the same messages.
-* Latency applies between nodes and to services. Faults apply only between nodes: services and clients are always reachable.
+* Whether a message between nodes is delayed, lost or duplicated depends only on the seed, the link and the message's
+  sequence number on that link. Runs with the same seed therefore agree, as long as the nodes send the same messages.
+* Latency applies between nodes and to services.
+  Faults apply only between nodes: services and clients are always reachable.
 * A message from a node that has since died is still delivered. A message to a node that is down is lost.
 * Each kind of protocol violation (*mistake*) is reported once per node, and the run continues.
 
-The harness sends commands ``[name, request id, …]`` and gets ``["answer", request id, result]``. The host also sends notices
-``[name, node, incarnation, …]``: started, failed, ready, exited, mistake.
+The harness sends commands ``[name, request id, …]`` and gets ``["answer", request id, result]``. The host also sends
+notices ``[name, node, incarnation, …]``: started, failed, ready, exited, mistake.
 """
 
 import errno
@@ -53,12 +54,14 @@ from nemesis.links import UNTOUCHED
 from nemesis.plan import decode_plan
 
 INIT_ID, TOPOLOGY_ID = 1, 2
-"""The ``msg_id`` of the ``init`` and ``topology`` requests. They start at 1 because some libraries omit a zero field."""
+"""The ``msg_id`` of the ``init`` and ``topology`` requests.
+They start at 1 because some libraries omit a zero field."""
 NO_SUCH_NODE = 1
 UNAVAILABLE = 11
 EVENTS_AT_ONCE = 64
 BLOCKED_NS = 20_000
-"""A poll that took longer than this has blocked, so its events just arrived. Otherwise they may date from the previous poll."""
+"""A poll that took longer than this has blocked, so its events just arrived.
+Otherwise they may date from the previous poll."""
 DELAY_STEP_NS = 100_000
 DELAY_STEPS = 10_000
 MESSAGES_KEPT = 200_000
@@ -408,7 +411,8 @@ class Host:
         self._record(source, target, kind, sent_ns, now_ns, "delivered")
 
     def _await_reading(self, program: Program) -> None:
-        """Once the node has read ``init``, set a timer to deliver its held messages: it may be waiting for its peers."""
+        """Once the node has read ``init``,
+        set a timer to deliver its held messages: it may be waiting for its peers."""
         if program.held is None or self.nodes.get(program.number) is not program:
             return
         if program.has_read():

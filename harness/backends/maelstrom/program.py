@@ -1,7 +1,7 @@
 """A running Maelstrom node: its process and its pipes.
 
-Some programs read one line per readiness event and miss a second line that arrived with it. A line is therefore written only
-after the previous one was read, unless the program has fallen far behind.
+Some programs read one line per readiness event and miss a second line that arrived with it. A line is therefore written
+only after the previous one was read, unless the program has fallen far behind.
 """
 
 import fcntl

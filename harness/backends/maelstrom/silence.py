@@ -1,7 +1,8 @@
 """Diagnose a program that does not answer ``init``.
 
-If the program has read ``init``, is idle and has written nothing, its reply is probably in an unflushed buffer. To confirm
-that, we start a second copy, send it ``init`` and close its input, because programs flush their buffers when they exit.
+If the program has read ``init``, is idle and has written nothing, its reply is probably in an unflushed buffer. To
+confirm that, we start a second copy, send it ``init`` and close its input, because programs flush their buffers when
+they exit.
 """
 
 import os
@@ -54,7 +55,8 @@ class IdleDetector:
 
 
 def is_busy(pid: int) -> bool:
-    """Whether any thread runs or waits for a CPU or a disk. Check them all, since a JVM's first thread always sleeps."""
+    """Whether any thread runs or waits for a CPU or a disk.
+    Check them all, since a JVM's first thread always sleeps."""
     for thread in Path(f"/proc/{pid}/task").glob("*/stat"):
         with suppress(OSError):  # it has ended
             if thread.read_text(errors="replace").rpartition(")")[2].split()[0] in ("R", "D"):
@@ -80,7 +82,8 @@ def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: fl
 
 
 def why_silent(command: Sequence[str], init: bytes, starts_s: float = 0.0) -> str:
-    """Run a copy of the program, and return the diagnosis or "". ``starts_s`` is how long the original took to start."""
+    """Run a copy of the program, and return the diagnosis or "". ``starts_s`` is how long the original took to
+    start."""
     with subprocess.Popen(
         command,
         stdin=subprocess.PIPE,

@@ -1,8 +1,8 @@
 """The backend `virtual`: unmodified Linux programs in virtual time, deterministically.
 
-One thread of the whole cluster runs at a time, until it makes a system call that would wait. A seeded choice picks the next
-thread. When all threads wait, time jumps to the next timer. The programs run in a *tracer* process's namespaces; the harness
-talks to the tracer through ``backend.py``.
+One thread of the whole cluster runs at a time, until it makes a system call that would wait. A seeded choice picks the
+next thread. When all threads wait, time jumps to the next timer. The programs run in a *tracer* process's namespaces;
+the harness talks to the tracer through ``backend.py``.
 
     backend.py      the harness's side: implements the backend contract with process_faults.py, device_faults.py and
                     traced_clients.py

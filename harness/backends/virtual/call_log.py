@@ -1,7 +1,7 @@
 """The log of a run's system calls, used to check determinism: two runs are identical if their logs are equal.
 
-A row holds the virtual time, the node, the thread, the call and its result. Each write and send adds a row with the checksum of
-its bytes. Reads of the host's files are not logged.
+A row holds the virtual time, the node, the thread, the call and its result. Each write and send adds a row with the
+checksum of its bytes. Reads of the host's files are not logged.
 """
 
 import hashlib
@@ -18,7 +18,8 @@ from nemesis.faults.messages import CLIENTS
 FILE = Path("trace", "calls.bin")
 ROW = struct.Struct("<qiiiq")
 
-# Pseudo call numbers: a checksum of written bytes, a delivered signal, a process exit, a thread preempted in a busy loop.
+# Pseudo call numbers: a checksum of written bytes, a delivered signal, a process exit,
+# a thread preempted in a busy loop.
 DATA = -1
 SIGNAL = -2
 EXIT = -3

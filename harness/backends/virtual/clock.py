@@ -49,7 +49,8 @@ class NodeClock:
         return max(self.floor_ns, self._reading_ns + int((now_ns - self._since_ns) * self.rate))
 
     def time_of_reading(self, reading_ns: int, wall: bool = False) -> int:
-        """Return the virtual time at which the clock will show ``reading_ns``, unless it jumps or changes its rate first."""
+        """Return the virtual time at which the clock will show ``reading_ns``,
+        unless it jumps or changes its rate first."""
         if wall:
             reading_ns -= self.wall_offset_ns
         if self.rate == 1.0:
@@ -91,7 +92,8 @@ class ClockPages:
         return {name: value for name, value in vars(self).items() if name not in ("shared", "words", "created_ns")}
 
     def map_here(self, shared: bool) -> None:
-        """Make this process read the virtual clock. If ``shared`` is false, it reads a private copy that never advances."""
+        """Make this process read the virtual clock.
+        If ``shared`` is false, it reads a private copy that never advances."""
         fd = os.open(self._path, os.O_RDWR)
         flags = FIXED_ADDRESS | (mmap.MAP_SHARED if shared else mmap.MAP_PRIVATE)
         libc.mmap(ctypes.c_void_p(CODE), 2 * PAGE, _EVERYTHING, flags, fd, ctypes.c_long(0))

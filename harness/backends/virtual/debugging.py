@@ -31,12 +31,14 @@ _SIGNATURES = {
     "ddt": "clock_nanosleep",
     "": "sched_yield sync pause",
 }
-"""Signature -> calls. One letter per argument: d decimal, x hex, s string, t time, b bytes (length follows), _ skipped."""
+"""Signature -> calls. One letter per argument: d decimal, x hex, s string, t time, b bytes (length follows),
+_ skipped."""
 _SIGNATURE_OF = {name: signature for signature, names in _SIGNATURES.items() for name in names.split()}
 
 
 class CallPrinter:
-    """Prints the given machines' signals, and their calls as they return. ``?`` marks a result that the tracer did not see."""
+    """Prints the given machines' signals, and their calls as they return.
+    ``?`` marks a result that the tracer did not see."""
 
     def __init__(self, machines: tuple[str, ...], started_ns: Callable[[], int | None]) -> None:
         self._machines = machines

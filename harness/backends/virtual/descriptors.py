@@ -1,7 +1,8 @@
 """Models the objects behind a program's file descriptors, and how reads and writes on each kind are handled.
 
-The kernel keeps the descriptor table, so dup, fork, exec, epoll and descriptor passing need no model. The tracer classifies a
-descriptor on first use. Throughout, ``fd`` is the program's descriptor, and ``own_fd`` is the tracer's duplicate of it.
+The kernel keeps the descriptor table, so dup, fork, exec, epoll and descriptor passing need no model. The tracer
+classifies a descriptor on first use. Throughout, ``fd`` is the program's descriptor, and ``own_fd`` is the tracer's
+duplicate of it.
 """
 
 from __future__ import annotations
@@ -39,8 +40,9 @@ if TYPE_CHECKING:
     from harness.backends.virtual.machine import Machine
 
 Result = Any
-"""What a system call handler returns: the call's result (int), None to let the kernel execute the call, ``UNLOGGED``, or a
-``Waiting`` generator that returns one of these. A handler may also raise OSError to fail the call with that errno."""
+"""What a system call handler returns: the call's result (int), None to let the kernel execute the call, ``UNLOGGED``,
+or a ``Waiting`` generator that returns one of these. A handler may also raise OSError to fail the call with that
+errno."""
 UNLOGGED = object()
 """A handler result: let the kernel execute the call, without advancing virtual time or adding a row to the call log."""
 RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
@@ -97,7 +99,8 @@ class RandomDevice(Description):
 
 
 class Output(Description):
-    """A program's standard output or error. The program sees a terminal or pipe, but the tracer captures writes directly."""
+    """A program's standard output or error.
+    The program sees a terminal or pipe, but the tracer captures writes directly."""
 
     def __init__(self, take: Callable[[bytes], None]) -> None:
         self.take = take
@@ -111,7 +114,8 @@ class Output(Description):
 
 
 class Stream(Description):
-    """A pipe, Unix socket, eventfd or the like. The tracer delays a call until the kernel can execute it without blocking."""
+    """A pipe, Unix socket, eventfd or the like.
+    The tracer delays a call until the kernel can execute it without blocking."""
 
     _may_be_unreadable = True
 
@@ -173,7 +177,8 @@ class Stream(Description):
             os.close(own_fd)
 
     def _collect(self, thread: Thread, own_fd: int, size: int, flags: int) -> Waiting:
-        """MSG_WAITALL: returns ``size`` bytes, or fewer after a signal, a timeout, an error or the end of the stream."""
+        """MSG_WAITALL: returns ``size`` bytes, or fewer after a signal, a timeout,
+        an error or the end of the stream."""
         if flags & PEEK:
             while queued_bytes(own_fd) < size:
                 if (yield from until_events(thread, {own_fd: select.POLLRDHUP}, RETRY_NS)) != TIMED_OUT:
@@ -217,7 +222,8 @@ class KernelSocket(Stream):
 
 
 class Epoll(Description):
-    """An epoll instance. The tracer keeps its duplicate of the descriptor open, because programs wait on it constantly."""
+    """An epoll instance. The tracer keeps its duplicate of the descriptor open,
+    because programs wait on it constantly."""
 
     def __init__(self, machine: Machine, own_fd: int) -> None:
         self._scheduler = machine.scheduler
@@ -259,8 +265,9 @@ class Epoll(Description):
 
 
 class Emulated(Stream):
-    """A kernel object that the tracer emulates. The program holds one end of a Unix socket pair, and the tracer the other. So
-    the program has a real descriptor whose readiness the tracer controls, and the tracer sees when it is closed."""
+    """A kernel object that the tracer emulates. The program holds one end of a Unix socket pair, and the tracer the
+    other. So the program has a real descriptor whose readiness the tracer controls, and the tracer sees when it is
+    closed."""
 
     _may_be_unreadable = False
 
@@ -296,7 +303,8 @@ class Emulated(Stream):
         """Set up the new pair."""
 
     def note_nonblocking(self) -> None:
-        """The program is about to set O_NONBLOCK. All duplicates share this object, so no other cached flags become stale."""
+        """The program is about to set O_NONBLOCK. All duplicates share this object,
+        so no other cached flags become stale."""
         self._flags |= os.O_NONBLOCK
 
     def on_events(self, events: int) -> None:
@@ -305,7 +313,8 @@ class Emulated(Stream):
         self.machine.known_files.pop(self._inode, None)
 
     def notice_close(self) -> None:
-        """Check now whether the program has closed its end. Otherwise the tracer sees that only when the thread next waits."""
+        """Check now whether the program has closed its end.
+        Otherwise the tracer sees that only when the thread next waits."""
         if self.end is not None:
             poll = select.poll()
             poll.register(self.end, 0)
@@ -320,7 +329,8 @@ class Emulated(Stream):
 
 
 class Queue(Emulated):
-    """An emulated object that is readable while it has items. Bytes in the socket pair signal this to poll and epoll."""
+    """An emulated object that is readable while it has items.
+    Bytes in the socket pair signal this to poll and epoll."""
 
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)

@@ -1,11 +1,11 @@
 """Lets the idle threads of a Go program wake up late when they would find no work (``virtual.lazy_threads``).
 
-With several processors, the Go runtime wakes an idle thread whenever a goroutine becomes runnable. Here the waker usually
-does all the work itself first, and then waits for the network. The woken thread finds nothing, interrupts that wait and goes
-back to sleep, which takes up to four traced calls for each message that a server handles.
+With several processors, the Go runtime wakes an idle thread whenever a goroutine becomes runnable. Here the waker
+usually does all the work itself first, and then waits for the network. The woken thread finds nothing, interrupts that
+wait and goes back to sleep, which takes up to four traced calls for each message that a server handles.
 
-So the woken thread does not run while its waker waits for the network. It competes again as soon as the waker runs, so no race
-between them is lost. The delay is bounded, because the thread holds a Go processor whose timers may be due.
+So the woken thread does not run while its waker waits for the network. It competes again as soon as the waker runs, so
+no race between them is lost. The delay is bounded, because the thread holds a Go processor whose timers may be due.
 """
 
 from types import GeneratorType

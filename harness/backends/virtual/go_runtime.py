@@ -1,12 +1,14 @@
 """Patches for the Go runtime that make its busy loops yield, and that reduce the number of traced system calls.
 
-With several processors, a Go thread may busy-wait for another one without a system call: ``findRunnable`` retries while another
-processor has goroutines that it may not steal, ``bgsweep`` retries until another sweeper is done, and programs loop around
-``Gosched`` or ``select``. These loops modify memory, so preempting them in real time would not replay exactly. But each
-iteration takes a runtime lock, so ``runtime.lock2`` is patched to advance virtual time and yield when the time slice ends.
+With several processors, a Go thread may busy-wait for another one without a system call: ``findRunnable`` retries while
+another processor has goroutines that it may not steal, ``bgsweep`` retries until another sweeper is done, and programs
+loop around ``Gosched`` or ``select``. These loops modify memory, so preempting them in real time would not replay
+exactly. But each iteration takes a runtime lock, so ``runtime.lock2`` is patched to advance virtual time and yield when
+the time slice ends.
 
-The monitor thread (``sysmon``) polls with short sleeps, and causes nearly half of a server's system calls. It has work only
-when a thread blocks outside the runtime or runs for long, so its sleeps are extended until then, as on a busy machine.
+The monitor thread (``sysmon``) polls with short sleeps, and causes nearly half of a server's system calls. It has work
+only when a thread blocks outside the runtime or runs for long, so its sleeps are extended until then, as on a busy
+machine.
 
 The runtime's system call and futex wrappers are patched to use the fast paths of ``shortcuts.py``.
 """
@@ -43,7 +45,8 @@ _TABLE = re.compile(rb"[\xfb\xfa\xf0\xf1]\xff\xff\xff\0\0\x01\x08")
 _STACK_CHECK = re.compile(rb"\x3b[\x61\x66]\x10(\x0f\x86)(....)", re.DOTALL)
 """cmp rsp, [g + 16]; jbe morestack"""
 _PADDING = re.compile(rb"(?<!\xeb)\xcc{%d}" % x86_64.STUB_BYTES)
-"""Matches the int3 padding between functions. A 0xcc after 0xeb is skipped, since it could be the offset of a short jump."""
+"""Matches the int3 padding between functions.
+A 0xcc after 0xeb is skipped, since it could be the offset of a short jump."""
 _GO_1_2 = 0xFB
 _GO_1_16 = 0xFA
 _AT_ENTRY = 9
@@ -84,8 +87,8 @@ def _sleep(thread: Thread, duration: int, *others: int) -> Result:
 
 
 def _monitor_sleep(thread: Thread) -> Waiting:
-    """Extend the monitor's sleep. The first sleep after a wake-up is skipped, because the monitor takes a processor from a
-    blocked thread only after seeing the thread blocked twice (or for 10 ms, if other processors are idle)."""
+    """Extend the monitor's sleep. The first sleep after a wake-up is skipped, because the monitor takes a processor
+    from a blocked thread only after seeing the thread blocked twice (or for 10 ms, if other processors are idle)."""
     machine = thread.machine
     thread.short_sleeps += 1
     has_seen_all = (
@@ -99,7 +102,8 @@ def _monitor_sleep(thread: Thread) -> Waiting:
 
 
 def _poll(thread: Thread, fd: int, events: int, max_count: int, timeout_ms: int, mask: int, size: int) -> Result:
-    """Handle epoll_pwait. Add 1 ms to the runtime's timeout, which it rounds down, so that it does not need a second wait."""
+    """Handle epoll_pwait. Add 1 ms to the runtime's timeout, which it rounds down,
+    so that it does not need a second wait."""
     if max_count & 0xFFFFFFFF != _RUNTIME_EVENTS:
         thread.machine.scheduler.wake_monitor(thread.process)
     elif 1 < timeout_ms < 10**9:
@@ -135,7 +139,8 @@ def _patches_for(program: str) -> list[tuple[int, bytes]]:
 
 
 def _find_patches(image: mmap.mmap) -> list[tuple[int, bytes]]:
-    """Compute the patches, placing their stubs in the padding between functions. Unrecognized code is left unpatched."""
+    """Compute the patches, placing their stubs in the padding between functions.
+    Unrecognized code is left unpatched."""
     sections = _sections(image)
     section = sections.get(b".gopclntab") or sections.get(b".data.rel.ro.gopclntab")
     if section is None and b".go.buildinfo" in sections:

@@ -1,4 +1,5 @@
-"""Deterministic replacements for the files in /proc, /sys and /etc that would reveal the host, the time or memory use."""
+"""Deterministic replacements for the files in /proc, /sys and /etc that would reveal the host,
+the time or memory use."""
 
 import errno
 import os
@@ -34,7 +35,8 @@ _CONSTANT = {
 _STABLE = re.compile(
     r"/proc/(version|filesystems|cmdline|sysvipc/.*|net/(dev|route|if_inet6|ipv6_route)|sys/(?!fs/.*(nr|state)$).*)"
 )
-"""Files in /proc that are shown unchanged. Files that are neither listed here, replaced nor per-process appear empty."""
+"""Files in /proc that are shown unchanged.
+Files that are neither listed here, replaced nor per-process appear empty."""
 _PROCESS_DIRECTORY = re.compile(r"/proc/(self|thread-self|\d+)/")
 _PROCESS_FILE = re.compile(_PROCESS_DIRECTORY.pattern + r"(?:task/(\d+)/)?(\w+)")
 _OWN_NETWORK = re.compile(_PROCESS_DIRECTORY.pattern + "net/")

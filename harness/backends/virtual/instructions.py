@@ -1,4 +1,5 @@
-"""Emulates rdtsc and cpuid, which would reveal the real time and CPU model. The kernel traps them by raising SIGSEGV."""
+"""Emulates rdtsc and cpuid, which would reveal the real time and CPU model.
+The kernel traps them by raising SIGSEGV."""
 
 import ctypes
 import mmap
@@ -29,8 +30,8 @@ def can_trap_cpuid() -> bool:
 
 
 class Instructions:
-    """Traps and emulates the instructions. They are trapped in the tracer too, because otherwise each context switch between
-    tracer and tracee would rewrite control registers, which is slow in a virtual machine."""
+    """Traps and emulates the instructions. They are trapped in the tracer too, because otherwise each context switch
+    between tracer and tracee would rewrite control registers, which is slow in a virtual machine."""
 
     def __init__(self) -> None:
         self.traps_cpuid = can_trap_cpuid()

@@ -1,7 +1,7 @@
 """Ends a run in which a node exceeds its memory or disk limit, before it exhausts the host's resources.
 
-The checks have no side effects, so they do not change a run. They run once per virtual second, when a process exits, and on the
-watchdog's real-time ticks, since a thread can fill memory without making a system call.
+The checks have no side effects, so they do not change a run. They run once per virtual second, when a process exits,
+and on the watchdog's real-time ticks, since a thread can fill memory without making a system call.
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""Writes through shared mappings of a node's files. The tracer does not see them, so it compares each mapped file with a copy.
+"""Writes through shared mappings of a node's files.
+The tracer does not see them, so it compares each mapped file with a copy.
 
-The copy holds the content that the disk model has recorded. Pages that differ from it are recorded as unsynced writes before
-the model changes or syncs them, before a power cut, and every ``WRITEBACK_NS`` (so that they age like other writes).
+The copy holds the content that the disk model has recorded. Pages that differ from it are recorded as unsynced writes
+before the model changes or syncs them, before a power cut, and every ``WRITEBACK_NS`` (so that they age like other
+writes).
 """
 
 import os
@@ -105,7 +107,8 @@ class Mappings:
             os.pwrite(copy, data, at)
 
     def _chunks(self, inode: Inode, start: int, end: int) -> Iterator[tuple[int, bytes]]:
-        """The offsets and bytes of these pages, without large holes. Yields nothing for a file that is permanently deleted."""
+        """The offsets and bytes of these pages, without large holes.
+        Yields nothing for a file that is permanently deleted."""
         start = start - start % PAGE
         end = min(end + -end % PAGE, inode.size)
         if inode.links or inode.undo_links:

@@ -1,7 +1,7 @@
 """Virtual time, and the choice of the thread that runs next.
 
-``run`` may be interrupted and continued at any time without changing what happens, so a run does not depend on how often the
-harness polls it.
+``run`` may be interrupted and continued at any time without changing what happens,
+so a run does not depend on how often the harness polls it.
 """
 
 import heapq
@@ -24,7 +24,8 @@ MAX_YIELD_NS = 2_000_000
 MAX_STALE_TIMERS = 20_000
 _NANOSLEEP = NUMBERS["nanosleep"]
 _IDLE_CALLS = frozenset({NUMBERS["futex"], NUMBERS["epoll_pwait"], _NANOSLEEP})
-"""The calls in which Go's idle threads wait. If other code makes them, their handlers wake Go's monitor thread (sysmon)."""
+"""The calls in which Go's idle threads wait.
+If other code makes them, their handlers wake Go's monitor thread (sysmon)."""
 
 
 class Scheduler:
@@ -33,7 +34,8 @@ class Scheduler:
         self.now = BOOT_NS
         self.runnable: list[Thread] = []
         self.events: list[tuple[int, str]] = []
-        """(node, kind) of each watched event that the harness has not fetched yet. No thread runs until the list is empty."""
+        """(node, kind) of each watched event that the harness has not fetched yet.
+        No thread runs until the list is empty."""
         self.watched: frozenset[str] = frozenset()
         self.sites = SiteWatcher()
         self.suspended: Thread | None = None
@@ -45,7 +47,8 @@ class Scheduler:
         self.on_ready: dict[int, Callable[[int], None]] = {}
         """The handlers of epoll events, keyed by the tracer's file descriptor."""
         self._timers: list[tuple[int, int, Callable[..., None] | None, tuple[Any, ...]]] = []
-        """(time, serial number, action, arguments). For a wait's timeout: no action, and arguments (thread, ``wait_count``)."""
+        """(time, serial number, action, arguments).
+        For a wait's timeout: no action, and arguments (thread, ``wait_count``)."""
         self._serial = 0
         self._sweep_at = MAX_STALE_TIMERS
         self._draw = self.stream("threads").random
@@ -127,7 +130,8 @@ class Scheduler:
     # -- waiting
 
     def block(self, thread: Thread, deadline: int | None, wall: bool = False) -> None:
-        """Block the thread until ``wake``, or until its node's clock reaches the deadline. The caller must yield next."""
+        """Block the thread until ``wake``, or until its node's clock reaches the deadline.
+        The caller must yield next."""
         thread.waits = True
         thread.deadline, thread.deadline_is_wall = deadline, wall
         thread.wait_count += 1

@@ -83,7 +83,8 @@ def _conditional(when: When) -> list[tuple[int, int, int, int]]:
 
 
 def install(program: bytes) -> int:
-    """Filter this process and its descendants; returns the listener. Raises OSError, for example on kernels before 5.19."""
+    """Filter this process and its descendants; returns the listener.
+    Raises OSError, for example on kernels before 5.19."""
     table = ctypes.create_string_buffer(program)
     header = struct.pack("HP", len(program) // 8, ctypes.addressof(table))
     libc.prctl(_NO_NEW_PRIVILEGES, 1, 0, 0, 0)

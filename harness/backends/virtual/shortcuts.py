@@ -1,11 +1,12 @@
 """Socket calls that a process completes without a round trip to the tracer.
 
 * A *direct read* of a nonblocking TCP socket goes straight to the kernel, which holds the bytes that have arrived.
-* A *deferred write* is copied to the shared page and succeeds. The tracer sends it when the thread next stops, before any
-  other thread runs. Go's futex wake-ups are deferred in the same way.
+* A *deferred write* is copied to the shared page and succeeds. The tracer sends it when the thread next stops, before
+  any other thread runs. Go's futex wake-ups are deferred in the same way.
 
-The tracer allows each shortcut for one descriptor after a traced call, and withdraws it when the socket's state changes.
-Go programs are patched to use the shortcuts (``go_runtime.py``), and so is Python's socket module in the client processes.
+The tracer allows each shortcut for one descriptor after a traced call, and withdraws it when the socket's state
+changes. Go programs are patched to use the shortcuts (``go_runtime.py``), and so is Python's socket module in the
+client processes.
 """
 
 import _socket
@@ -58,8 +59,8 @@ SHORTCUT_HANDLERS = HANDLERS | {
     NUMBERS[name]: _offering_shortcuts(HANDLERS[NUMBERS[name]])
     for name in ("read", "write", "recvfrom", "sendto", "getsockname", "getsockopt")
 }
-"""The system call handlers for processes that have a table of shortcuts. Go calls getsockname on each new connection, and
-Python getsockopt, so even the first read and write take a shortcut."""
+"""The system call handlers for processes that have a table of shortcuts. Go calls getsockname on each new connection,
+and Python getsockopt, so even the first read and write take a shortcut."""
 
 
 def complete_deferred(thread: Thread) -> int:
@@ -100,7 +101,8 @@ def complete_deferred(thread: Thread) -> int:
 def socket_module_patches() -> list[tuple[int, bytes]]:
     """(address, bytes) patches that make Python's socket module use the shortcuts, by overwriting its pointers to libc.
 
-    The launcher caches the result: a client's memory map differs between runs, so reading it would change the client's heap.
+    The launcher caches the result: a client's memory map differs between runs,
+    so reading it would change the client's heap.
     """
     module = os.path.realpath(getattr(_socket, "__file__", "/proc/self/exe"))
     patches = []

@@ -1,7 +1,7 @@
 """The options of a simulated TCP or UDP socket.
 
-The kernel validates each value and supplies the defaults, on a real socket that is never bound or connected. The simulation
-reads the options that it models, and ignores the others.
+The kernel validates each value and supplies the defaults, on a real socket that is never bound or connected. The
+simulation reads the options that it models, and ignores the others.
 """
 
 import errno
@@ -38,7 +38,8 @@ _UNCHECKED = {
     (IPPROTO_IP, 50),  # IP_UNICAST_IF
     (IPPROTO_IPV6, 17),  # IPV6_MULTICAST_IF
 }
-"""Options that name an interface, a packet filter or a descriptor of the node. The tracer's socket cannot validate them."""
+"""Options that name an interface, a packet filter or a descriptor of the node.
+The tracer's socket cannot validate them."""
 _FIRST_FIREWALL_OPTION = 64
 
 

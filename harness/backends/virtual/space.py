@@ -19,7 +19,8 @@ class Space:
         self.credit = 0
         """This many bytes can certainly be written before the space has to be counted again."""
         self.ran_out = False
-        """Whether a call has failed because of ``size``, and not because of a fault. Reset when half of the disk is free."""
+        """Whether a call has failed because of ``size``, and not because of a fault.
+        Reset when half of the disk is free."""
 
     def occupied(self) -> int:
         """The bytes in use. Removed files count until their removal is durable."""
@@ -42,7 +43,8 @@ class Space:
         return sum(high - low for part in whole_pages(inode.reserved) for low, high in gaps(written, *part))
 
     def take(self, inode: Inode | None, start: int, length: int) -> int:
-        """Return how many bytes of a write fit on the disk, or raise ENOSPC if none do. ``inode`` is None for unnamed files."""
+        """Return how many bytes of a write fit on the disk, or raise ENOSPC if none do.
+        ``inode`` is None for unnamed files."""
         self.credit -= length + 2 * PAGE
         if self.credit >= 0:
             return length

@@ -1,7 +1,8 @@
 """Recognizes a thread that spins on memory, as in a spin lock, so that the thread it waits for can run.
 
 The moment of detection depends on real time. That is harmless: a loop counts as a spin only if the thread has made no
-call for a long time, and two rounds have identical registers at every instruction. The number of rounds then has no effect.
+call for a long time, and two rounds have identical registers at every instruction. The number of rounds then has no
+effect.
 """
 
 import ctypes

@@ -54,8 +54,8 @@ MAX_SPIN_NS = 10**10
 MAX_SPINS = 25
 
 FIRST_EXAMINED_S = 0.5
-"""A thread is examined for a spin only after computing this long. A loop that counts in memory looks like a spin but ends by
-itself, and stopping it would make the run depend on real time."""
+"""A thread is examined for a spin only after computing this long. A loop that counts in memory looks like a spin but
+ends by itself, and stopping it would make the run depend on real time."""
 EXAMINED_PER_S = 4000
 """The longest spin loop to look for, in instructions per second that the thread has been computing."""
 KILLED = "was killed from outside the simulation, perhaps for lack of memory"
@@ -137,7 +137,8 @@ class Supervisor:
     # -- starting and ending processes
 
     def spawn(self, machine: Machine, program: str, fork: Callable[[int], int]) -> Process | None:
-        """Start and trace a process; None if its setup fails. ``fork`` receives the pipe that ``become_tracee`` waits on."""
+        """Start and trace a process; None if its setup fails.
+        ``fork`` receives the pipe that ``become_tracee`` waits on."""
         wait_for_tracer, release = os.pipe()
         pid = fork(wait_for_tracer)
         seized = ptrace(tracee.SEIZE, pid, None, tracee.OPTIONS) == 0
@@ -261,8 +262,8 @@ class Supervisor:
         return True
 
     def before_death(self, process: Process) -> None:
-        """Record the binaries that the process has loaded. If it is multithreaded, keep its files open until ``reap``. Threads
-        die in any order, so epoll could otherwise report the closed files either before or after the exit."""
+        """Record the binaries that the process has loaded. If it is multithreaded, keep its files open until ``reap``.
+        Threads die in any order, so epoll could otherwise report the closed files either before or after the exit."""
         if len(process.threads) > 1:
             fds = sorted(map(int, os.listdir(f"/proc/{process.threads[0].tid}/fd")))  # noqa: PTH208
             process.last_files = [own_fd for own_fd in map(process.borrow, fds) if own_fd >= 0]
@@ -282,7 +283,8 @@ class Supervisor:
     # -- running a thread
 
     def _run_thread(self, thread: Thread) -> Waiting:
-        """The thread's coroutine: resume it, handle its next call or stop, and repeat. This hot path uses local variables."""
+        """The thread's coroutine: resume it, handle its next call or stop, and repeat.
+        This hot path uses local variables."""
         machine = thread.machine
         scheduler = self.scheduler
         watchdog = self.watchdog
@@ -381,7 +383,8 @@ class Supervisor:
         return None if result is UNLOGGED else result
 
     def _after_stop(self, thread: Thread, stop: int) -> Waiting:
-        """Handle a ptrace stop. Returns the number of deferred calls completed, and whether the time slice continues."""
+        """Handle a ptrace stop. Returns the number of deferred calls completed,
+        and whether the time slice continues."""
         thread.notification = None
         before = (self.scheduler.now, self._clock_of)
         if stop == TRAPPED:
@@ -394,7 +397,8 @@ class Supervisor:
 
     @staticmethod
     def _error_result(thread: Thread, error: OSError) -> int:
-        """Turn a handler's error into the system call's result. Re-raise it if the kernel has already executed the call."""
+        """Turn a handler's error into the system call's result.
+        Re-raise it if the kernel has already executed the call."""
         if thread.notification is None or not error.errno:
             raise error
         return -error.errno

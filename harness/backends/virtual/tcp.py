@@ -1,13 +1,13 @@
 """TCP in virtual time.
 
-Modelled: the three-way handshake, the accept queue, retransmission with exponential backoff, back-pressure, messages that
-arrive in pieces, half-close, resets, keepalive, and silence after a power cut. Not modelled: lost acknowledgements, congestion
-control, Nagle's algorithm and TIME_WAIT.
+Modelled: the three-way handshake, the accept queue, retransmission with exponential backoff, back-pressure, messages
+that arrive in pieces, half-close, resets, keepalive, and silence after a power cut. Not modelled: lost
+acknowledgements, congestion control, Nagle's algorithm and TIME_WAIT.
 
-The tracer takes what a program sends from its memory, and writes it into the receiver's socket pair on arrival. Two properties
-of Unix sockets give the program TCP's poll events. First, a socket with too much unread output is not writable, so the tracer
-*plugs* it with junk to make sends block. Second, closing an end with unread bytes gives the other end ECONNRESET, so the tracer
-always leaves one byte unread, to be able to reset the connection.
+The tracer takes what a program sends from its memory, and writes it into the receiver's socket pair on arrival. Two
+properties of Unix sockets give the program TCP's poll events. First, a socket with too much unread output is not
+writable, so the tracer *plugs* it with junk to make sends block. Second, closing an end with unread bytes gives the
+other end ECONNRESET, so the tracer always leaves one byte unread, to be able to reset the connection.
 """
 
 from __future__ import annotations
@@ -197,7 +197,8 @@ class TcpSocket(InetSocket):
         return -errno.EISCONN if returned or self.state == LISTENING else 0
 
     def disconnect(self, thread: Thread, fd: int) -> TcpSocket:
-        """Replace this socket by an unconnected one with the same options, because a closed socket pair cannot be reopened."""
+        """Replace this socket by an unconnected one with the same options,
+        because a closed socket pair cannot be reopened."""
         flags = self.flags(thread, fd) & os.O_NONBLOCK
         flags |= int(thread.proc_file(f"fdinfo/{signed(fd)}").split()[3], 8) & os.O_CLOEXEC
         self.abort()
@@ -224,7 +225,8 @@ class TcpSocket(InetSocket):
         return Stream.read(self, thread, fd, spans, flags)
 
     def offer_shortcuts(self, thread: Thread, fd: int) -> int:
-        """The shortcuts (see ``shortcuts.py``) allowed now. Direct reads need no revoking: the tracer handles their errors."""
+        """The shortcuts (see ``shortcuts.py``) allowed now.
+        Direct reads need no revoking: the tracer handles their errors."""
         if self.state != OPEN:
             return 0
         reads = not self._unread and self._low_water_bytes <= 1 and not self.blocks(thread, fd, 0)
@@ -239,7 +241,8 @@ class TcpSocket(InetSocket):
                     process.set_shortcuts(fd, 0)
 
     def answer_read(self, thread: Thread, own_fd: int, spans: Spans, flags: int) -> int | None:
-        """Once the socket pair is empty, return the bytes held back by SHUT_RD or SO_RCVLOWAT, and then any pending error."""
+        """Once the socket pair is empty, return the bytes held back by SHUT_RD or SO_RCVLOWAT,
+        and then any pending error."""
         if not (self.error or self._unread) or flags & _URGENT or queued_bytes(own_fd):
             return None
         if self._unread and isinstance(data := self._unread[0], bytes):
@@ -306,7 +309,8 @@ class TcpSocket(InetSocket):
                 scheduler.at(self.last_sent_ns + limit_ms * 10**6, self._check_progress, self._delivered_bytes)
 
     def _grow_buffers(self) -> None:
-        """Like Linux's autotuning. Buffers that stayed small would cap the bandwidth, and a follower might never catch up."""
+        """Like Linux's autotuning. Buffers that stayed small would cap the bandwidth,
+        and a follower might never catch up."""
         for end in (self, self.peer):
             if end is not None and 0 < self.network.buffer_bytes << end._doublings < WINDOW_BYTES:
                 end._doublings += 1

@@ -40,7 +40,8 @@ class Datagram(NamedTuple):
 
 
 class UdpSocket(InetSocket):
-    """A simulated UDP socket. ``items`` holds the received datagrams, or a single None for a "port unreachable" error."""
+    """A simulated UDP socket. ``items`` holds the received datagrams,
+    or a single None for a "port unreachable" error."""
 
     kind = socket.SOCK_DGRAM
     _queued_bytes = 0
@@ -112,7 +113,8 @@ class UdpSocket(InetSocket):
         return len(data)
 
     def _after(self, delay_ns: int, action: Callable[..., None], *arguments: object) -> None:
-        """Schedule the action. Within a machine there is no delay, so as on Linux it happens before the call returns."""
+        """Schedule the action. Within a machine there is no delay,
+        so as on Linux it happens before the call returns."""
         if delay_ns:
             self.machine.scheduler.at(self.machine.scheduler.now + delay_ns, action, *arguments)
         else:
@@ -152,7 +154,8 @@ class UdpSocket(InetSocket):
     def receive(
         self, thread: Thread, fd: int, spans: Spans, flags: int, name: int, size_at: int, header: int = 0
     ) -> Waiting:
-        """``name``, ``size_at``: where the sender's address and its size go. ``header``: the struct msghdr. Each may be 0."""
+        """``name``, ``size_at``: where the sender's address and its size go. ``header``: the struct msghdr.
+        Each may be 0."""
         if flags & socket.MSG_ERRQUEUE:
             return -errno.EAGAIN
         error = yield from self.until_item(thread, fd, flags)

@@ -1,8 +1,8 @@
 """The system calls for users and owners, in images that start as root.
 
-An ordinary user's namespace has one user, so the kernel would refuse chown and setuid. The tracer simulates them instead,
-as fakeroot does, and for root too, so that a run is the same for everyone. Permissions between users are not enforced.
-A file whose owner has not been set appears to belong to the process that looks at it.
+An ordinary user's namespace has one user, so the kernel would refuse chown and setuid. The tracer simulates them
+instead, as fakeroot does, and for root too, so that a run is the same for everyone. Permissions between users are not
+enforced. A file whose owner has not been set appears to belong to the process that looks at it.
 """
 
 import errno

@@ -1,4 +1,5 @@
-"""How a system call waits: for a time, for descriptors, or for whatever the kernel would wait for. Signals end all of these."""
+"""How a system call waits: for a time, for descriptors, or for whatever the kernel would wait for.
+Signals end all of these."""
 
 import errno
 import os
@@ -41,7 +42,8 @@ def raise_sigpipe(thread: Thread, flags: int) -> None:
 
 
 def takes_signal(thread: Thread, mask: int | None = None) -> bool:
-    """Whether a signal ends the wait; it is delivered when the call returns. ``mask`` is the call's signal mask, if any."""
+    """Whether a signal ends the wait; it is delivered when the call returns.
+    ``mask`` is the call's signal mask, if any."""
     state = thread.signal_state()
     thread.signalled = bool(state.pending)
     ignored = state.ignored | (IGNORED_BY_DEFAULT & ~state.caught)
@@ -53,8 +55,8 @@ def takes_signal(thread: Thread, mask: int | None = None) -> bool:
 
 
 def end_short_sleeps(process: Process) -> None:
-    """Wake the threads that poll with short sleeps, because a thread of the process is about to wait for the disk. They may be
-    watching for blocked threads, as Go's sysmon does so that other goroutines can run."""
+    """Wake the threads that poll with short sleeps, because a thread of the process is about to wait for the disk. They
+    may be watching for blocked threads, as Go's sysmon does so that other goroutines can run."""
     for thread in process.threads:
         if thread.short_sleeps and thread.number in _SLEEPS:
             process.machine.scheduler.wake(thread)
@@ -78,7 +80,8 @@ def until_ready(
 ) -> Waiting:
     """Wait for poll events on the thread's descriptors. After READY, a call that would wait for them returns at once.
 
-    With ``hang_ups``, POLLHUP and POLLERR end the wait even if they were not requested, as in poll but not in select."""
+    With ``hang_ups``, POLLHUP and POLLERR end the wait even if they were not requested,
+    as in poll but not in select."""
     borrowed: dict[int, int] = {}
     try:
         for fd, events in wanted.items():

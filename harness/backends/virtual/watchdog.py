@@ -1,7 +1,7 @@
 """Notices a thread that will not give control back, which would otherwise hang the whole simulation.
 
-The tracer's own clock is virtual, so real time is counted in timer ticks. A tick also unblocks the tracer if a SIGCHLD arrived
-just before the tracer began to wait for it.
+The tracer's own clock is virtual, so real time is counted in timer ticks. A tick also unblocks the tracer if a SIGCHLD
+arrived just before the tracer began to wait for it.
 """
 
 import os
@@ -58,8 +58,8 @@ class Watchdog:
                 os.write(self._heartbeats, b"!")
 
     def check(self, thread: Thread) -> float:
-        """Call this whenever a wait for the thread is interrupted. At doubling intervals it returns the seconds for which the
-        thread has been computing, and otherwise 0. Raises Unsupported if the thread is stuck."""
+        """Call this whenever a wait for the thread is interrupted. At doubling intervals it returns the seconds for
+        which the thread has been computing, and otherwise 0. Raises Unsupported if the thread is stuck."""
         if self._checked_at == self._ticks:
             return 0
         self._checked_at = self._ticks

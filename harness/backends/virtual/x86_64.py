@@ -1,4 +1,5 @@
-"""What depends on the processor architecture, apart from ``injected_code.py``: system call numbers, registers and patches."""
+"""What depends on the processor architecture, apart from ``injected_code.py``: system call numbers,
+registers and patches."""
 
 import struct
 from typing import Any
@@ -87,7 +88,8 @@ def general_registers(registers: Any) -> list[int]:
     return [int(value) for value in (registers[RIP], registers[RSP], *registers[:ORIG_RAX])]
 
 
-# -- patches ----------------------------------------------------------------------------------------------------------------
+# -- patches
+# ----------------------------------------------------------------------------------------------------------------
 
 GO_SYSCALL = SYSCALL + b"\x48\x3d\x01\xf0\xff\xff"  # cmp rax, -4095
 GO_FUTEX = SYSCALL + b"\x89\x44\x24\x30"  # mov [rsp + 0x30], eax
@@ -113,7 +115,8 @@ def branch_stub(place: int, above: int, otherwise: int) -> bytes:
     return b"\x0f\x87" + first + b"\x48\x83\xc4\x08\xe9" + second  # ja above; add rsp, 8; jmp otherwise
 
 
-# -- instructions that would leak the state of the host ---------------------------------------------------------------------
+# -- instructions that would leak the state of the host
+# ---------------------------------------------------------------------
 
 RDTSC = b"\x0f\x31"
 RDTSCP = b"\x0f\x01\xf9"

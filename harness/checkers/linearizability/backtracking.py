@@ -1,4 +1,5 @@
-"""Backtracking for the search: the most promising configurations go first, and the others are postponed until those fail.
+"""Backtracking for the search: the most promising configurations go first,
+and the others are postponed until those fail.
 
 While any are postponed, the configurations tried at each event are remembered, so that none is tried twice.
 """

@@ -1,6 +1,7 @@
 """Decide whether a history is linearizable: ``check(history, model)`` picks the fastest engine that applies.
 
-* A model may have its own check (``Model.check_history``), or a weaker consistency level (``harness.checkers.consistency``).
+* A model may have its own check (``Model.check_history``), or a weaker consistency level
+  (``harness.checkers.consistency``).
 * *zones* checks registers, compare-and-set chains, lists and texts whose values are unique, all keys in one pass.
 * *levels* checks grow-only sets, and *dependencies* checks transactions.
 * *search* takes the rest key by key, smallest first, until a key has no legal order or the budget runs out.
@@ -151,14 +152,24 @@ def _register_result(history: History, model: MultiRegister) -> Result | None:
         explain.describe_edge(read, append, "less", history.times_are_ns),
     )
     sentence = explain.sentence("stale-list", read.key, lost)
-    return Result(False, sentence, "zones", "stale-list", read.key, lost, because)
+    return Result(
+        legal=False, sentence=sentence, engine="zones", rule="stale-list", key=read.key, ops=lost, because=because
+    )
 
 
 def _sets_result(history: History, model: SetModel) -> Result | None:
     for key, ops in by_key(history.ops).items():
         if finding := check_set(ops, model.init):
             sentence = explain.sentence(finding.rule, key, finding.ops)
-            return Result(False, sentence, "levels", finding.rule, key, finding.ops, finding.because)
+            return Result(
+                legal=False,
+                sentence=sentence,
+                engine="levels",
+                rule=finding.rule,
+                key=key,
+                ops=finding.ops,
+                because=finding.because,
+            )
     return None
 
 
@@ -168,7 +179,8 @@ def zones_apply(model: Model) -> bool:
 
 
 def _check_zones(ops: list[Op], model: Model) -> tuple[Encoded, Zones]:
-    """Run the zones engine. Skip a key whose violation may vanish if its unknown initial value was also written later."""
+    """Run the zones engine. Skip a key whose violation may vanish if its unknown initial value was also written
+    later."""
     doubtful: set[Any] = set()
     while True:
         encoded = encode(
@@ -200,7 +212,7 @@ def _zones_result(zones: Zones, encoded: Encoded, history: History) -> Result | 
         ops = (ops[0], aborted)
         because = (why,)
         sentence = explain.sentence(rule, key, ops)
-    return Result(False, sentence, "zones", rule, key, ops, because)
+    return Result(legal=False, sentence=sentence, engine="zones", rule=rule, key=key, ops=ops, because=because)
 
 
 def _produces(op: Op, read: Op) -> bool:
@@ -217,7 +229,17 @@ def _search_result(key: Any, result: SearchResult, model: Model) -> Result:
     because, sentence = explain.search_violation(result, key, model.describe)
     ops = (result.op, *sorted(result.in_flight, key=lambda op: op.call)[: explain.MAX_OPERATIONS - 1])
     states = tuple(map(model.describe, result.states))
-    return Result(False, sentence, "search", "no-state-left", key, ops, because, result.in_flight, states)
+    return Result(
+        legal=False,
+        sentence=sentence,
+        engine="search",
+        rule="no-state-left",
+        key=key,
+        ops=ops,
+        because=because,
+        in_flight=result.in_flight,
+        states=states,
+    )
 
 
 def _budget_exhausted(key: Any, result: SearchResult, steps: int, configurations: int) -> Result:
@@ -226,7 +248,7 @@ def _budget_exhausted(key: Any, result: SearchResult, steps: int, configurations
         f"{key_prefix(key)}the search used up its budget ({steps} steps, {configurations} configurations) at "
         f"{show(result.op)}, operation {result.op.index} of the history; raise it with --steps"
     )
-    return Result(None, sentence, "search", "budget", key, (result.op,))
+    return Result(legal=None, sentence=sentence, engine="search", rule="budget", key=key, ops=(result.op,))
 
 
 def failures_as_pending(history: History, *, only: Op | None = None) -> History:
@@ -238,9 +260,11 @@ def failures_as_pending(history: History, *, only: Op | None = None) -> History:
 
 
 def find_mistake(history: History, model: Model, result: Result, *, steps: int = 200_000) -> str:
-    """If the history is legal once failures count as unknown, say which one was probably a timeout; otherwise return "".
+    """If the history is legal once failures count as unknown, say which one was probably a timeout;
+    otherwise return "".
 
-    This tries at most 50 failures on the violated key, the latest before the violation first, within ``steps`` in total.
+    This tries at most 50 failures on the violated key, the latest before the violation first,
+    within ``steps`` in total.
     """
     if model.consistency in WEAK and result.rule != "garbage-read":
         return ""

@@ -35,7 +35,8 @@ _LOG_FUNCTIONS = frozenset({"send", "poll"})
 
 
 def guess_model(history: History) -> str:
-    """Infer the model from the history's functions and results, or raise ValueError. See also ``compare_other_models``."""
+    """Infer the model from the history's functions and results, or raise ValueError.
+    See also ``compare_other_models``."""
     ops = [*history.ops, *history.failed]
     used = {op.f for op in ops}
     for name, f in _OWN_FUNCTION.items():
@@ -143,8 +144,8 @@ def _begins_as_empty_text(ops: list[Op]) -> bool:
 def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
     """Create a bundled model, or a user's ``FILE.py:Class``, with this initial value.
 
-    ``level``: the isolation level of transactions, or the consistency level of a register or a set. Raises ValueError for
-    an unknown model, and UserError for a file that does not define one.
+    ``level``: the isolation level of transactions, or the consistency level of a register or a set. Raises ValueError
+    for an unknown model, and UserError for a file that does not define one.
     """
     if name == "stale-set" and level in consistency_levels.LEVELS:
         name = "set"
@@ -175,7 +176,8 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
 
 
 def init_of(name: str, init: Any, history: History) -> Any:
-    """The model's initial value. For several registers: one value for all, or a map in which ``x`` also matches ``:x``."""
+    """The model's initial value. For several registers: one value for all,
+    or a map in which ``x`` also matches ``:x``."""
     if name != "multi-register" or init is None or init == ANY:
         return init
     steps = [step for op in history.ops if isinstance(op.value, tuple) for step in op.value]
@@ -193,7 +195,8 @@ class _Alternative(msgspec.Struct, frozen=True):
 
     name: str
     after_verdict: bool
-    """Try this model only if the inferred model's ``Result.legal`` has this value. Otherwise the two cannot disagree."""
+    """Try this model only if the inferred model's ``Result.legal`` has this value.
+    Otherwise the two cannot disagree."""
     guarantee: str = ""
     """Its stronger or weaker guarantee; empty if it models another kind of object."""
 
@@ -214,8 +217,8 @@ OTHER_MODEL_STEPS = 500_000
 def compare_other_models(history: History, name: str, result: Result) -> Result:
     """Qualify the verdict of an inferred model with those of other models that fit.
 
-    If the model of a different kind of object disagrees, the result is unknown and names both models. If the disagreeing model
-    is only a stronger or weaker guarantee, a note goes into ``stats["other_models"]``.
+    If the model of a different kind of object disagrees, the result is unknown and names both models. If the
+    disagreeing model is only a stronger or weaker guarantee, a note goes into ``stats["other_models"]``.
     """
     notes = []
     for other in _ALTERNATIVES.get(name, ()):
@@ -232,7 +235,15 @@ def compare_other_models(history: History, name: str, result: Result) -> Result:
                 f"{name} or --model {other.name}"
             )
             ops = result.ops or found.ops
-            return Result(None, sentence, result.engine, "two-models", result.key, ops, stats=result.stats)
+            return Result(
+                legal=None,
+                sentence=sentence,
+                engine=result.engine,
+                rule="two-models",
+                key=result.key,
+                ops=ops,
+                stats=result.stats,
+            )
         notes.append(f"if {other.guarantee}, it is {verdicts[found.legal]}: --model {other.name} ({found.sentence})")
     if notes:
         result.stats["other_models"] = notes

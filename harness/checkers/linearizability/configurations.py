@@ -1,11 +1,13 @@
 """Configurations (partial linearizations) of the linearizability search, and when one makes another redundant.
 
-A configuration is (state, changes done, debts). *Changes done* are the in-flight operations that have taken effect, other than
-queries (read-only) and overwrites (blind writes). *Debts* are bits that each restrict what can follow, so a configuration
-dominates another with the same state and changes if its debts are a subset of the other's. There is one debt
+A configuration is (state, changes done, debts). *Changes done* are the in-flight operations that have taken effect,
+other than queries (read-only) and overwrites (blind writes). *Debts* are bits that each restrict what can follow, so a
+configuration dominates another with the same state and changes if its debts are a subset of the other's. There is one
+debt
 
 * for each query in flight that has not been linearized yet;
-* for each overwrite in flight that has yet to take effect, and another if it has visibly taken effect and cannot do so again;
+* for each overwrite in flight that has yet to take effect,
+  and another if it has visibly taken effect and cannot do so again;
 * for each pending operation (one without a reply) that has been linearized, and so cannot take effect again.
 """
 

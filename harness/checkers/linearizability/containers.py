@@ -181,7 +181,8 @@ class FifoQueue(_Queue):
         return queues.expand_drains(ops, only_shared=True)
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        """A state is a dead end if a is ahead of b in the queue, but b's dequeue returned before a's dequeue was called."""
+        """A state is a dead end if a is ahead of b in the queue,
+        but b's dequeue returned before a's dequeue was called."""
         enqueued = Counts(op.value for op in ops if op.f == "enqueue")
         dequeues = [op for op in ops if op.f == "dequeue" and op.result is not UNKNOWN]
         dequeue_of = {op.result: op for op in dequeues if enqueued[op.result] == 1}

@@ -1,12 +1,13 @@
 """Check counters that only grow (or only shrink) in O(n log n).
 
-At any time the counter holds at least the changes that have returned and at most those that have been called. Each read is
-therefore possible only in a certain interval, and reads of larger values must come later. One pass, from the smallest value
-up, gives each read its earliest possible time. That finds many violations, but not all.
+At any time the counter holds at least the changes that have returned and at most those that have been called. Each read
+is therefore possible only in a certain interval, and reads of larger values must come later. One pass, from the
+smallest value up, gives each read its earliest possible time. That finds many violations, but not all.
 
-If all changes have the same size, a second pass is exact. The n-th change takes effect before any read of n or more returns,
-and after the last read of less was called. That gives consecutive intervals, so the changes can be scheduled like jobs with
-deadlines: the n-th change is the unused one that returned first, among those called by the end of the n-th interval.
+If all changes have the same size, a second pass is exact. The n-th change takes effect before any read of n or more
+returns, and after the last read of less was called. That gives consecutive intervals, so the changes can be scheduled
+like jobs with deadlines: the n-th change is the unused one that returned first, among those called by the end of the
+n-th interval.
 """
 
 import bisect

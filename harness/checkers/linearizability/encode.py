@@ -1,11 +1,12 @@
 """Encode operations as columns for the zones engine, and find the keys that it cannot check.
 
-A register is encoded as it is. A list becomes a chain of its lengths: an append is a compare-and-set from one length to the
-next, and a read of n elements reads length n. An append's position comes from its reply or from a read. The remaining positions
-are filled with pending appends, earliest call first, which is optimal because they have no deadline.
+A register is encoded as it is. A list becomes a chain of its lengths: an append is a compare-and-set from one length to
+the next, and a read of n elements reads length n. An append's position comes from its reply or from a read. The
+remaining positions are filled with pending appends, earliest call first, which is optimal because they have no
+deadline.
 
-A text whose appended pieces are unique is a chain too: an append leads from the previous text to the new one, and any read that
-contains a piece shows its predecessor. An append that nobody read is treated like a write that nobody read.
+A text whose appended pieces are unique is a chain too: an append leads from the previous text to the new one, and any
+read that contains a piece shows its predecessor. An append that nobody read is treated like a write that nobody read.
 
 The search gets the rest: values written twice, a failed compare-and-set that does not report what it found, appends to
 registers, and lists longer than the store keeps.
@@ -307,9 +308,9 @@ def encode(
 ) -> Encoded:
     """The columns of all keys that the zones can check.
 
-    ``init``: every key's initial value; UNKNOWN allows any per key. ``lists``: all keys are lists, not just those appended
-    to. ``texts``: all keys are texts. ``doubtful``: keys to omit, because their initial value may also have been written
-    later.
+    ``init``: every key's initial value; UNKNOWN allows any per key. ``lists``: all keys are lists, not just those
+    appended to. ``texts``: all keys are texts. ``doubtful``: keys to omit, because their initial value may also have
+    been written later.
     """
     encoder = _Encoder(init, lists, texts, list_bound)
     unsuitable: dict[Any, str] = {}

@@ -1,14 +1,17 @@
 """The frontier of the search: all configurations that the events so far allow, advanced one event at a time.
 
-An operation must take effect before it returns. At each return, every configuration that has not linearized it yet is extended
-with in-flight operations until it has. The extension stops there, because the others can still take effect later.
+An operation must take effect before it returns. At each return, every configuration that has not linearized it yet is
+extended with in-flight operations until it has. The extension stops there, because the others can still take effect
+later.
 
-``configurations`` defines *debts*, and ``transitions`` the *kind* of an operation. These prunings never lose a solution:
+``configurations`` defines *debts*, and ``transitions`` the *kind* of an operation.
+These prunings never lose a solution:
 1. *Queries* in flight take effect as soon as they fit.
-2. *Hidden overwrites*: an overwrite in flight can always be linearized unobserved: just before the next overwrite, or while
-   its value is already current. After that it may still take effect visibly, but need not.
+2. *Hidden overwrites*: an overwrite in flight can always be linearized unobserved: just before the next overwrite, or
+   while its value is already current. After that it may still take effect visibly, but need not.
 3. *Demand*: an overwrite (or pending operation) takes effect visibly only at its own return, or if another operation in
-   flight fits after it. That holds even if the state stays the same, since it lets other overwrites take effect unobserved.
+   flight fits after it. That holds even if the state stays the same, since it lets other overwrites take effect
+   unobserved.
 4. *Symmetry*: of operations with the same request and result, the one that must return first takes effect first.
 5. *Dominance*: a configuration is dropped if another can do everything it can (see ``configurations``).
 """
@@ -34,7 +37,8 @@ class InFlight(msgspec.Struct):
     position: int
     kind: int
     bit: int
-    """The operation's bit in ``debts`` or, for a change, in ``done``. An overwrite's next bit means "took effect visibly"."""
+    """The operation's bit in ``debts`` or, for a change, in ``done``.
+    An overwrite's next bit means "took effect visibly"."""
 
 
 class Snapshot(msgspec.Struct, frozen=True):
@@ -110,12 +114,12 @@ class Frontier:
 
     def snapshot(self) -> Snapshot:
         return Snapshot(
-            tuple(self.queries),
-            tuple(self.overwrites),
-            tuple(self.changes),
-            tuple((kind, tuple(bits)) for kind, bits in self.pending.items()),
-            tuple(self.free_bits),
-            self.next_bit,
+            queries=tuple(self.queries),
+            overwrites=tuple(self.overwrites),
+            changes=tuple(self.changes),
+            pending=tuple((kind, tuple(bits)) for kind, bits in self.pending.items()),
+            free_bits=tuple(self.free_bits),
+            next_bit=self.next_bit,
         )
 
     def restore(self, then: Snapshot) -> None:
@@ -132,7 +136,8 @@ class Frontier:
         self.configs = from_paths(chosen)
 
     def apply_isolated(self, position: int) -> bool:
-        """Process an operation that overlaps no other. Returns False, and changes nothing, if no configuration survives."""
+        """Process an operation that overlaps no other.
+        Returns False, and changes nothing, if no configuration survives."""
         after = {self.transitions.take(self.ops[position], state) for state, _ in self.configs} - {ILLEGAL}
         self.spend(0)
         if after:
@@ -180,7 +185,8 @@ class Frontier:
                 self.configs = from_paths(hopeful)
 
     def ret(self, position: int, seen: Configs, width: int, *, resumed: bool) -> list[Path] | None:
-        """Advance past an operation's return. Returns the postponed paths, or None (changing nothing) if no path survives.
+        """Advance past an operation's return.
+        Returns the postponed paths, or None (changing nothing) if no path survives.
 
         ``seen`` collects the paths found. ``resumed``: the configurations are postponed paths, and already in ``seen``.
         """
@@ -228,7 +234,8 @@ class Frontier:
     def _extend(
         self, fresh: list[Path], target: InFlight, group: list[InFlight], kept: Configs, seen: Configs, width: int
     ) -> list[Path]:
-        """Apply other operations until the target has taken effect. Returns the paths postponed because enough succeeded."""
+        """Apply other operations until the target has taken effect.
+        Returns the paths postponed because enough succeeded."""
         any_state, _, _ = fresh[0]
         kinds = self.transitions.kinds
         candidates = _Candidates(
@@ -255,7 +262,8 @@ class Frontier:
                     path = new_state, new_done, debts_left
                     if self.transitions.prunes_hopeless and self._is_dead_end(*path):
                         continue
-                    # A returning overwrite must take effect visibly here: being hidden by another one does not end the path.
+                    # A returning overwrite must take effect visibly here: being hidden by another one does not end the
+                    # path.
                     is_complete = debts_left & seen_bit if seen_bit else self._took_effect(path, target, group)
                     if is_complete:
                         self._keep(path, target, group, kept)

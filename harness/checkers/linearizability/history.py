@@ -2,13 +2,13 @@
 
 * ``a`` precedes ``b`` in real time iff ``a.ret < b.call``; equal times are concurrent. Times are nanoseconds or event
   positions.
-* An operation that ended with ``info``, or never ended, is *pending*: ``ret`` is ``NEVER`` and its result is ``UNKNOWN``. It
-  may have taken effect at any time after its call, or never.
+* An operation that ended with ``info``, or never ended, is *pending*: ``ret`` is ``NEVER`` and its result is
+  ``UNKNOWN``. It may have taken effect at any time after its call, or never.
 * A *failed* operation definitely did not happen. The engines ignore it; ``History.failed`` keeps it for explanations.
 
-``result`` is the value for a read; ``(True, None)`` or ``(False, value found or UNKNOWN)`` for a compare-and-set; the length
-of the list, or ``UNKNOWN``, for an append; and otherwise ``None``. Values are frozen so that they can be hashed: lists become
-tuples, and maps become tuples of sorted pairs.
+``result`` is the value for a read; ``(True, None)`` or ``(False, value found or UNKNOWN)`` for a compare-and-set; the
+length of the list, or ``UNKNOWN``, for an append; and otherwise ``None``. Values are frozen so that they can be hashed:
+lists become tuples, and maps become tuples of sorted pairs.
 """
 
 from __future__ import annotations

@@ -1,12 +1,14 @@
 """The levels engine: linearizability of grow-only sets in O(n log n), at any concurrency.
 
-* The sets that were read must form a chain L0 ⊂ L1 ⊂ L2 …, where L0 is the initial set. An element's level is that of the
-  smallest set containing it. An element that nobody read is above all levels.
-* The new elements of Li are added in an interval [p_i, q_i] between the reads of lower levels and those of level i. So every
-  read of a lower level is called by p_i, and every read of level i returns at q_i or later. Every add of a new element
-  returns at p_i or later, and some add of it is called by q_i. Adds of unread elements return after all reads are called.
-* Calls thus bound p_1 <= q_1 <= p_2 <= … from below, and returns from above. A solution exists iff the earliest possible times
-  satisfy the upper bounds, so one pass decides. Otherwise the two operations that gave the conflicting bounds are the proof.
+* The sets that were read must form a chain L0 ⊂ L1 ⊂ L2 …, where L0 is the initial set. An element's level is that of
+  the smallest set containing it. An element that nobody read is above all levels.
+* The new elements of Li are added in an interval [p_i, q_i] between the reads of lower levels and those of level i. So
+  every read of a lower level is called by p_i, and every read of level i returns at q_i or later. Every add of a new
+  element returns at p_i or later, and some add of it is called by q_i. Adds of unread elements return after all reads
+  are called.
+* Calls thus bound p_1 <= q_1 <= p_2 <= … from below, and returns from above. A solution exists iff the earliest
+  possible times satisfy the upper bounds, so one pass decides. Otherwise the two operations that gave the conflicting
+  bounds are the proof.
 """
 
 from collections.abc import Iterable

@@ -1,7 +1,7 @@
 """Project transactions onto single registers, which gives a fast necessary condition for strict serializability.
 
-Each step becomes an operation with the interval of its transaction. A legal order of the transactions implies a legal order
-for each register, so if one register has none, the transactions have none.
+Each step becomes an operation with the interval of its transaction. A legal order of the transactions implies a legal
+order for each register, so if one register has none, the transactions have none.
 """
 
 from collections.abc import Iterable

@@ -1,13 +1,13 @@
 """Check queues of unique values in O(n log n).
 
-In an unordered queue each value is dequeued at most once, after it was enqueued. A ``drain`` dequeues until the queue is
-empty, so it needs an instant between its call and return at which no value was definitely present. A value is definitely
-present from the return of its enqueue until the call of the operation that removed it. A dequeue without a reply may have
-removed any value.
+In an unordered queue each value is dequeued at most once, after it was enqueued. A ``drain`` dequeues until the queue
+is empty, so it needs an instant between its call and return at which no value was definitely present. A value is
+definitely present from the return of its enqueue until the call of the operation that removed it. A dequeue without a
+reply may have removed any value.
 
-A FIFO queue also requires that of two values enqueued one after the other, the second is not dequeued first, and that a dequeue
-that returns nothing also spans an instant with no value definitely present. These conditions are sufficient (Henzinger, Sezgin,
-Vafeiadis: Aspect-Oriented Linearizability Proofs, 2013).
+A FIFO queue also requires that of two values enqueued one after the other, the second is not dequeued first, and that a
+dequeue that returns nothing also spans an instant with no value definitely present. These conditions are sufficient
+(Henzinger, Sezgin, Vafeiadis: Aspect-Oriented Linearizability Proofs, 2013).
 """
 
 import bisect
@@ -30,7 +30,8 @@ class QueueFinding(msgspec.Struct):
 
 
 def expand_drains(ops: Sequence[Op], *, only_shared: bool = False) -> list[Op]:
-    """Replace each drain by concurrent dequeues and a final empty one. ``only_shared`` keeps drains that overlap no dequeue."""
+    """Replace each drain by concurrent dequeues and a final empty one.
+    ``only_shared`` keeps drains that overlap no dequeue."""
     dequeues = [op for op in ops if op.f != "enqueue"]
     found: list[Op] = []
     for op in ops:
@@ -63,7 +64,8 @@ def fifo_applies(ops: Sequence[Op]) -> bool:
 
 
 def guess_dequeued(ops: Sequence[Op]) -> list[Op]:
-    """Assign the values that must have been removed to pending dequeues, earliest deadline first. Drop the unused dequeues.
+    """Assign the values that must have been removed to pending dequeues, earliest deadline first.
+    Drop the unused dequeues.
 
     If ``check_fifo`` accepts the result, the original is legal. If not, another guess might still be.
     """

@@ -1,7 +1,7 @@
 """Models of registers: a single value, a text, and several registers in transactions.
 
-If the initial value is unknown (``init`` is UNKNOWN), the state records what is known about it until a read or write settles
-it: nothing (``UNKNOWN``), or the values that it cannot be (``Not``).
+If the initial value is unknown (``init`` is UNKNOWN), the state records what is known about it until a read or write
+settles it: nothing (``UNKNOWN``), or the values that it cannot be (``Not``).
 """
 
 from collections.abc import Callable, Iterable, Sequence

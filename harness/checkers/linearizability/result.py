@@ -26,7 +26,8 @@ class Result(msgspec.Struct):
     certificate: list[Op] | None = None
     """If requested: a legal order, per key, of the operations that took effect."""
     mistake: str = ""
-    """A hint that names the failure that was probably a timeout. Set if the history is legal when failures count as unknown."""
+    """A hint that names the failure that was probably a timeout.
+    Set if the history is legal when failures count as unknown."""
     stats: dict[str, Any] = {}
 
     @staticmethod
@@ -36,4 +37,12 @@ class Result(msgspec.Struct):
     @staticmethod
     def violation(engine: str, rule: str, key: Any, why: str, ops: tuple[Op, ...]) -> Result:
         where = "" if key is None else f"{key}: "
-        return Result(False, f"{where}{why} ({show(ops[0])})", engine, rule, key, ops, (why,))
+        return Result(
+            legal=False,
+            sentence=f"{where}{why} ({show(ops[0])})",
+            engine=engine,
+            rule=rule,
+            key=key,
+            ops=ops,
+            because=(why,),
+        )

@@ -1,11 +1,12 @@
 """The search engine: just-in-time linearization (Lowe 2017) for any sequential model.
 
-It processes events in order and keeps every configuration that they allow (``frontier``). If none is left, the history is not
-linearizable, and that event shows why.
+It processes events in order and keeps every configuration that they allow (``frontier``). If none is left, the history
+is not linearizable, and that event shows why.
 
-* Only the ``WIDTH`` configurations with the fewest constraints advance. The others are tried if those fail (``backtracking``).
-* Before backtracking far, it checks whether a short window that starts at a completed write is illegal (``windows``). Most
-  violations are local, so this is cheap and gives a short explanation.
+* Only the ``WIDTH`` configurations with the fewest constraints advance.
+  The others are tried if those fail (``backtracking``).
+* Before backtracking far, it checks whether a short window that starts at a completed write is illegal (``windows``).
+  Most violations are local, so this is cheap and gives a short explanation.
 
 Steps and configurations are limited by a budget. Beyond it the result is unknown, never a guess.
 """
@@ -27,7 +28,8 @@ WIDTH = 128
 WINDOW_STEPS = 100_000
 """Windows are tried after this many backtracking steps, and again after each doubling."""
 MAX_CACHED_STATES = 10_000
-"""Above this size, the state table is freed once nothing is in flight. The states of a growing list would exhaust memory."""
+"""Above this size, the state table is freed once nothing is in flight.
+The states of a growing list would exhaust memory."""
 
 
 class SearchResult(msgspec.Struct):

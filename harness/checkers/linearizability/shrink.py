@@ -101,8 +101,8 @@ def shrink_result(history: History, model: Model, result: Result) -> Result:
             listed = "; ".join(show(op) for op in sorted(ops, key=lambda op: op.call))
             result.because += (f"these {len(ops)} operations together prove the violation: {listed}", *replaced)
         return result
-    # Show the recorded results even where the violation does not need them, except for operations that overlap the starting
-    # write: their results may come from a state that was dropped.
+    # Show the recorded results even where the violation does not need them, except for operations that overlap the
+    # starting write: their results may come from a state that was dropped.
     small = []
     for op in ops:
         overlaps_start = starting_write is not None and op.call <= starting_write.ret

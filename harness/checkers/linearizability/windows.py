@@ -1,8 +1,8 @@
 """Suffixes of a history that can be checked alone, because a completed write makes the earlier state irrelevant.
 
-Operations that ended before the write was called are dropped. Operations that overlap it may have seen the earlier state, so
-their results are ignored, and queries among them are dropped. A legal history stays legal, so an illegal suffix proves the
-history illegal.
+Operations that ended before the write was called are dropped. Operations that overlap it may have seen the earlier
+state, so their results are ignored, and queries among them are dropped. A legal history stays legal, so an illegal
+suffix proves the history illegal.
 """
 
 from collections.abc import Iterable, Iterator

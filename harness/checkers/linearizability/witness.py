@@ -4,11 +4,11 @@ The input is columns of register operations (kinds as in ``zones``) with their p
 1. every completed operation that goes through the log is in it, each at its own position;
 2. in log order, no operation returns before an earlier one was called;
 3. replaying the log gives each read its result, and each compare-and-set its expected value;
-4. reads that bypass the log (leases, followers) fit in. Each gets the lowest position that real time, its value and earlier
-   reads allow, which is optimal because one read's position only sets lower bounds for the others.
+4. reads that bypass the log (leases, followers) fit in. Each gets the lowest position that real time, its value and
+   earlier reads allow, which is optimal because one read's position only sets lower bounds for the others.
 
-A pass proves linearizability. A failure shows only that the log is not a witness; ``zones`` decides whether clients could
-notice.
+A pass proves linearizability. A failure shows only that the log is not a witness;
+``zones`` decides whether clients could notice.
 """
 
 import heapq
@@ -35,9 +35,9 @@ class WitnessFinding(msgspec.Struct):
 def check_witness(columns: Columns, place: Ints) -> WitnessFinding | None:
     """Returns None if the log is a legal order.
 
-    ``place``: each operation's log position, ``ABSENT``, or ``LOCAL`` for a read that bypassed the log. Pending operations
-    may be absent. Each compare-and-set is successful or pending, and a pending one in the log takes effect if the value
-    fits.
+    ``place``: each operation's log position, ``ABSENT``, or ``LOCAL`` for a read that bypassed the log. Pending
+    operations may be absent. Each compare-and-set is successful or pending, and a pending one in the log takes effect
+    if the value fits.
     """
     done = columns.ret < NEVER
     missing = done & (place == ABSENT)

@@ -1,19 +1,21 @@
 """The zones engine: linearizability of registers in O(n log n), if each value of a key is produced at most once.
 
-The method is by Gibbons and Korach (SIAM J. Comput. 26(4), 1997), extended here to pending operations and compare-and-set:
+The method is by Gibbons and Korach (SIAM J. Comput. 26(4), 1997),
+extended here to pending operations and compare-and-set:
 
 * The *cluster* of a value is its producer (a write, a delete or a successful compare-and-set) and all reads of it. The
   initial value has a virtual producer before everything. A cluster's operations are adjacent in every legal order.
-* A compare-and-set a -> b must directly follow the cluster of a. Clusters that are linked in this way form a *chain*, which
-  then counts as one cluster. A value is consumed at most once.
-* Let ``f`` be a cluster's earliest return and ``s`` its latest call. A must precede B iff f(A) < s(B). The cluster has the
-  *forward* zone [f, s] if f < s, and otherwise the *backward* zone [s, f].
+* A compare-and-set a -> b must directly follow the cluster of a. Clusters that are linked in this way form a *chain*,
+  which then counts as one cluster. A value is consumed at most once.
+* Let ``f`` be a cluster's earliest return and ``s`` its latest call. A must precede B iff f(A) < s(B). The cluster has
+  the *forward* zone [f, s] if f < s, and otherwise the *backward* zone [s, f].
 * The history is linearizable iff no two forward zones of a key overlap, and no backward zone lies within a forward one.
   Any "must precede" cycle implies one between two clusters, and these are the only two ways in which that can happen.
 * A pending write or compare-and-set took effect if its value was read or consumed. Otherwise it is left out, which only
   removes constraints.
 
-All keys are checked in one pass over columns. Times are non-negative integers; ``a`` precedes ``b`` iff ``a.ret < b.call``.
+All keys are checked in one pass over columns.
+Times are non-negative integers; ``a`` precedes ``b`` iff ``a.ret < b.call``.
 """
 
 import msgspec
@@ -96,7 +98,8 @@ class Zones(msgspec.Struct, eq=False):
 
 
 def ambiguous(columns: Columns) -> Ints:
-    """The sorted numbers of the keys that this engine cannot check: a value is produced twice, or equals the initial value."""
+    """The sorted numbers of the keys that this engine cannot check: a value is produced twice,
+    or equals the initial value."""
     producing = columns.kind != READ
     produced = np.bincount(columns.cluster[producing], minlength=len(columns.key_of))
     bad = (produced > 1) | (columns.initial & (produced > 0))
@@ -233,10 +236,12 @@ def _chains(
 
 
 def _rank_chains(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[Ints, Flags]:
-    """The clusters of all chains in order, without cycles, and a flag for each chain's start. Sets ``chain`` and ``depth``.
+    """The clusters of all chains in order, without cycles, and a flag for each chain's start.
+    Sets ``chain`` and ``depth``.
 
-    This is linear-time list ranking with a sparse ruling set (Reid-Miller, ACM SPAA 1994). *Rulers* are the chain starts and
-    some random clusters. All walk in parallel to the next ruler, and then only the rulers are ranked, by pointer doubling.
+    This is linear-time list ranking with a sparse ruling set (Reid-Miller, ACM SPAA 1994). *Rulers* are the chain
+    starts and some random clusters. All walk in parallel to the next ruler, and then only the rulers are ranked, by
+    pointer doubling.
     """
     successor = np.full(len(chain), -1, np.int64)
     successor[source] = target

@@ -84,7 +84,15 @@ def _check_by_search(history: History, model: MultiRegister, steps: int) -> Resu
         legal = search(untimed, model, steps=steps // 20).legal
         if legal is False and model.level == Level.SERIALIZABLE.value:
             why = f"no serial order of the {len(ops)} transactions explains what they read"
-            return Result(False, f"not serializable: {why}", NAME, "no-write-order", None, tuple(ops[:6]), (why,))
+            return Result(
+                legal=False,
+                sentence=f"not serializable: {why}",
+                engine=NAME,
+                rule="no-write-order",
+                key=None,
+                ops=tuple(ops[:6]),
+                because=(why,),
+            )
     if legal:
         return Result(True, f"{len(ops)} transactions have a serial order", "search")
     return None
@@ -106,4 +114,13 @@ def _violation(levels: LevelResults, history: History, stats: dict[str, Any]) ->
     ops = tuple(operations(levels, level))
     because = tuple(reasons(levels, level, history.times_are_ns))
     rule = levels.broken_by[level].name
-    return Result(False, sentence(levels, level), NAME, rule, None, ops, because, stats=stats)
+    return Result(
+        legal=False,
+        sentence=sentence(levels, level),
+        engine=NAME,
+        rule=rule,
+        key=None,
+        ops=ops,
+        because=because,
+        stats=stats,
+    )

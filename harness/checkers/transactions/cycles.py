@@ -10,8 +10,8 @@ G-nonadjacent         several ``rw``, never two in a row                        
 G2-item               two ``rw`` in a row                                               serializability
 ====================  ================================================================  =========================
 
-A cycle with the suffix ``-process`` or ``-realtime`` also involves a client's order or real time. It violates only strict
-serializability.
+A cycle with the suffix ``-process`` or ``-realtime`` also involves a client's order or real time.
+It violates only strict serializability.
 """
 
 from collections import deque
@@ -45,7 +45,8 @@ MAX_EDGES_FOLLOWED = 2_000_000
 
 
 class Cycle(msgspec.Struct):
-    """``transactions[i]`` comes before ``transactions[i + 1]`` by an edge of ``kinds[i]``; the last one before the first."""
+    """``transactions[i]`` comes before ``transactions[i + 1]`` by an edge of ``kinds[i]``;
+    the last one before the first."""
 
     transactions: list[int]
     kinds: list[int]

@@ -2,12 +2,13 @@
 
 Lists
 * Every version that was read must be a prefix of the longest one, which gives the order of the appends.
-* Appends that nobody read follow all others, and follow every reader of the longest version. Their order among themselves is
-  free, so a graph without cycles proves serializability.
+* Appends that nobody read follow all others, and follow every reader of the longest version. Their order among
+  themselves is free, so a graph without cycles proves serializability.
 
 Registers
 * If a transaction reads a version and writes the key, its write is the next version. Two that do so are a lost update.
-* A reader of the initial version precedes all writers. Other orders are unknown (``complete`` is False); see ``witness``.
+* A reader of the initial version precedes all writers.
+  Other orders are unknown (``complete`` is False); see ``witness``.
 
 A transaction without a reply counts as committed if one of its writes was read, and otherwise as aborted.
 """
@@ -59,7 +60,9 @@ class _Builder:
         self.observed = observed
         self.ops = observed.ops
         self.graph = Graph(len(observed.ops))
-        self.found = Dependencies(self.graph, observed, list(observed.internal), [], True, [], {})
+        self.found = Dependencies(
+            self.graph, observed, oddities=list(observed.internal), happened=[], complete=True, free=[], unsuitable={}
+        )
         self.happened = {number for number, op in enumerate(self.ops) if not op.pending}
 
     def build(self) -> Dependencies:

@@ -3,13 +3,13 @@
 * ``ww``: B overwrote, or appended directly after, what A wrote.
 * ``wr``: B read what A wrote.
 * ``rw``: A did not see what B wrote (an *anti-dependency*).
-* ``next``: A read and overwrote a version that B also replaced. If writers of a key must not overlap (snapshot isolation
-  and above), A came first.
+* ``next``: A read and overwrote a version that B also replaced. If writers of a key must not overlap (snapshot
+  isolation and above), A came first.
 * ``process``: one client ran A and then B.
 * ``time``: A returned before B was called.
 
-Transactions have the numbers 0 to n-1. Higher nodes are auxiliary *joints*: if m transactions each precede n others, the m have
-edges to one joint, which has edges of kind ``on`` to the n. This takes m + n edges instead of m * n.
+Transactions have the numbers 0 to n-1. Higher nodes are auxiliary *joints*: if m transactions each precede n others,
+the m have edges to one joint, which has edges of kind ``on`` to the n. This takes m + n edges instead of m * n.
 """
 
 from collections.abc import Iterable, Sequence
@@ -88,7 +88,8 @@ class Graph:
             last[process] = number
 
     def add_time(self, ops: Sequence[Op], numbers: Sequence[int]) -> None:
-        """Connect each transaction to all that were called after it returned, through a chain of joints in time order."""
+        """Connect each transaction to all that were called after it returned,
+        through a chain of joints in time order."""
         calls = sorted(numbers, key=lambda number: ops[number].call)
         returns = sorted((number for number in numbers if not ops[number].pending), key=lambda number: ops[number].ret)
         at = 0
@@ -130,7 +131,8 @@ def nodes_behind_cycles(graph: Graph, kinds: int) -> list[int]:
 
 
 def components(graph: Graph, kinds: int, nodes: Sequence[int]) -> list[list[int]]:
-    """The strongly connected components of more than one node, among these nodes (Tarjan's algorithm without recursion)."""
+    """The strongly connected components of more than one node,
+    among these nodes (Tarjan's algorithm without recursion)."""
     out = graph.out
     chosen = [kinds >> kind & 1 for kind in range(KIND_MASK + 1)]
     inside = set(nodes)

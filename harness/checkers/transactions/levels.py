@@ -68,7 +68,8 @@ def check_levels(
     wanted: Level | None = None,
     steps: int = DEFAULT_STEPS,
 ) -> LevelResults:
-    """Check transactions (``txn``, ``read`` or ``write`` with steps) at every level. ``first``: the initial values of keys.
+    """Check transactions (``txn``, ``read`` or ``write`` with steps) at every level.
+    ``first``: the initial values of keys.
 
     The search budget is ``steps`` for the level ``wanted``, and a twentieth of that for the other levels.
     """
@@ -130,7 +131,8 @@ def _decide(level: Level, found: Dependencies, steps: int) -> bool | Anomaly | N
 
 
 def _reads_have_sources(found: Dependencies) -> bool | Anomaly | None:
-    """Read committed for registers with repeated values: commit each transaction once everything it read is committed."""
+    """Read committed for registers with repeated values: commit each transaction once everything it read is
+    committed."""
     keys = found.observed.keys.values()
     if any(key.is_list or key.ambiguous == MIXED or key.first is UNKNOWN for key in keys):
         return None

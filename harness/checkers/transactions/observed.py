@@ -1,7 +1,7 @@
 """What transactions reveal about each key: who wrote which value, and who read which version.
 
-A key is a *list* if values are appended to it, and otherwise a *register*. Versions can be told apart only if no value is
-written to a key twice; otherwise the key is *ambiguous* and contributes no dependencies.
+A key is a *list* if values are appended to it, and otherwise a *register*. Versions can be told apart only if no value
+is written to a key twice; otherwise the key is *ambiguous* and contributes no dependencies.
 """
 
 from collections.abc import Iterable, Sequence
@@ -132,7 +132,8 @@ def _write(number: int, key: Key, view: _View, value: Any, append: bool) -> None
 
 
 def _read(number: int, key: Key, view: _View, version: Any) -> str:
-    """Record every read, since a later one can be dirty too. Returns any conflict with the transaction's earlier steps."""
+    """Record every read, since a later one can be dirty too.
+    Returns any conflict with the transaction's earlier steps."""
     if version == () and version not in key.writer:
         version = None
     own = view.own

@@ -1,8 +1,8 @@
 """Read uncommitted: reads may show writes that are aborted or unfinished, but the committed writes have one order.
 
-The level is violated by a value that no transaction wrote, by an element that appears twice, by lists whose committed elements
-disagree about their order, and by a cycle of write dependencies (G0). A transaction without a reply may have aborted, so its
-writes impose no order.
+The level is violated by a value that no transaction wrote, by an element that appears twice, by lists whose committed
+elements disagree about their order, and by a cycle of write dependencies (G0). A transaction without a reply may have
+aborted, so its writes impose no order.
 """
 
 from itertools import pairwise

@@ -1,12 +1,12 @@
 """Search for an order of each key's writes that makes a history serializable or snapshot-isolated.
 
-Reads of a register do not reveal the order of its writes, so a dependency graph without cycles proves nothing. For every two
-writers A and B of a key, either A and all its readers precede B, or the reverse. A level holds exactly if these choices
-can be made without creating a cycle (Papadimitriou's polygraph). For snapshot isolation, each transaction is split into a start
-node, where it reads, and a commit node, and two writers of a key must not overlap.
+Reads of a register do not reveal the order of its writes, so a dependency graph without cycles proves nothing. For
+every two writers A and B of a key, either A and all its readers precede B, or the reverse. A level holds exactly if
+these choices can be made without creating a cycle (Papadimitriou's polygraph). For snapshot isolation, each transaction
+is split into a start node, where it reads, and a commit node, and two writers of a key must not overlap.
 
-The problem is NP-complete. The search keeps one topological order, makes a choice only where that order is wrong, and on a
-conflict jumps back to the latest choice involved. It is exact within its budget of steps.
+The problem is NP-complete. The search keeps one topological order, makes a choice only where that order is wrong, and
+on a conflict jumps back to the latest choice involved. It is exact within its budget of steps.
 """
 
 import heapq

@@ -1,4 +1,5 @@
-"""Generates ``docs/reference/protocol.md`` from docstrings: each method of the Paxos that a planted bug may override."""
+"""Generates ``docs/reference/protocol.md`` from docstrings: each method of the Paxos that a planted bug may
+override."""
 
 import dataclasses
 import inspect

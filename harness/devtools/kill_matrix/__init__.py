@@ -1,1 +1,2 @@
-"""Stores, renders and rechecks the kill matrix (planted-bug detection results). ``harness.paxos.mutation`` runs the trials."""
+"""Stores, renders and rechecks the kill matrix (planted-bug detection results).
+``harness.paxos.mutation`` runs the trials."""

@@ -1,11 +1,11 @@
 """Checks that a plan which detects a planted bug in the simulator also detects it on real processes.
 
 * The plan is shrunk and run once in lockstep. It must break the same rule with the same digest.
-* In real time it gets several tries with different seeds, alternating between the shrunk and the original plan. A try succeeds
-  if it breaks any rule and the unmodified code passes the same plan. Because a busy machine can stall progress, a liveness
-  violation counts only if the simulator found one too.
-* If only the simulator can check the broken rule, a later seed that breaks a rule checkable in real time is tried instead. Bugs
-  that cannot show in real time (according to their ``seen_in``) are not tried.
+* In real time it gets several tries with different seeds, alternating between the shrunk and the original plan. A try
+  succeeds if it breaks any rule and the unmodified code passes the same plan. Because a busy machine can stall
+  progress, a liveness violation counts only if the simulator found one too.
+* If only the simulator can check the broken rule, a later seed that breaks a rule checkable in real time is tried
+  instead. Bugs that cannot show in real time (according to their ``seen_in``) are not tried.
 * Results are appended to a state file, and are reused until the bug's source changes.
 
 In field names, ``free`` means real time. The names are kept because they are keys of the JSON output.
@@ -90,7 +90,8 @@ def why_not_in_real_time(ids: str) -> str:
 
 
 def plans_for_real_time(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan, str]:
-    """Find a plan whose violation is detectable in real time, or else use the trial's. Returns (shrunk, original, rule)."""
+    """Find a plan whose violation is detectable in real time, or else use the trial's.
+    Returns (shrunk, original, rule)."""
     parts = plant(find(trial.mutant))
     for seed in range(trial.seed, trial.seed + RECORDED_SCHEDULES):
         original = killing_plan(replace(trial, seed=seed))

@@ -1,9 +1,10 @@
-"""Compares how many simulated events the default strategy (``portfolio``) and a Jepsen-style nemesis need to find each bug.
+"""Compares how many simulated events the default strategy (``portfolio``) and a Jepsen-style nemesis need to find each
+bug.
 
-A bug's mean is the total number of events divided by the number of detections (kills): the maximum-likelihood estimate for a
-memoryless search. If the nemesis never found the bug, one kill is assumed, so the ratio nemesis / portfolio is a lower bound.
-The result is the geometric mean of the ratios, with a bootstrap interval. If any ratio is a lower bound, so are the mean and
-its interval.
+A bug's mean is the total number of events divided by the number of detections (kills): the maximum-likelihood estimate
+for a memoryless search. If the nemesis never found the bug, one kill is assumed, so the ratio nemesis / portfolio is a
+lower bound. The result is the geometric mean of the ratios, with a bootstrap interval. If any ratio is a lower bound,
+so are the mean and its interval.
 """
 
 import math
@@ -79,7 +80,8 @@ class PowerResult(msgspec.Struct, frozen=True):
 
     @property
     def exit_code(self) -> int:
-        """0 if the interval lies above 1. Otherwise 3 if there are no ratios or some are only lower bounds, and else 1."""
+        """0 if the interval lies above 1. Otherwise 3 if there are no ratios or some are only lower bounds,
+        and else 1."""
         if self.ratios and self.low > 1:
             return 0
         return 3 if self.bounds or not self.ratios else 1
@@ -111,7 +113,9 @@ def compare(trials: Sequence[Trial], rival: str, resamples: int = RESAMPLES, see
             left_out.append(mutant)
     ratios = tuple(_ratio(mutant, both, rival) for mutant, both in sorted(usable.items()))
     if not ratios:
-        return PowerResult(rival, (), math.nan, math.nan, math.nan, 0, tuple(left_out))
+        return PowerResult(
+            rival, ratios=(), mean=math.nan, low=math.nan, high=math.nan, bounds=0, left_out=tuple(left_out)
+        )
     low, high = _interval(list(usable.values()), rival, resamples, Random(seed).random)
     mean = geometric_mean(ratio.ratio for ratio in ratios)
     bounds = sum(ratio.at_least for ratio in ratios)
@@ -129,7 +133,14 @@ def _ratio(mutant: str, both: dict[str, list[Trial]], rival: str) -> Ratio:
     portfolio_events = _events_to_kill(both[PORTFOLIO])
     rival_events = _events_to_kill(both[rival])
     kills = sum(trial.killed for trial in both[rival])
-    return Ratio(mutant, portfolio_events, rival_events, rival_events / portfolio_events, kills, len(both[rival]))
+    return Ratio(
+        mutant,
+        portfolio_events,
+        rival_events,
+        ratio=rival_events / portfolio_events,
+        rival_kills=kills,
+        rival_trials=len(both[rival]),
+    )
 
 
 def _interval(mutants: list[dict[str, list[Trial]]], rival: str, resamples: int, draw: Draw) -> tuple[float, float]:

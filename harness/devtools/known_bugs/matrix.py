@@ -1,7 +1,7 @@
 """Runs the trials of known bugs that the record does not have yet, and the quick check of CI.
 
-Every row gets its first trial, then its shrink, then its second trial, and so on, so that an incomplete record covers as many
-rows as possible. Each result is saved immediately.
+Every row gets its first trial, then its shrink, then its second trial, and so on, so that an incomplete record covers
+as many rows as possible. Each result is saved immediately.
 """
 
 import math

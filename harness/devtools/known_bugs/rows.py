@@ -1,7 +1,7 @@
 """The list of known bugs: ``rows.toml`` has a row for each bug, documented limitation or control.
 
-A row names the system, its settings, the workload and the load. It never names faults or their times: the default strategy must
-find those.
+A row names the system, its settings, the workload and the load.
+It never names faults or their times: the default strategy must find those.
 """
 
 from __future__ import annotations
@@ -24,8 +24,9 @@ SEEDS_PER_TRIAL = 1000
 class Row(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     id: str
     kind: Literal["limitation", "weak promise", "bug", "new", "planted", "control"]
-    """``limitation`` (formerly ``weak promise``): documented, or evidently by design. ``bug``: publicly known. ``new``: found
-    here, with no known public report. ``planted``: in the example Raft server. ``control``: must raise no alarm."""
+    """``limitation`` (formerly ``weak promise``): documented, or evidently by design. ``bug``: publicly known. ``new``:
+    found here, with no known public report. ``planted``: in the example Raft server. ``control``: must raise no
+    alarm."""
     system: str
     """The value of ``--system``."""
     settings: dict[str, str] = {}

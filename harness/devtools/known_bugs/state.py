@@ -1,6 +1,7 @@
 """The record of known bugs, one JSON line for each trial and for each shrunk plan.
 
-A line counts only while its row has the same command and ``SEARCH`` the same value. Otherwise the row is "not measured".
+A line counts only while its row has the same command and ``SEARCH`` the same value.
+Otherwise the row is "not measured".
 """
 
 import re

@@ -1,7 +1,7 @@
 """The fault ``rot``: damages one entry of an agent's in-memory state, from outside its code.
 
-Only that entry changes, not any digest, log or earlier copy. The key that holds the current epoch is never damaged: a leader
-with a wrong epoch would report operations as failed although other nodes execute them.
+Only that entry changes, not any digest, log or earlier copy. The key that holds the current epoch is never damaged: a
+leader with a wrong epoch would report operations as failed although other nodes execute them.
 """
 
 from random import Random
@@ -21,7 +21,8 @@ NOTHING: Evidence = {"nothing": "this agent has no such entry"}
 
 
 def damage(node: Node, part: str, seed: str, trace: Trace) -> Evidence:
-    """Corrupt a stored value (``part`` "entry") or a session's cached result ("session"). Trace and return what was changed."""
+    """Corrupt a stored value (``part`` "entry") or a session's cached result ("session").
+    Trace and return what was changed."""
     learner = learner_of(node.agent)
     found = NOTHING if learner is None else _damage(learner, part, seed)
     if "after" in found:
@@ -55,7 +56,8 @@ def changed_anywhere(value: Any, draw: Random) -> Any:
 
 
 def changed(value: Any) -> Any:
-    """A new value of the same type that no client has written. The old object is not mutated, because it may be shared."""
+    """A new value of the same type that no client has written.
+    The old object is not mutated, because it may be shared."""
     if isinstance(value, str):
         return value[:-1] + ("?" if value.endswith("!") else "!")
     if isinstance(value, dict):

@@ -3,10 +3,11 @@
 Rules
 * Each operation records its scheduled start (``intended_ns``, used for latency) and the time just before its first send
   (``time_ns``, used by the checkers).
-* A logical client has one operation in flight. If no client is idle, a new operation waits in a bounded backlog. Operations
-  that do not fit are dropped, and counted in ``shed``.
+* A logical client has one operation in flight. If no client is idle, a new operation waits in a bounded backlog.
+  Operations that do not fit are dropped, and counted in ``shed``.
 * The invocation is recorded before its first message leaves.
-* A client whose operation ended in ``info`` continues under a new client id, because that operation may still take effect.
+* A client whose operation ended in ``info`` continues under a new client id,
+  because that operation may still take effect.
 * ``rate`` 0 is a closed loop: every client starts its next operation at once (for benchmarks).
 """
 
@@ -72,7 +73,8 @@ class OpenLoop:
             self._register(client)
         self._idle = deque(self.clients)
 
-    # -- host side ------------------------------------------------------------------------------------------------------
+    # -- host side
+    # ------------------------------------------------------------------------------------------------------
 
     def start(self, now_ns: int) -> None:
         if self._interval_ns:

@@ -1,4 +1,5 @@
-"""Operators are ordinary clients that request membership changes over the same network. Each membership fault has one."""
+"""Operators are ordinary clients that request membership changes over the same network.
+Each membership fault has one."""
 
 from collections.abc import Sequence
 

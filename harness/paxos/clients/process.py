@@ -1,11 +1,12 @@
 """A client process, which runs some of the plan's logical clients behind one address.
 
 The harness sends commands as ``[name, serial number]``. The names are: ``start``; ``mark`` (count progress from here);
-``read_back`` (the first process reads every key); ``stop`` (start no new operations); ``finish`` (abandon operations in flight,
-and exit). The first process also runs the operators (clients that request membership changes), whose commands are
-``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``.
+``read_back`` (the first process reads every key); ``stop`` (start no new operations); ``finish`` (abandon operations in
+flight, and exit). The first process also runs the operators (clients that request membership changes), whose commands
+are ``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``.
 
-A process sends ``["progress", {...}]`` ten times a second, and ``["operator", fault, outcome]`` after a command to an operator.
+A process sends ``["progress", {...}]`` ten times a second,
+and ``["operator", fault, outcome]`` after a command to an operator.
 """
 
 import gc
@@ -113,8 +114,8 @@ class ClientProcess:
             self.operators.outbox.clear()
 
     def progress(self) -> dict[str, Any]:
-        """Return the operation counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` (clients with a success
-        since the ``mark`` command), and ``order`` (the serial number of the last command)."""
+        """Return the operation counts by type, ``shed``, ``in_flight``, ``clients``, ``progressed`` (clients with a
+        success since the ``mark`` command), and ``order`` (the serial number of the last command)."""
         return {
             "order": self.last_command,
             **self.counts,

@@ -1,8 +1,9 @@
 """Chooses a strategy (a generator of fault plans) whose plans can trigger a given planted bug.
 
-Much of the protocol runs only with a feature or fault that few plans of the default strategy (the *portfolio*) have, such as
-leases, membership changes or a lost disk. A bug in such code gets most of its plans from that feature's strategy. The feature
-is inferred from the methods that the bug overrides and the names that it uses, so this also works for a user's bugs.
+Much of the protocol runs only with a feature or fault that few plans of the default strategy (the *portfolio*) have,
+such as leases, membership changes or a lost disk. A bug in such code gets most of its plans from that feature's
+strategy. The feature is inferred from the methods that the bug overrides and the names that it uses, so this also works
+for a user's bugs.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,9 +1,10 @@
-"""Runs the kill matrix: for each planted bug and strategy, how many schedules (simulated runs) it takes to detect the bug.
+"""Runs the kill matrix: for each planted bug and strategy,
+how many schedules (simulated runs) it takes to detect the bug.
 
 * Each pair of a bug and a strategy has several trials (``trial.py``) with disjoint seeds.
 * Harmless changes (equivalent mutants) must survive, that is, go undetected. Detecting a bug is called a *kill*.
-* Trials run in rounds: first every trial runs a few schedules, then the survivors run up to ten times as many, and so on up to
-  the budget. Easy bugs therefore never wait for hard ones. The result is the same as without rounds.
+* Trials run in rounds: first every trial runs a few schedules, then the survivors run up to ten times as many, and so
+  on up to the budget. Easy bugs therefore never wait for hard ones. The result is the same as without rounds.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -24,7 +25,8 @@ from paxos_impl.mutants.registry import MutantError, all_mutants, find
 
 PORTFOLIO_TRIALS = 20
 OTHER_TRIALS = 5
-"""The default number of trials per bug: ``PORTFOLIO_TRIALS`` for the default strategy, ``OTHER_TRIALS`` for any other."""
+"""The default number of trials per bug: ``PORTFOLIO_TRIALS`` for the default strategy,
+``OTHER_TRIALS`` for any other."""
 BUDGET = 5000
 """The default maximum number of schedules in a trial."""
 FIRST_ROUND = 20
@@ -53,7 +55,8 @@ OnRound = Callable[[Round], None]
 def tasks_for(
     ids: Iterable[str] | None, strategies: Sequence[str], budget: int, bases: int | None, equivalent_budget: int
 ) -> list[Task]:
-    """List all trials, with every bug's first trial before any second one. If ``ids`` is None, all bugs are included."""
+    """List all trials, with every bug's first trial before any second one.
+    If ``ids`` is None, all bugs are included."""
     known = all_mutants()
     names = list(ids) if ids is not None else [*known, *(pair.ids for pair in PAIRS)]
     counts = {name: PORTFOLIO_TRIALS if name == "portfolio" else OTHER_TRIALS for name in strategies}
@@ -87,8 +90,8 @@ def run_matrix(
 ) -> MatrixResult:
     """Run all trials that the file ``state`` does not contain yet, and summarise the results.
 
-    ``ids`` are ids of the registry, ``A+B`` for a pair, or ``FILE.py:ID`` for your own bug. ``bases`` is the number of trials
-    for each bug and strategy. Raises UserError if an id is unknown.
+    ``ids`` are ids of the registry, ``A+B`` for a pair, or ``FILE.py:ID`` for your own bug. ``bases`` is the number of
+    trials for each bug and strategy. Raises UserError if an id is unknown.
     """
     try:
         tasks = tasks_for(ids, strategies, budget, bases, equivalent_budget)
@@ -101,7 +104,8 @@ def run_matrix(
 
 
 def round_levels(budget: int) -> list[int]:
-    """The cumulative schedules per trial after each round. The last level is the budget, at least 3 times the previous one."""
+    """The cumulative schedules per trial after each round.
+    The last level is the budget, at least 3 times the previous one."""
     levels = []
     level = FIRST_ROUND
     while 3 * level <= budget:
@@ -135,7 +139,9 @@ def run_tasks(
                 continue
             if on_round is not None:
                 most = sum(part.budget for part in parts)
-                on_round(Round(number, len(levels), up_to, len(parts), most, search.schedules))
+                on_round(
+                    Round(number, of=len(levels), up_to=up_to, trials=len(parts), most=most, before=search.schedules)
+                )
             if jobs <= 1 and make_executor is None:
                 for part in parts:
                     search.add(part, run_trial(part))
@@ -152,7 +158,8 @@ def run_tasks(
 def _in_processes(
     tasks: Sequence[Task], jobs: int, make: Callable[[int], Executor], add: Callable[[Task, Trial], None]
 ) -> list[Task]:
-    """Run the tasks, and return those that were running when a worker died. A task's exception is raised after the rest end."""
+    """Run the tasks, and return those that were running when a worker died.
+    A task's exception is raised after the rest end."""
     lost = []
     raised: Exception | None = None
     pool: Pool[Task] = Pool(partial(make, jobs))

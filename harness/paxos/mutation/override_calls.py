@@ -1,7 +1,7 @@
 """Counts the calls of a planted bug's code, to distinguish a bug that survived from one that was never reached.
 
-Each overridden function or property is wrapped while a trial runs. Calls are not counted while the simulator tries a restart on
-a copy of a disk (``trial_restarts.py``), because that restart is not part of the run.
+Each overridden function or property is wrapped while a trial runs. Calls are not counted while the simulator tries a
+restart on a copy of a disk (``trial_restarts.py``), because that restart is not part of the run.
 """
 
 import contextlib
@@ -25,13 +25,15 @@ class MethodCalls(msgspec.Struct, frozen=True):
     """The method was called in this many simulated runs, out of ``of``."""
     of: int
     otherwise: int | None = None
-    """Calls in which the correct method would have returned something else; None if it has side effects (``pure_rules``)."""
+    """Calls in which the correct method would have returned something else;
+    None if it has side effects (``pure_rules``)."""
 
 
 class CallCounter:
     """Counts the calls in one trial.
 
-    ``rules`` maps a method's name to the correct method, for comparing results. Calls are ignored while ``aside()`` is true.
+    ``rules`` maps a method's name to the correct method, for comparing results.
+    Calls are ignored while ``aside()`` is true.
     """
 
     def __init__(self, methods: Iterable[str], rules: dict[str, Callable[..., Any]], aside: Callable[[], bool]) -> None:
@@ -110,7 +112,8 @@ def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
 
 
 def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
-    """Map the name of each overridden method to (class, attribute, value). ``__init__`` counts only if nothing else does."""
+    """Map the name of each overridden method to (class, attribute, value).
+    ``__init__`` counts only if nothing else does."""
     found: dict[tuple[type, str], Any] = {}
     for one in mutants:
         for place, class_ in one.classes:

@@ -1,7 +1,9 @@
-"""Finds protocol methods without side effects. These can be called again to see whether a planted bug changed their result.
+"""Finds protocol methods without side effects.
+These can be called again to see whether a planted bug changed their result.
 
-Purity is decided conservatively from the source: a method, and all that it calls, may only read, compare and return. The bug's
-override must be pure too, and must be the bug's only method, or the bug could change the state that the correct method reads.
+Purity is decided conservatively from the source: a method, and all that it calls, may only read, compare and return.
+The bug's override must be pure too, and must be the bug's only method, or the bug could change the state that the
+correct method reads.
 """
 
 import ast
@@ -29,7 +31,8 @@ _CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica}
 
 @functools.cache
 def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None:
-    """(name, correct method) of the bug's only override, if both are pure and return a bool or number; otherwise None."""
+    """(name, correct method) of the bug's only override, if both are pure and return a bool or number;
+    otherwise None."""
     own = {name: value for name, value in vars(class_).items() if name[:2] != "__" or isinstance(value, FunctionType)}
     if len(own) != 1 or class_.__bases__ != (base,) or type(class_) is not type(base):
         return None
@@ -43,7 +46,8 @@ def pure_rule(class_: type, base: type) -> tuple[str, Callable[..., Any]] | None
 
 
 def _is_pure(found: Any, class_: type, base: type, callers: tuple[Any, ...] = ()) -> bool:
-    """Whether the method ``found`` is pure. Calls on ``self`` are looked up in ``class_``, calls on ``super()`` in ``base``."""
+    """Whether the method ``found`` is pure.
+    Calls on ``self`` are looked up in ``class_``, calls on ``super()`` in ``base``."""
     if found in callers:
         return True
     body = _body_of(found)

@@ -1,7 +1,9 @@
-"""Tracks mutation-testing trials (searches for one planted bug) in a state file, and decides which of their seeds run next.
+"""Tracks mutation-testing trials (searches for one planted bug) in a state file,
+and decides which of their seeds run next.
 
-A trial's result is appended to the state file after each round, so an interrupted run can resume. A result is reused while the
-bug's source is unchanged, even if its file has moved. An unfinished trial starts over if the harness has changed.
+A trial's result is appended to the state file after each round, so an interrupted run can resume. A result is reused
+while the bug's source is unchanged, even if its file has moved. An unfinished trial starts over if the harness has
+changed.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,5 +1,6 @@
 """The result of mutation testing: a row for each planted bug and strategy, the undetected bugs, and the false alarms. A
-*schedule* is one simulated run. A *trial* runs schedules until one *kills* (detects) the bug, or its budget is used up."""
+*schedule* is one simulated run. A *trial* runs schedules until one *kills* (detects) the bug, or its budget is used
+up."""
 
 import math
 from collections import Counter, defaultdict
@@ -20,7 +21,8 @@ class MatrixRow(msgspec.Struct, frozen=True, omit_defaults=True):
     trials: int
     killed: int
     schedules_mean: float
-    """Total schedules divided by kills: an estimate of the mean schedules per kill that also counts trials without a kill."""
+    """Total schedules divided by kills: an estimate of the mean schedules per kill that also counts trials without a
+    kill."""
     schedules_median: float | None
     """This and the following quantiles are None if the trial at that rank did not find the bug."""
     schedules_p95: float | None
@@ -55,7 +57,8 @@ class MatrixResult(msgspec.Struct, frozen=True):
     unfinished: tuple[str, ...] = ()
     """One line for each trial that an interrupt left between two rounds."""
     unsteady: tuple[str, ...] = ()
-    """One line for each trial that does not count because its planted bug behaved differently in two runs of one plan."""
+    """One line for each trial that does not count because its planted bug behaved differently in two runs of one
+    plan."""
 
     @property
     def exit_code(self) -> int:
@@ -119,21 +122,21 @@ def _row(name: str, strategy: str, trials: list[Trial], unfinished: int) -> Matr
     schedules = [float(trial.schedules) if trial.killed else math.inf for trial in trials]
     events = [float(trial.events) if trial.killed else math.inf for trial in trials]
     return MatrixRow(
-        name,
-        strategy,
-        len(trials),
-        len(kills),
-        sum(trial.schedules for trial in trials) / max(1, len(kills)),
-        _finite(median(schedules)),
-        _finite(_p95(schedules)),
-        _finite(median(events)),
-        _finite(_p95(events)),
-        dict(Counter(trial.rule for trial in kills).most_common()),
-        sum(bool(trial.client_rule) for trial in kills),
-        max(trial.schedules for trial in trials),
-        total(trial.calls for trial in trials if not trial.killed),
-        unfinished,
-        versions(trials),
+        mutant=name,
+        strategy=strategy,
+        trials=len(trials),
+        killed=len(kills),
+        schedules_mean=sum(trial.schedules for trial in trials) / max(1, len(kills)),
+        schedules_median=_finite(median(schedules)),
+        schedules_p95=_finite(_p95(schedules)),
+        events_median=_finite(median(events)),
+        events_p95=_finite(_p95(events)),
+        rules=dict(Counter(trial.rule for trial in kills).most_common()),
+        seen_by_clients=sum(bool(trial.client_rule) for trial in kills),
+        most_schedules=max(trial.schedules for trial in trials),
+        calls=total(trial.calls for trial in trials if not trial.killed),
+        unfinished=unfinished,
+        codes=versions(trials),
     )
 
 

@@ -1,11 +1,12 @@
 """Runs one trial: a strategy's plans against one planted bug, until a plan breaks a rule.
 
-* A failing plan counts as a *kill* (a detection of the bug) only if it passes on the unmodified code. Otherwise the unmodified
-  code has a bug, which is reported with its seed, and the trial continues.
-* A second run of the plan must also break the same rule after the same number of events. Otherwise the planted bug is not
-  deterministic, and the trial ends without a kill.
+* A failing plan counts as a *kill* (a detection of the bug) only if it passes on the unmodified code. Otherwise the
+  unmodified code has a bug, which is reported with its seed, and the trial continues.
+* A second run of the plan must also break the same rule after the same number of events. Otherwise the planted bug is
+  not deterministic, and the trial ends without a kill.
 * A run that hangs is a kill by the rule ``harness/hang``.
-* After a kill, the plan is run to its end and only the client history is checked, to see whether clients would notice the bug.
+* After a kill, the plan is run to its end and only the client history is checked,
+  to see whether clients would notice the bug.
 """
 
 from collections.abc import Callable, Sequence
@@ -99,7 +100,17 @@ def run_trial(task: Task) -> Trial:
     mutants = find(task.mutant) if task.mutant else []
     parts = plant(mutants)
     source_hash = hash_of(mutants) if mutants else ""
-    trial = Trial(task.mutant, source_hash, task.strategy, task.base, task.budget, False, 0, 0, code=short_code())
+    trial = Trial(
+        task.mutant,
+        source_hash,
+        task.strategy,
+        task.base,
+        task.budget,
+        killed=False,
+        schedules=0,
+        events=0,
+        code=short_code(),
+    )
     first = task.base * SEEDS_PER_TRIAL + task.skip
     with counting(mutants) as counter:
         for seed in range(first, first + task.budget):
@@ -123,7 +134,8 @@ def run_trial(task: Task) -> Trial:
 
 
 def _second_run(plan: Plan, parts: Parts, found: Violation, steps: int) -> str:
-    """How a second run of the plan differs, or "". A hang is not run again, since the time limit decides when it ends."""
+    """How a second run of the plan differs, or "". A hang is not run again,
+    since the time limit decides when it ends."""
     if found.rule == "harness/hang":
         return ""
     again, steps_again = first_violation(plan, parts)
@@ -167,7 +179,8 @@ def first_violation(plan: Plan, parts: Parts, *, as_recorded: bool = False) -> t
 
 
 def client_view(plan: Plan, parts: Parts) -> str:
-    """The rule that the client history of the whole run breaks; empty if none, or if the bug keeps the run from ending."""
+    """The rule that the client history of the whole run breaks; empty if none,
+    or if the bug keeps the run from ending."""
     from harness.checkers.case import pair
     from harness.checkers.linearizability.check import check
     from harness.checkers.recorded.linearizable import histories_of
@@ -195,8 +208,8 @@ def is_equivalent(mutants: Sequence[Mutant]) -> bool:
 
 
 def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
-    """Like ``run_trial``, but with each run in its own process. If that process dies, this counts as a kill, unless it also
-    dies on the unmodified code, which raises HarnessFault."""
+    """Like ``run_trial``, but with each run in its own process. If that process dies, this counts as a kill, unless it
+    also dies on the unmodified code, which raises HarnessFault."""
     parts: list[Trial] = []
     for skip in range(task.skip, task.skip + task.budget):
         seed = task.base * SEEDS_PER_TRIAL + skip
@@ -211,9 +224,19 @@ def run_trial_apart(task: Task, make: Callable[[int], Executor]) -> Trial:
                     f"strategy {task.strategy} seed {seed}: {how}, even without a planted bug; {LITTLE_MEMORY}"
                 ) from error
             trial = Trial(
-                task.mutant, hash_of(mutants), task.strategy, task.base, 1, True, 1, 0, "harness/worker", how, seed,
+                mutant=task.mutant,
+                source_hash=hash_of(mutants),
+                strategy=task.strategy,
+                base=task.base,
+                budget=1,
+                killed=True,
+                schedules=1,
+                events=0,
+                rule="harness/worker",
+                sentence=how,
+                seed=seed,
                 code=short_code(),
-            )  # fmt: skip
+            )
         parts.append(trial)
         if trial.over:
             break

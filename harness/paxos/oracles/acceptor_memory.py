@@ -1,18 +1,19 @@
 """Acceptor memory: after every restart, an acceptor still remembers the promises and votes that it has sent.
 
 Rules (Part-Time Parliament 2.3; Paxos Made Live 4.1)
-* promise/forgotten: each promise that was sent survives restarts, and so does the promise that a vote implies (Paxos Made
-  Simple 2.2, 2.5).
-* promise/incomplete: for every slot that a promise covers, it reports either the acceptor's latest vote in a lower ballot, with
-  that ballot, or that the slot is chosen (PMS 2.2, phase 1b). If a promise is split into pages, this holds for each page. Votes
-  reported in an earlier promise may be omitted if no vote was cast since.
-* vote/forgotten: each vote that was sent survives restarts, unless a later vote in its slot replaces it (PTP 2.3, prevVote).
+* promise/forgotten: each promise that was sent survives restarts,
+  and so does the promise that a vote implies (Paxos Made Simple 2.2, 2.5).
+* promise/incomplete: for every slot that a promise covers, it reports either the acceptor's latest vote in a lower
+  ballot, with that ballot, or that the slot is chosen (PMS 2.2, phase 1b). If a promise is split into pages, this holds
+  for each page. Votes reported in an earlier promise may be omitted if no vote was cast since.
+* vote/forgotten: each vote that was sent survives restarts, unless a later vote in its slot replaces it (PTP 2.3,
+  prevVote).
 * snapshot/forgotten: a snapshot that was reported as durable is there after a restart (Paxos Made Live 5.5).
 
 Assumptions about the events
 * Nothing is checked unless sent messages are reported (``told_promise``, ``told_vote``, ``told_snapshot``).
-* ``Votes`` handles every event first: it tracks each acceptor's votes and its floor, the slot up to which it knows every
-  value as chosen.
+* ``Votes`` handles every event first: it tracks each acceptor's votes and its floor,
+  the slot up to which it knows every value as chosen.
 
 Sending before a sync is not checked here, only the loss that may follow from it.
 """
@@ -36,8 +37,9 @@ class AcceptorMemory(BaseOracle):
         self.floor = votes.floor
         self.latest = votes.latest
         self.pages: dict[int, tuple[Ballot, int, dict[int, Ballot | None]]] = {}
-        """For each acceptor: (ballot of its latest promise, lowest slot covered since its last restart, reported vote ballots
-        by slot, with None for chosen). Pages are merged, because a repeated Prepare is answered with only some of them."""
+        """For each acceptor: (ballot of its latest promise, lowest slot covered since its last restart, reported vote
+        ballots by slot, with None for chosen). Pages are merged, because a repeated Prepare is answered with only some
+        of them."""
         self.promises: dict[int, Ballot] = {}
         self.votes: dict[int, dict[Ballot, list[int]]] = {}
         """Acceptor -> ballot -> the slots of the votes that it sent, with repetitions."""
@@ -115,14 +117,16 @@ class AcceptorMemory(BaseOracle):
     def on_memory_lost(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
     ) -> None:
-        """An agent that lost its disk lost its snapshots too. That is harmless: it fetches one before it reports any state."""
+        """An agent that lost its disk lost its snapshots too.
+        That is harmless: it fetches one before it reports any state."""
         self.snapshots.pop(agent, None)
 
     def on_recovered(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
     ) -> None:
         if agent in self.pages:
-            # A restart may undo a compaction. The slots that reappear need to be reported only if they are requested again.
+            # A restart may undo a compaction.
+            # The slots that reappear need to be reported only if they are requested again.
             promised, _, reported = self.pages[agent]
             self.pages[agent] = (promised, END, reported)
         sent = self.promises.get(agent, NO_BALLOT)

@@ -1,17 +1,19 @@
-"""The protocol rules that are checked step by step: during a simulated run, or afterwards on all nodes' traces, merged by time.
+"""The protocol rules that are checked step by step: during a simulated run, or afterwards on all nodes' traces,
+merged by time.
 
 ``docs/reference/rules.md`` lists the rules by file, and ``OnlineOracles`` shows when each check is enabled.
 
 Assumptions about the events
 * An event is seen before any message that it caused is received. That needs one clock, finer than the network latency.
-* ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced, a power cut may lose it, so a vote or
-  promise that is missing after a restart is no violation by itself. ``recovered`` reports the acceptor's state after the
-  restart. That state may hold *more* than the events showed, if the node was killed between an append and its event.
+* ``promised`` and ``accepted`` mean that the record was *appended*. Until it is synced, a power cut may lose it, so a
+  vote or promise that is missing after a restart is no violation by itself. ``recovered`` reports the acceptor's state
+  after the restart. That state may hold *more* than the events showed, if the node was killed between an append and its
+  event.
 * ``told_X`` means that an agent sent message X, and ``heard_X`` that it received one. Only the simulator and lockstep
   report these.
 
-The cost is small, because values are compared by identity first (``python -m benchmarks checkers``). Memory grows with the
-number of slots.
+The cost is small, because values are compared by identity first (``python -m benchmarks checkers``).
+Memory grows with the number of slots.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -76,12 +78,13 @@ class OnlineOracles:
         epochs: bool = False,
         malformed: bool = False,
     ) -> None:
-        """``voters``: the acceptors; ``spares``: agents that may become voters; ``names``: agent names for violation messages.
-        ``learners`` enables the rules that need the exact order of steps. ``reads``: as in ``plan.cluster``. ``decree_slots``:
-        after how many slots a membership change takes effect (default: ``window``). ``checksums``: the plan's limits
-        (``checksum_every``, ``window``). ``changes_members``, ``epochs`` and ``malformed`` enable those checks. The rest is
-        passed on: ``first`` to ``Decisions``, ``window`` to ``OpenSlots`` (0: not checked), ``retransmit_ns`` and
-        ``blocked_ns`` to ``Retransmissions``, ``lag_slots`` to ``Elections``, and ``lease_ns`` to ``Leases``."""
+        """``voters``: the acceptors; ``spares``: agents that may become voters; ``names``: agent names for violation
+        messages. ``learners`` enables the rules that need the exact order of steps. ``reads``: as in ``plan.cluster``.
+        ``decree_slots``: after how many slots a membership change takes effect (default: ``window``). ``checksums``:
+        the plan's limits (``checksum_every``, ``window``). ``changes_members``, ``epochs`` and ``malformed`` enable
+        those checks. The rest is passed on: ``first`` to ``Decisions``, ``window`` to ``OpenSlots`` (0: not checked),
+        ``retransmit_ns`` and ``blocked_ns`` to ``Retransmissions``, ``lag_slots`` to ``Elections``, and ``lease_ns`` to
+        ``Leases``."""
         self._sink = sink = Sink(names)
         self.violations = sink.violations
         self.electorate = Electorate(voters, quorum, decree_slots or window)

@@ -2,15 +2,15 @@
 
 Rules
 * answer/not-executed: a client gets "ok" only when its command is chosen and applied (Paxos Made Simple 3).
-* answer/refused: each request that reached an agent is proposed or refused, not both. A refusal means that the request will
-  never be executed, so a client that asked only once reports that the operation did not happen.
-* proposal/twice: a leader does not propose a command again while that command is in flight, however often it is requested
-  (Ongaro's thesis 6.3). Otherwise the retries of impatient clients would fill all slots.
+* answer/refused: each request that reached an agent is proposed or refused, not both. A refusal means that the request
+  will never be executed, so a client that asked only once reports that the operation did not happen.
+* proposal/twice: a leader does not propose a command again while that command is in flight, however often it is
+  requested (Ongaro's thesis 6.3). Otherwise the retries of impatient clients would fill all slots.
 
 Assumptions about the events
 * Nothing is checked unless requests (``request``) and replies (``told_answer``) are reported.
-* The ``leader`` event carries the leader's first new slot. Below that slot it proposes *inherited* values (those found in phase
-  1), not client requests.
+* The ``leader`` event carries the leader's first new slot. Below that slot it proposes *inherited* values (those found
+  in phase 1), not client requests.
 * A slot is in flight until a learner knows it as chosen or a quorum has voted in it. Late copies of a client's earlier
   commands are not checked. Nor are inherited commands, which may be requested again between "chosen" and "applied".
 * Only the first ``applied`` event of each slot is used, and it carries the slot's value.
@@ -131,5 +131,6 @@ class Answers(BaseOracle):
 
 
 def _key_of(command: Any) -> Key:
-    """Return (client, seq). Commands that readmit a node have no client and may share a seq, so they are keyed by that node."""
+    """Return (client, seq). Commands that readmit a node have no client and may share a seq,
+    so they are keyed by that node."""
     return (-1 - int(command.key) if command.f == MEMBER else command.client, command.seq)

@@ -2,15 +2,16 @@
 
 Rules
 * ballot/not-owner: only the node that owns a ballot prepares, leads or proposes in it (Part-Time Parliament 2.1, B1).
-* ballot/reused: a ballot that others have seen is not used again after a restart. (A ballot may be reused if its Prepare
-  was never sent, because its round was not durable yet.)
-* ballot/not-led, ballot/below-phase-1: a proposal needs a finished phase 1 of its ballot that covers its slot (Paxos Made
-  Simple 3).
-* ballot/forgotten: after a restart, a proposer remembers a round at least as high as any of its ballots that other nodes have
-  seen (PTP 2.3, lastTried).
+* ballot/reused: a ballot that others have seen is not used again after a restart. (A ballot may be reused if its
+  Prepare was never sent, because its round was not durable yet.)
+* ballot/not-led, ballot/below-phase-1: a proposal needs a finished phase 1 of its ballot that covers its slot (Paxos
+  Made Simple 3).
+* ballot/forgotten: after a restart, a proposer remembers a round at least as high as any of its ballots that other
+  nodes have seen (PTP 2.3, lastTried).
 
 Assumptions about the events
-* A ballot counts as seen once another node has promised it or voted in it (``Promises`` reports that), or its owner leads it.
+* A ballot counts as seen once another node has promised it or voted in it (``Promises`` reports that),
+  or its owner leads it.
 * The ``prepare`` event carries the first slot that phase 1 covers.
 
 Whether phase 1 was finished correctly is checked by ``Promises``.

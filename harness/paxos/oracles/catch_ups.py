@@ -1,18 +1,18 @@
 """Catch-ups: a learner that is asked for a chosen value sends it, and one that gets no answer asks another peer.
 
 Rules
-* catch-up/unanswered: a learner that has a slot's value and is asked repeatedly for the values from that slot on sends either
-  the value or pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
-* catch-up/one-peer: a learner that lacks a value or a page of a snapshot and gets no answer tries another peer, since the
-  first may be down permanently.
+* catch-up/unanswered: a learner that has a slot's value and is asked repeatedly for the values from that slot on sends
+  either the value or pages of a snapshot that covers the slot (Paxos Made Live 4.2, 5.5).
+* catch-up/one-peer: a learner that lacks a value or a page of a snapshot and gets no answer tries another peer, since
+  the first may be down permanently.
 
 Assumptions about the events
 * Nothing is checked unless received (``heard_*``) and sent (``told_*``) messages are reported.
-* ``extra`` of ``heard_catch_up`` is (the requester, whether the agent can answer at once). The agent cannot if it was paused
-  recently or its disk is slow.
-* ``extra`` of ``told_catch_up`` is (the recipient, how often the requester's *commit source* has changed). The commit source is
-  the peer that last announced chosen slots, and is asked first. The rotation through the peers restarts when it changes, and
-  when the requester starts or stops leading.
+* ``extra`` of ``heard_catch_up`` is (the requester, whether the agent can answer at once). The agent cannot if it was
+  paused recently or its disk is slow.
+* ``extra`` of ``told_catch_up`` is (the recipient, how often the requester's *commit source* has changed). The commit
+  source is the peer that last announced chosen slots, and is asked first. The rotation through the peers restarts when
+  it changes, and when the requester starts or stops leading.
 * A slot that the agent has compacted is answered with a snapshot, and not checked.
 """
 
@@ -27,7 +27,8 @@ Request = tuple[int, int]
 """(requester, first slot)"""
 
 MAX_IN_A_ROW = 6
-"""This many requests in a row to one peer for one slot are a violation. Fewer are allowed, as replies may be in flight."""
+"""This many requests in a row to one peer for one slot are a violation.
+Fewer are allowed, as replies may be in flight."""
 
 
 class CatchUps(BaseOracle):
@@ -45,9 +46,11 @@ class CatchUps(BaseOracle):
         self.open: dict[int, dict[Request, int]] = {}
         """For each agent, its unanswered requests and when each one first arrived."""
         self.in_a_row: dict[int, tuple[tuple[int, int, int], int, int]] = {}
-        """Learner -> ((slot, peer, changes of commit source), number of consecutive such requests, time of the first one)."""
+        """Learner -> ((slot, peer, changes of commit source), number of consecutive such requests,
+        time of the first one)."""
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
-        """For each learner, request counts by (peer, page). They are reset when a page arrives or it asks for values."""
+        """For each learner, request counts by (peer, page).
+        They are reset when a page arrives or it asks for values."""
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.open.pop(agent, None)
@@ -56,7 +59,8 @@ class CatchUps(BaseOracle):
             self.on_floor(agent, inc, time_ns, None, int(extra.get("commit", 0)), None, None)
 
     def on_new_role(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """Reset the count when the agent starts or stops leading: a leader first asks the peer that compacted the slots."""
+        """Reset the count when the agent starts or stops leading: a leader first asks the peer that compacted the
+        slots."""
         self.in_a_row.pop(agent, None)
 
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:

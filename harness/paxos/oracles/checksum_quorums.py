@@ -1,8 +1,8 @@
 """Checksum quorums: a learner relies on a snapshot only when a majority of the members has the same state.
 
 Rules (Paxos Made Live 6.2)
-* checksum/unconfirmed: if checksums are enabled, a learner uses a snapshot only when a majority has computed the same checksum
-  after its slot. So damaged memory reaches neither a disk nor a peer.
+* checksum/unconfirmed: if checksums are enabled, a learner uses a snapshot only when a majority has computed the same
+  checksum after its slot. So damaged memory reaches neither a disk nor a peer.
 * checksum/not-heard: the snapshot's learner must also have received that checksum from a majority of the members.
 * checksum/still-doubts: a learner that suspects its state is damaged trusts it again once a majority of the members has
   confirmed its latest checksum.
@@ -11,8 +11,8 @@ Assumptions about the events
 * ``checksum`` means that a checksum was computed, and ``snapshot`` that a snapshot is in use.
 * The last two rules need ``heard_checksum`` (a checksum was received). Its ``extra`` is (sender, checksum), and its
   ``value`` says whether the sender is still in the same incarnation.
-* A learner may lag behind a membership change. So a snapshot needs a majority of at least one membership that the learner may
-  consider current, and checksum/still-doubts needs a majority of all of them.
+* A learner may lag behind a membership change. So a snapshot needs a majority of at least one membership that the
+  learner may consider current, and checksum/still-doubts needs a majority of all of them.
 * A node that has lost its disk takes unconfirmed snapshots until its next restart as a member.
 """
 
@@ -53,7 +53,8 @@ class Comparisons(BaseOracle):
         self.sees_messages = False
 
     def _majorities(self, slot: int, agents: int) -> list[bool]:
-        """For each membership that a learner at ``slot`` may be using: whether the bitmask ``agents`` is a majority of it."""
+        """For each membership that a learner at ``slot`` may be using: whether the bitmask ``agents`` is a majority of
+        it."""
         oldest = self.electorate.at(slot + self.electorate.window)
         colocated = oldest.bits & self.learners.bits
         terms = [self.learners]

@@ -2,9 +2,10 @@
 
 Rules (Paxos Made Live 6.2)
 * checksum/unnoticed: a learner that has computed the checksum of a damaged state notices the difference and repairs it.
-* checksum/overdue: the next checksum is computed after ``checksum_every`` slots, or somewhat later if the leader changes.
-* checksum/false-alarm: no learner reports a damaged state unless a fault damaged it, and none reports differing states if
-  no fault damaged any.
+* checksum/overdue: the next checksum is computed after ``checksum_every`` slots,
+  or somewhat later if the leader changes.
+* checksum/false-alarm: no learner reports a damaged state unless a fault damaged it,
+  and none reports differing states if no fault damaged any.
 * checksum/serves: a learner that knows or suspects that its state is damaged answers no client.
 * checksum/leads: such a learner neither leads nor tries to.
 

@@ -1,15 +1,15 @@
 """Compaction: a promise reports only slots that are really compacted, and a dead learner does not block compaction.
 
 Rules (Paxos Made Live 5.5)
-* promise/floor: the *floor* in a promise, up to which the leader treats all slots as chosen, never exceeds the acceptor's
-  compacted log or snapshot. Otherwise the leader would wait for a value that no node has.
-* stable/held-up: a leader that has lost contact with a learner declares slots stable (safe to compact) once all other learners
-  have reported durable snapshots of them. Otherwise the logs of acceptors that run as separate processes grow for as long as
-  that learner is unreachable.
+* promise/floor: the *floor* in a promise, up to which the leader treats all slots as chosen, never exceeds the
+  acceptor's compacted log or snapshot. Otherwise the leader would wait for a value that no node has.
+* stable/held-up: a leader that has lost contact with a learner declares slots stable (safe to compact) once all other
+  learners have reported durable snapshots of them. Otherwise the logs of acceptors that run as separate processes grow
+  for as long as that learner is unreachable.
 
 Assumptions about the events
-* Nothing is checked without the events for sent floors (``told_floor``) and received snapshot reports (``heard_snapshot``,
-  whose ``extra`` is the sender).
+* Nothing is checked without the events for sent floors (``told_floor``) and received snapshot reports
+  (``heard_snapshot``, whose ``extra`` is the sender).
 * ``told_heartbeat`` lists the agents that the leader heard from recently. If that list is None, this check starts over.
 """
 
@@ -67,7 +67,8 @@ class GoneLearners(BaseOracle):
             view.due = time_ns + self.timeout_ns, self._covered_by_reachable(view, time_ns)
 
     def _covered_by_reachable(self, view: _LeaderView, time_ns: int) -> int:
-        """The slot that all reachable learners have snapshotted; 0 if all are reachable, or this heartbeat lists none."""
+        """The slot that all reachable learners have snapshotted; 0 if all are reachable,
+        or this heartbeat lists none."""
         since_ns = time_ns - UNREACHABLE_TIMEOUTS * self.timeout_ns
         reachable = [one for one, at_ns in view.heard_ns.items() if at_ns >= since_ns]
         if len(reachable) == len(self.learners) or time_ns not in view.heard_ns.values():

@@ -4,8 +4,9 @@ check-quorum rely on that.
 Rules
 * leader/confirmed-deposed: an acceptor that has sent a higher promise or vote confirms no leader of a lower ballot
   (Ongaro's thesis 6.4).
-* leader/confirmed-by-new: a node that was readmitted after losing its disk confirms a leader only once that leader has reached
-  the node's first slot as a member. The node may have forgotten promises for earlier slots (Paxos Made Live 5.1).
+* leader/confirmed-by-new: a node that was readmitted after losing its disk confirms a leader only once that leader has
+  reached the node's first slot as a member. The node may have forgotten promises for earlier slots (Paxos Made Live
+  5.1).
 
 Assumptions about the events
 * Nothing is checked unless answers to heartbeats are reported (``told_confirmation``).

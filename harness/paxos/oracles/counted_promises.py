@@ -1,11 +1,12 @@
 """Counted promises: a leader has received every promise that it counts, with all its pages (long promises are split).
 
 Rule
-* promise/not-heard: a leader has received a promise for exactly its ballot from each acceptor that it counts (Paxos Made
-  Simple 2.2, phase 1b), in pages that cover every slot of its phase 1. Pages of an earlier ballot count if the acceptor
-  says that they are still valid.
+* promise/not-heard: a leader has received a promise for exactly its ballot from each acceptor that it counts (Paxos
+  Made Simple 2.2, phase 1b), in pages that cover every slot of its phase 1. Pages of an earlier ballot count if the
+  acceptor says that they are still valid.
 
-It is not enough that the acceptor did promise, which ``Promises`` checks: the leader needs the votes that the promise reports.
+It is not enough that the acceptor did promise,
+which ``Promises`` checks: the leader needs the votes that the promise reports.
 
 Assumptions about the events
 * Nothing is checked unless received promises are reported (``heard_promise``). A leader's promise to itself is not

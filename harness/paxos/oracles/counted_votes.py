@@ -1,10 +1,11 @@
-"""Counted votes: a node considers a value chosen only if it got a quorum's votes, or voted for it in the leader's ballot.
+"""Counted votes: a node considers a value chosen only if it got a quorum's votes,
+or voted for it in the leader's ballot.
 
 Rules (Paxos Made Simple 2.2 and 2.3)
 * decision/not-heard: a leader, and a learner that runs as a separate process, considers a value chosen only when it has
   received votes of a quorum for this ballot and slot. Its own vote counts when it is durable.
-* decision/not-voted: when the leader announces that a slot is chosen, a follower uses its own vote as the chosen value only
-  if it cast that vote in the leader's ballot.
+* decision/not-voted: when the leader announces that a slot is chosen, a follower uses its own vote as the chosen value
+  only if it cast that vote in the leader's ballot.
 
 It is not enough that a quorum did vote, which ``Votes`` checks: a node that counts wrongly will sometimes see a quorum
 where there is none.
@@ -30,7 +31,8 @@ class CountedVotes(BaseOracle):
         self.votes = votes
         self.sees_votes = False
         self.heard: dict[int, dict[tuple[Ballot, int], int]] = {}
-        """For each agent and undecided (ballot, slot), a bitmask of the acceptors whose votes this incarnation received."""
+        """For each agent and undecided (ballot, slot),
+        a bitmask of the acceptors whose votes this incarnation received."""
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.heard[agent] = {}

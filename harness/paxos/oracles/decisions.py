@@ -2,21 +2,22 @@
 
 Rules
 * decision/two-values, decision/not-chosen: learners agree, and apply what is chosen (Paxos Made Simple 2.1).
-* decision/forgotten: a learner never loses a chosen value (PMS 2.3), so it learns each slot once between two restarts. If
-  it learns one again, it must have lost the value in between, and could not serve it to its peers.
+* decision/forgotten: a learner never loses a chosen value (PMS 2.3), so it learns each slot once between two restarts.
+  If it learns one again, it must have lost the value in between, and could not serve it to its peers.
 * decision/order: slots are applied in order (PMS 3), and no snapshot rolls a state back.
 * decision/outcomes, decision/states: equal slots give equal results and states (PMS 3).
 
 Assumptions about the events
-* ``started`` carries the last slot of the recovered state (``commit``). Without it, the first ``applied`` or ``installed``
-  after the restart is used.
+* ``started`` carries the last slot of the recovered state (``commit``). Without it, the first ``applied`` or
+  ``installed`` after the restart is used.
 * ``chosen`` means that a learner has obtained a value that it did not have, possibly by reading its own log.
 * ``state_rotted`` says that a fault has damaged an agent's state; that state is not compared until the agent reports
   ``state_damaged``, installs a snapshot or restarts.
-* ``snapshot``, ``restored``, ``installed`` and ``stopped`` carry a checksum of the state. If it is None, nothing is compared.
+* ``snapshot``, ``restored``, ``installed`` and ``stopped`` carry a checksum of the state.
+  If it is None, nothing is compared.
 
-A value that is lost and never learned again is caught by the liveness check. ``Votes`` and ``DurableVotes`` check that a
-learned value was chosen.
+A value that is lost and never learned again is caught by the liveness check.
+``Votes`` and ``DurableVotes`` check that a learned value was chosen.
 """
 
 from collections.abc import Mapping

@@ -1,8 +1,8 @@
 """Durable promises: promises and ballots are synced to disk before they are sent.
 
 Rules (Part-Time Parliament 2.3, nextBal and lastTried)
-* promise/not-durable: an acceptor sends a promise, and a leader counts its own promise, only after that promise or a higher
-  one is synced.
+* promise/not-durable: an acceptor sends a promise, and a leader counts its own promise,
+  only after that promise or a higher one is synced.
 * ballot/not-durable: a proposer sends a Prepare only after the ballot's round is synced.
 
 Sending either message before the sync is a violation even if the power does not fail.
@@ -10,9 +10,10 @@ Sending either message before the sync is a violation even if the power does not
 Assumptions about the events
 * Nothing is checked unless syncs and sent messages (``told_promise``, ``told_prepare``) are reported.
 * A sync covers what the agent had ``promised``, voted for or announced with ``prepare`` before the sync began.
-* State that an agent recovers after a kill may be in the page cache only, until the next sync. State that it recovers after
-  a power cut (``power_lost``) is durable.
-* ``Promises`` and ``Votes`` handle every event first: they track each acceptor's promise, including one implied by a vote.
+* State that an agent recovers after a kill may be in the page cache only, until the next sync. State that it recovers
+  after a power cut (``power_lost``) is durable.
+* ``Promises`` and ``Votes`` handle every event first: they track each acceptor's promise,
+  including one implied by a vote.
 """
 
 from typing import Any

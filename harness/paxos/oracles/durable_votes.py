@@ -8,11 +8,11 @@ Rules
 
 Assumptions about the events
 * Without ``sync_begun``, ``sync_ended`` and ``power_lost`` nothing is checked.
-* A sync covers the votes that the agent had ``accepted`` before the sync began. A killed process's writes stay in the page
-  cache until the next sync. Votes recovered after a power cut are durable.
+* A sync covers the votes that the agent had ``accepted`` before the sync began. A killed process's writes stay in the
+  page cache until the next sync. Votes recovered after a power cut are durable.
 * If sent votes are reported (``told_vote``), every vote is checked, not only those that a learner counts.
-* Only the first ``chosen`` of a slot that carries a ballot is checked: a learner that catches up from a peer, or reads its
-  log, counts no votes.
+* Only the first ``chosen`` of a slot that carries a ballot is checked: a learner that catches up from a peer,
+  or reads its log, counts no votes.
 * ``Votes`` handles every event first: it counts the votes.
 
 Promises are checked by ``DurablePromises``, snapshots by ``AcceptorMemory``.
@@ -86,7 +86,8 @@ class DurableVotes(BaseOracle):
         self.sink.blame("vote/not-durable", agent, what, time_ns, slot, ballot=ballot)
 
     def learned(self, agent: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any) -> None:
-        """Check that a quorum's votes are durable. Called when a slot is first learned, and again while it is ``unchecked``."""
+        """Check that a quorum's votes are durable.
+        Called when a slot is first learned, and again while it is ``unchecked``."""
         if not self.sees_syncs:
             return
         if ballot is None or ballot[0] < 0:

@@ -1,25 +1,26 @@
 """Elections: when a node may become a candidate, may grant a pre-vote, and must try again.
 
 Rules
-* election/no-pre-vote: phase 1 begins only when a quorum has granted the pre-vote of that attempt (Ongaro's thesis 9.6).
-  Otherwise a node that returns from a partition deposes a healthy leader.
+* election/no-pre-vote: phase 1 begins only when a quorum has granted the pre-vote of that attempt (Ongaro's thesis
+  9.6). Otherwise a node that returns from a partition deposes a healthy leader.
 * election/granted-too-soon: no pre-vote is granted within an election timeout of hearing from the leader (also 9.6).
-* election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. If that replica won, all
-  clients would have to wait until it caught up.
-* election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made Simple
-  2.4: some node must try). If a node never tries at all, only the liveness check detects it.
+* election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. If that replica
+  won, all clients would have to wait until it caught up.
+* election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made
+  Simple 2.4: some node must try). If a node never tries at all, only the liveness check detects it.
 
 Assumptions about the events
 * Nothing is checked unless sent pre-vote requests and grants are reported (``told_pre_vote``, ``told_grant``).
 * A pre-vote is granted before the candidate can count it. The candidate's own grant is not seen.
-* The candidate's progress is sampled when it sends the request, and the voter's when it sends the grant. The voter may have
-  learned more since it decided, so twice the lag limit is allowed.
-* The current leader may repeat phase 1 without a pre-vote, if it lacks promises from the next membership or if it needs earlier
-  slots than its phase 1 covered.
-* Pre-votes are not logged. So an agent may request pre-votes for the same ballot again after a restart, and late grants from
-  before the restart count.
-* A grant may wait for a sync before it is sent, so a heartbeat received less than half an election timeout earlier is ignored.
-  ``extra`` is None if the message may be much older (after a pause, or with a slow disk), or if the agent's clock is wrong.
+* The candidate's progress is sampled when it sends the request, and the voter's when it sends the grant. The voter may
+  have learned more since it decided, so twice the lag limit is allowed.
+* The current leader may repeat phase 1 without a pre-vote, if it lacks promises from the next membership or if it needs
+  earlier slots than its phase 1 covered.
+* Pre-votes are not logged. So an agent may request pre-votes for the same ballot again after a restart, and late grants
+  from before the restart count.
+* A grant may wait for a sync before it is sent, so a heartbeat received less than half an election timeout earlier is
+  ignored. ``extra`` is None if the message may be much older (after a pause, or with a slow disk), or if the agent's
+  clock is wrong.
 """
 
 from typing import Any
@@ -30,7 +31,8 @@ from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
 
 IDLE_TIMEOUTS = 10
-"""The most election timeouts that a node without a leader may wait before it campaigns. The largest backoff is below eight."""
+"""The most election timeouts that a node without a leader may wait before it campaigns.
+The largest backoff is below eight."""
 
 
 class Elections(BaseOracle):
@@ -80,7 +82,8 @@ class Elections(BaseOracle):
             self.led_until_ns[agent] = time_ns
 
     def on_act(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        """Restart the idle time: the agent could not lead before, because its state was damaged or it was not a member."""
+        """Restart the idle time: the agent could not lead before,
+        because its state was damaged or it was not a member."""
         self.acted_ns[agent] = time_ns
 
     def on_told_pre_vote(

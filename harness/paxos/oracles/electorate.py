@@ -1,13 +1,13 @@
 """Electorate: the voters of each slot, computed from the chosen membership commands alone.
 
-The nodes have their own code for this (``paxos_impl/members.py``). This independent implementation exposes mistakes there.
-A *decree* is a membership command in the log.
+The nodes have their own code for this (``paxos_impl/members.py``). This independent implementation exposes mistakes
+there. A *decree* is a membership command in the log.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6)
 * A decree in slot n is in force from slot n + ``window`` on.
 * A ``member`` decree readmits a node that lost its disk: its promises and votes count only from a given incarnation.
-* A ``change-members`` decree adds a node, removes one, or both. Like a compare-and-set, it carries the first slot of the
-  membership that it expects. It has no effect unless that membership is the latest one and already in force.
+* A ``change-members`` decree adds a node, removes one, or both. Like a compare-and-set, it carries the first slot of
+  the membership that it expects. It has no effect unless that membership is the latest one and already in force.
 """
 
 from collections.abc import Collection
@@ -61,8 +61,9 @@ class Electorate:
         return self.terms[0]
 
     def left_without_quorum(self, slot: int, lost: Collection[int]) -> list[int]:
-        """Find the first membership from ``slot`` on that has no quorum without the ``lost`` agents, and return its lost
-        members, or []. A later membership does not help, because it takes over only after all earlier slots are chosen."""
+        """Find the first membership from ``slot`` on that has no quorum without the ``lost`` agents, and return its
+        lost members, or []. A later membership does not help, because it takes over only after all earlier slots are
+        chosen."""
         for term in (self.at(slot), *(later for later in self.terms if later.first > slot)):
             missed = [agent for agent in term.agents if agent in lost]
             if len(term.agents) - len(missed) < term.quorum:

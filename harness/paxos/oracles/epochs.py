@@ -1,4 +1,5 @@
-"""Epochs: each new leader starts an epoch. A command that is bound to (guarded by) an epoch is executed in it or not at all.
+"""Epochs: each new leader starts an epoch.
+A command that is bound to (guarded by) an epoch is executed in it or not at all.
 
 Rules (Paxos Made Live 5.3)
 * epoch/not-begun: a leader's first new value begins a new epoch.
@@ -8,7 +9,8 @@ Rules (Paxos Made Live 5.3)
   change would still be executed.
 
 Assumptions about the events
-* ``leader`` carries the leader's first new slot. An epoch begins at the slot of its ``epoch`` command, which also numbers it.
+* ``leader`` carries the leader's first new slot.
+  An epoch begins at the slot of its ``epoch`` command, which also numbers it.
 * Only the first ``applied`` event of each slot is used, in slot order; its ``extra`` lists the skipped commands.
 
 That a client reports an operation as failed only if it was not executed is checked by ``witness``.

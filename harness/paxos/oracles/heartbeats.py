@@ -1,24 +1,28 @@
 """Heartbeats: what a leader says about the log is true, and a leader without a quorum steps down.
 
 Rules
-* commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3); learners rely on it.
-* stable/not-durable: the slots that a leader announces as stable (safe to compact) are in durable snapshots of a majority
-  of the learners, or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is compacted only after
-  a snapshot). Checked where the roles are separate processes, since acceptors then compact their logs on that announcement.
+* commit/not-chosen: every slot up to the commit index that a leader sends is chosen (Paxos Made Simple 3);
+  learners rely on it.
+* stable/not-durable: the slots that a leader announces as stable (safe to compact) are in durable snapshots of a
+  majority of the learners, or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is
+  compacted only after a snapshot). Checked where the roles are separate processes, since acceptors then compact their
+  logs on that announcement.
 * cut/not-stable: acceptors that run as separate processes compact only slots that are stable.
-* leader/overtaken: a leader that hears that an acceptor has compacted slots above its commit index stops proposing there or
-  steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
+* leader/overtaken: a leader that hears that an acceptor has compacted slots above its commit index stops proposing
+  there or steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
 * leader/deaf: a leader steps down after two election timeouts without contact with a quorum (check-quorum;
   Ongaro's thesis 6.2).
 
 Assumptions about the events
-* Nothing is checked without the events for sent heartbeats and snapshot reports (``told_heartbeat``, ``told_snapshot``).
+* Nothing is checked without the events for sent heartbeats and snapshot reports (``told_heartbeat``,
+  ``told_snapshot``).
 * ``heard_cut`` means that a leader learns of a compaction above its commit index. ``extra`` of ``told_accept`` is (the
-  recipient, the commit index in the Accept, or None if the message may have been delayed). ``told_accept`` is reported only
-  after a check has added it to the set ``wanted``.
+  recipient, the commit index in the Accept, or None if the message may have been delayed). ``told_accept`` is reported
+  only after a check has added it to the set ``wanted``.
 * A slot is chosen when a quorum has voted for it, or a learner has it.
-* ``told_heartbeat`` names the agents from which the leader handled any message within ``DEAF_TIMEOUTS`` election timeouts.
-  That list is None if a clock fault, a pause or a slow disk may have delayed a heartbeat or changed the leader's clock.
+* ``told_heartbeat`` names the agents from which the leader handled any message within ``DEAF_TIMEOUTS`` election
+  timeouts. That list is None if a clock fault, a pause or a slow disk may have delayed a heartbeat or changed the
+  leader's clock.
 """
 
 from typing import Any
@@ -34,8 +38,8 @@ DEAF_TIMEOUTS = 2
 
 
 UNREACHABLE_TIMEOUTS = 6
-"""The stable slot may ignore a learner that has been silent for this many election timeouts. The nodes wait for ten; the margin
-allows for heartbeat events that lack the list of agents heard from."""
+"""The stable slot may ignore a learner that has been silent for this many election timeouts. The nodes wait for ten;
+the margin allows for heartbeat events that lack the list of agents heard from."""
 
 
 class Heartbeats(BaseOracle):
@@ -60,7 +64,8 @@ class Heartbeats(BaseOracle):
         self.prefix = 0
         """Every slot up to this is chosen."""
         self.overtaken: dict[int, tuple[Ballot, int, int]] = {}
-        """For each leader that heard of a compaction above its commit index: (its ballot, the compacted slot, the time)."""
+        """For each leader that heard of a compaction above its commit index: (its ballot, the compacted slot,
+        the time)."""
         self.leader_since: dict[int, tuple[Ballot, int]] = {}
         self.unreachable_ns = UNREACHABLE_TIMEOUTS * election_timeout_ns
         self.heard_ns: dict[tuple[int, int], int] = {}

@@ -1,16 +1,18 @@
 """Leaderships: phase 1 covers every undecided slot, and a leader leaves no gap below its new slots.
 
 Rules
-* phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica may skip
-  the slots that it has learned. A proposer that runs as a separate process may skip the slots that are stable (covered by
-  durable snapshots, see ``heartbeats.py``), or that a learner has reported as applied.
-* proposal/gap: a leader proposes in a new slot only if every lower slot that its phase 1 covers is chosen or has its proposal.
-  A gap would block the log forever (PMS 3).
+* phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica
+  may skip the slots that it has learned. A proposer that runs as a separate process may skip the slots that are stable
+  (covered by durable snapshots, see ``heartbeats.py``), or that a learner has reported as applied.
+* proposal/gap: a leader proposes in a new slot only if every lower slot that its phase 1 covers is chosen or has its
+  proposal. A gap would block the log forever (PMS 3).
 
 Assumptions about the events
-* The ``prepare`` event carries the first slot that phase 1 covers, and the ``leader`` event the leader's first new slot.
+* The ``prepare`` event carries the first slot that phase 1 covers,
+  and the ``leader`` event the leader's first new slot.
 * Separate proposers are checked only if snapshot reports are seen (``told_snapshot``).
-* A slot that some learner knows as chosen, or in which a quorum has voted, is not a gap, whether the leader knows it or not.
+* A slot that some learner knows as chosen, or in which a quorum has voted, is not a gap,
+  whether the leader knows it or not.
 """
 
 from collections.abc import Sequence

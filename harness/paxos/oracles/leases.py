@@ -1,10 +1,10 @@
 """Leases: nobody else can become leader while a leader relies on its lease.
 
 Rules
-* lease/broken: an acceptor that has granted a lease promises no ballot to any node but the holder until the lease has certainly
-  expired (Paxos Made Live 5.2), even if it has restarted since.
-* lease/after-restart: leases are not logged, so a restarted acceptor does not know who holds one. For one lease period it
-  promises nothing new to anybody.
+* lease/broken: an acceptor that has granted a lease promises no ballot to any node but the holder until the lease has
+  certainly expired (Paxos Made Live 5.2), even if it has restarted since.
+* lease/after-restart: leases are not logged, so a restarted acceptor does not know who holds one. For one lease period
+  it promises nothing new to anybody.
 * lease/not-granted: a leader answers a read by lease only while it holds the leases of a quorum.
 
 Assumptions about the events

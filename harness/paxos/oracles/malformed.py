@@ -1,8 +1,8 @@
 """Malformed requests never enter the log.
 
 Rule
-* proposal/malformed: no leader proposes a request that is malformed or exceeds a size limit. Once chosen, it could crash every
-  replica, and do so again on replay after each restart.
+* proposal/malformed: no leader proposes a request that is malformed or exceeds a size limit. Once chosen, it could
+  crash every replica, and do so again on replay after each restart.
 
 Assumptions about the events
 * Such requests use a reserved client id (``harness/paxos/clients/malformed.py``).

@@ -7,17 +7,18 @@ Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 * members/lagging: an agent is added only when it has caught up. Otherwise slots would wait for its vote.
 * members/no-quorum-left: after every change, the leader can reach a quorum of the new members.
 * members/goes-on: a leader that was removed steps down once all slots in which it is still a member are chosen.
-* members/disturbs: a node that knows of its removal requests no pre-votes. A removed node that does not know yet is granted no
-  pre-vote by the nodes that do.
+* members/disturbs: a node that knows of its removal requests no pre-votes. A removed node that does not know yet is
+  granted no pre-vote by the nodes that do.
 * members/not-known: no leader proposes more than ``window`` slots beyond what it has learned. A decree in between could
   change the members of that slot.
 * members/not-filled: a leader keeps proposing, no-ops if necessary, until the new members are in force.
 
 Assumptions about the events
 * A replica emits ``members`` when it has applied a decree, and after a restart.
-* Rules about messages are checked only if sent messages are reported (``told_heartbeat``, ``told_pre_vote``, ``told_grant``).
-* A message may wait for a sync before it is sent. So a removed node's first pre-vote request is excused, and the other rules
-  allow a delay of half an election timeout.
+* Rules about messages are checked only if sent messages are reported (``told_heartbeat``, ``told_pre_vote``,
+  ``told_grant``).
+* A message may wait for a sync before it is sent. So a removed node's first pre-vote request is excused, and the other
+  rules allow a delay of half an election timeout.
 * A deposed leader knows only what was chosen earlier, so members/lagging and members/no-quorum-left do not apply to it.
 """
 
@@ -32,7 +33,8 @@ from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE
 
 LAG_TIMEOUTS = 4
-"""A new member must have applied what others had applied this many election timeouts ago. The nodes' own limit is one."""
+"""A new member must have applied what others had applied this many election timeouts ago.
+The nodes' own limit is one."""
 
 
 class MemberChanges(BaseOracle):
@@ -58,7 +60,8 @@ class MemberChanges(BaseOracle):
         self.pending: dict[int, tuple[int, int, set[int]]] = {}
         """Leader -> (time, slot, members) of a proposed change, to be checked at its next heartbeat."""
         self.proposed: set[tuple[int, Any]] = set()
-        """(slot, decree) pairs. These are checked only once: a later leader must re-propose an inherited decree in any case."""
+        """(slot, decree) pairs. These are checked only once: a later leader must re-propose an inherited decree in any
+        case."""
         self.removed_since_ns: dict[tuple[int, Ballot], int] = {}
         """(leader, ballot) -> the time of its first heartbeat after its last slot as a member."""
         self.last_decree: dict[int, tuple[int, int, frozenset[int]]] = {}
@@ -68,14 +71,16 @@ class MemberChanges(BaseOracle):
         self.last_slot: dict[Ballot, int] = {}
         """Ballot -> the last slot in which its leader proposed."""
         self.idle_since_ns: dict[tuple[Ballot, int], int] = {}
-        """(ballot, commit index) -> when the leader was first seen proposing nothing while a change was not yet in force."""
+        """(ballot, commit index) -> when the leader was first seen proposing nothing while a change was not yet in
+        force."""
         self.reached: dict[int, int] = {}
         """Agent -> the highest slot that its state has ever covered."""
         self.before_restart: dict[int, tuple[int, int]] = {}
         """Agent -> (``reached``, time) at its last start."""
 
     def decreed(self, agent: int, time_ns: int, slot: int, command: Any, carried_out: bool, rightly: bool) -> None:
-        """Called when a decree is first applied. ``carried_out``: the agent executed it; ``rightly``: it should have."""
+        """Called when a decree is first applied.
+        ``carried_out``: the agent executed it; ``rightly``: it should have."""
         if carried_out == rightly:
             return
         what = "carries out" if carried_out else "does not carry out"
@@ -112,7 +117,8 @@ class MemberChanges(BaseOracle):
     def _names(self, agents: Any) -> str:
         return ", ".join(self.sink.name(one) for one in sorted(agents))
 
-    # -- who votes and proposes -----------------------------------------------------------------------------------------
+    # -- who votes and proposes
+    # -----------------------------------------------------------------------------------------
 
     def on_accepted(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -192,7 +198,8 @@ class MemberChanges(BaseOracle):
             )
             self.sink.blame("members/no-quorum-left", agent, what, since_ns, slot)
 
-    # -- removed nodes --------------------------------------------------------------------------------------------------
+    # -- removed nodes
+    # --------------------------------------------------------------------------------------------------
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any

@@ -1,21 +1,22 @@
-"""Memberships: a node that lost its disk rejoins only through a decree (a membership command in the log), for later slots only.
+"""Memberships: a node that lost its disk rejoins only through a decree (a membership command in the log),
+for later slots only.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
 * members/not-admitted: an agent that has lost its disk takes part again only when a decree has made it a new member,
   starting at the slot that the decree names.
-* members/too-early: a readmitted agent rejoins only when it has learned every earlier slot, and still has them after a restart.
-  Otherwise its promises would be incomplete.
+* members/too-early: a readmitted agent rejoins only when it has learned every earlier slot, and still has them after a
+  restart. Otherwise its promises would be incomplete.
 * members/old-slot: a readmitted agent does not vote in earlier slots, where it may have voted before it lost its disk.
 * members/not-promised: a leader proposes in a slot only if a quorum of that slot's members has promised its ballot.
   Promises that a member made before it lost its disk do not count.
 
 Assumptions about the events
-* ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it reports the agent's
-  remaining state. At that point the oracles also forget its earlier promises, votes and ballots. If it rejoins again under the
-  same decree, it counts as the same member and must remember the votes that it has sent.
+* ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it reports the
+  agent's remaining state. At that point the oracles also forget its earlier promises, votes and ballots. If it rejoins
+  again under the same decree, it counts as the same member and must remember the votes that it has sent.
 * A decree in slot n is in force from slot n + ``window`` on. If ``window`` is 0 (unknown), the slot is not checked.
-* The oracle learns of a decree when any agent first applies its slot. The agent neither promises nor votes between losing its
-  disk and that moment.
+* The oracle learns of a decree when any agent first applies its slot. The agent neither promises nor votes between
+  losing its disk and that moment.
 """
 
 from collections.abc import Callable
@@ -82,7 +83,8 @@ class Memberships(BaseOracle):
 
     def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         decreed = self.decrees.get((agent, extra))
-        # Replicas forget a decree once later ones are in force, so the agent may report a later membership's first slot.
+        # Replicas forget a decree once later ones are in force,
+        # so the agent may report a later membership's first slot.
         later = decreed is not None and slot > decreed and slot in self.electorate.changed_at
         if self.electorate.window and decreed != slot and not later:
             why = f"it was admitted only from slot {decreed} on" if decreed else "no membership change has admitted it"

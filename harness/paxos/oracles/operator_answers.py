@@ -3,12 +3,12 @@
 Rules
 * members/wrong-answer: an operator gets ``ok`` only if the requested members were in force at some time since it first
   asked (Ongaro's thesis 4.1).
-* members/answered-early: ``ok`` also needs a quorum of the new members to have applied all slots before the change took effect.
-  Otherwise they still depend on the old members.
+* members/answered-early: ``ok`` also needs a quorum of the new members to have applied all slots before the change took
+  effect. Otherwise they still depend on the old members.
 
 Assumptions about the events
-* Nothing is checked unless the operator's requests (``heard_change``) and the replies (``told_change``) are reported. Their
-  ``extra`` is (client, seq).
+* Nothing is checked unless the operator's requests (``heard_change``) and the replies (``told_change``) are reported.
+  Their ``extra`` is (client, seq).
 * A membership is in force once any agent has applied every slot before the first slot that it governs.
 """
 

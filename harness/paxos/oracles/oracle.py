@@ -57,7 +57,8 @@ class Sink:
         other: int | None = None,
         **details: Any,
     ) -> None:
-        """Add a violation whose sentence is the agent's name followed by ``what``. ``other``: a second agent involved."""
+        """Add a violation whose sentence is the agent's name followed by ``what``.
+        ``other``: a second agent involved."""
         agents = (agent,) if other is None else (agent, other)
         self.add(rule, f"{self.name(agent)} {what}", time_ns, agents, *slot_and_values, **details)
 

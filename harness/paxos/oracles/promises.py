@@ -1,15 +1,15 @@
 """Promises: they only increase, voters honour them, a leader needs a quorum of them, and they survive restarts.
 
 Rules
-* promise/lowered, promise/broken: a promise never gets lower, and nobody votes below its promise (P1a, Paxos Made Simple
-  2.2).
-* promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If the
-  leader lists the promises that it counted, these must exist.
+* promise/lowered, promise/broken: a promise never gets lower, and nobody votes below its promise (P1a,
+  Paxos Made Simple 2.2).
+* promise/no-quorum, promise/forgotten: a leader has a quorum of promises, and they survive restarts (PMS 2.2, 2.5). If
+  the leader lists the promises that it counted, these must exist.
 
 Assumptions about the events
-* Sent promises are inferred from their use: whoever becomes leader must have had a quorum of durable promises, including each
-  one that it lists as counted. If the leader lists none, promise/forgotten applies to the quorum, not to a single acceptor. (If
-  outgoing messages are reported, ``AcceptorMemory`` checks each one.)
+* Sent promises are inferred from their use: whoever becomes leader must have had a quorum of durable promises,
+  including each one that it lists as counted. If the leader lists none, promise/forgotten applies to the quorum, not to
+  a single acceptor. (If outgoing messages are reported, ``AcceptorMemory`` checks each one.)
 * A vote is a promise too: ``Votes`` passes on each vote whose ballot differs from the acceptor's current promise.
 
 Whether a promise reports all votes is checked by ``AcceptorMemory``.
@@ -59,7 +59,8 @@ class Promises(BaseOracle):
         self._record(agent, ballot)
 
     def voted(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
-        """Treat a vote as a promise. ``Votes`` calls this unless the vote's ballot is the acceptor's current promise."""
+        """Treat a vote as a promise.
+        ``Votes`` calls this unless the vote's ballot is the acceptor's current promise."""
         held = self._current_promise(agent, inc, time_ns, ballot, "votes at")
         if ballot < held:
             what = f"votes at {show(ballot)} in slot {slot} though it has promised {show(held)}"
@@ -104,7 +105,8 @@ class Promises(BaseOracle):
         self.led.append(ballot)
 
     def _is_quorum(self, ballot: Ballot, promised: int) -> bool:
-        """Whether these promises are a quorum in the first slot of phase 1. Later slots are checked by members/not-promised."""
+        """Whether these promises are a quorum in the first slot of phase 1. Later slots are checked by
+        members/not-promised."""
         return self.electorate.is_quorum(self.ballots.first_slot.get(ballot, 0), promised)
 
     def _current_promise(self, agent: int, inc: int, time_ns: int, ballot: Ballot, action: str) -> Ballot:

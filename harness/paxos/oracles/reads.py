@@ -1,17 +1,18 @@
 """Reads that bypass the log: the leader answers them from a sufficiently recent state.
 
 Rules
-* read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis 6.4). A
-  node that had applied such a slot may have answered its client before the read began.
+* read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis
+  6.4). A node that had applied such a slot may have answered its client before the read began.
 * read/inherited: the state contains every slot that phase 1 found open. An earlier leader may have acknowledged them.
 * read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read
   arrived. A node that lost its disk does not count, except for slots from its readmission on.
 
 Assumptions about the events
-* ``request`` reports each command that reaches an agent, ``read`` each read that a leader answers from its state. A read
-  that is retried while it waits is checked against the arrival of its first copy. All messages of a batch are reported before
-  any is handled, so a copy that arrives at the same instant as the answer may get an answer of its own.
-* ``told_snapshot`` reports each answer to a heartbeat that leaves an agent. The leader's messages to itself are not seen.
+* ``request`` reports each command that reaches an agent, ``read`` each read that a leader answers from its state. A
+  read that is retried while it waits is checked against the arrival of its first copy. All messages of a batch are
+  reported before any is handled, so a copy that arrives at the same instant as the answer may get an answer of its own.
+* ``told_snapshot`` reports each answer to a heartbeat that leaves an agent.
+  The leader's messages to itself are not seen.
 """
 
 from typing import Any

@@ -2,16 +2,16 @@
 
 Rule
 * proposal/not-repeated: a leader repeats its Accept of the lowest open slot to every acceptor that has not answered, as
-  long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Skipping an acceptor is
-  wrong, since the others may be down permanently. All later slots wait for the lowest one.
+  long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Skipping an
+  acceptor is wrong, since the others may be down permanently. All later slots wait for the lowest one.
 
 Assumptions about the events
 * Nothing is checked unless sent heartbeats and Accepts (``told_*``) and received votes (``heard_vote``) are reported.
   ``told_accept`` is reported only after this oracle has added it to the set ``wanted``.
-* ``told_heartbeat`` carries the commit index and the reachable acceptors. The latter is None if a clock fault, a pause or a
-  slow disk may delay the leader; such periods do not count.
-* Once per retransmission interval, a leader resends the Accepts that are at least an interval old. A pending sync postpones the
-  resend.
+* ``told_heartbeat`` carries the commit index and the reachable acceptors. The latter is None if a clock fault, a pause
+  or a slow disk may delay the leader; such periods do not count.
+* Once per retransmission interval, a leader resends the Accepts that are at least an interval old.
+  A pending sync postpones the resend.
 * ``CountedVotes`` and ``Decisions`` handle each event before this oracle does.
 """
 
@@ -25,8 +25,8 @@ from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
 RESEND_INTERVALS = 3
-"""An Accept is repeated within this many intervals: two, plus one for messages in flight. A leader that resends to one acceptor
-at a time may take one more interval per acceptor."""
+"""An Accept is repeated within this many intervals: two, plus one for messages in flight. A leader that resends to one
+acceptor at a time may take one more interval per acceptor."""
 
 
 class _OpenSlot(msgspec.Struct):
@@ -47,8 +47,8 @@ class Retransmissions(BaseOracle):
         blocked_ns: int,
         wanted: set[str],
     ) -> None:
-        """``retransmit_ns``: 0 disables the check. ``blocked_ns``: the longest wait for an ordinary sync; 0 if syncs do not
-        block. ``wanted``: the kinds of event to report."""
+        """``retransmit_ns``: 0 disables the check. ``blocked_ns``: the longest wait for an ordinary sync; 0 if syncs do
+        not block. ``wanted``: the kinds of event to report."""
         super().__init__(sink, step_down=self.on_end, started=self.on_end)
         self.counted = counted
         self.votes = counted.votes

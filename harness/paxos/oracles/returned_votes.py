@@ -5,15 +5,17 @@ Rule
   since.
 
 An acceptor's state is its recovered log plus what it has done since (Part-Time Parliament 2.2; Paxos Made Live 5.1). A
-record that was truncated during a restart was never reported to a peer. If it reappears after newer records were written in its
-place, the log contradicts itself: an old vote follows a new one, or a commit index confirms votes that are gone.
+record that was truncated during a restart was never reported to a peer. If it reappears after newer records were
+written in its place, the log contradicts itself: an old vote follows a new one, or a commit index confirms votes that
+are gone.
 
 Assumptions about the events
 * Nothing is checked without ``sync_begun``: only backends that report syncs also report every vote and promise before a
   crash.
-* ``Promises`` and ``Votes`` handle ``recovered`` after this oracle, so they still hold the state from before the restart.
-* An *older* vote or promise may come back if the newer one was not durable, and a vote in a compacted slot may come back if the
-  checkpoint was not durable.
+* ``Promises`` and ``Votes`` handle ``recovered`` after this oracle,
+  so they still hold the state from before the restart.
+* An *older* vote or promise may come back if the newer one was not durable, and a vote in a compacted slot may come
+  back if the checkpoint was not durable.
 """
 
 from typing import Any

@@ -1,7 +1,7 @@
 """Coverage points: rare situations that a correct cluster may reach. A campaign counts the runs that reach each.
 
-They use the oracles' state and assumptions (``all_oracles.py``). Messages and power cuts are seen only in the simulator and
-in lockstep, so runs on real processes cannot report some of the points.
+They use the oracles' state and assumptions (``all_oracles.py``). Messages and power cuts are seen only in the simulator
+and in lockstep, so runs on real processes cannot report some of the points.
 """
 
 from typing import Any
@@ -59,10 +59,12 @@ class Situations:
         self._led_last = -1
         self._highest_led: Ballot = NO_BALLOT
         self._reported: tuple[Ballot, dict[int, Ballot]] = (NO_BALLOT, {})
-        """(highest promised ballot, {slot: ballot of a vote}), with the votes that the promises for that ballot report."""
+        """(highest promised ballot, {slot: ballot of a vote}),
+        with the votes that the promises for that ballot report."""
         self.handlers = handlers_of(self)
 
-    # -- who leads ------------------------------------------------------------------------------------------------------
+    # -- who leads
+    # ------------------------------------------------------------------------------------------------------
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         if agent in self._candidates or agent in self._gave_up:
@@ -94,7 +96,8 @@ class Situations:
         if self._leaders.pop(agent, None) is not None:
             self.reached.add("leader restarts")
 
-    # -- what is proposed -----------------------------------------------------------------------------------------------
+    # -- what is proposed
+    # -----------------------------------------------------------------------------------------------
 
     def on_told_promise(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -122,7 +125,8 @@ class Situations:
         if agent in self._leaders and slot < self._leaders[agent][1]:
             self.reached.add("value inherited" if value else "gap filled")
 
-    # -- what is lost and what is left ------------------------------------------------------------------------------------
+    # -- what is lost and what is left
+    # ------------------------------------------------------------------------------------
 
     def on_power_lost(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if self._durable.written.get(agent) or self._durable.syncing.get(agent):
@@ -161,7 +165,8 @@ class Situations:
     ) -> None:
         self.reached.add("catch-up")
 
-    # -- what is chosen ---------------------------------------------------------------------------------------------------
+    # -- what is chosen
+    # ---------------------------------------------------------------------------------------------------
 
     def on_first_applied(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any

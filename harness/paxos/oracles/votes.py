@@ -2,21 +2,22 @@
 
 Rules
 * vote/two-values: there is one value for each ballot and slot (Part-Time Parliament 2.1, B1).
-* vote/unsafe-value: a proposed value is that of the highest-ballot vote among the quorum whose promises were counted, or
-  any value if none of them voted (B3; Paxos Made Simple 2.2, phase 2a). If it is not known which promises were counted, some
-  quorum must allow the value.
-* vote/contradicts-quorum: once a quorum has voted for a value, proposals and votes of higher ballots in that slot have the
-  same value (P2b).
+* vote/unsafe-value: a proposed value is that of the highest-ballot vote among the quorum whose promises were counted,
+  or any value if none of them voted (B3; Paxos Made Simple 2.2, phase 2a). If it is not known which promises were
+  counted, some quorum must allow the value.
+* vote/contradicts-quorum: once a quorum has voted for a value,
+  proposals and votes of higher ballots in that slot have the same value (P2b).
 * vote/forgotten: votes that chose a value survive restarts (PTP 2.3, prevVote).
 * decision/no-quorum: a value that a learner considers chosen was voted for by a quorum in one ballot (PMS 2.3).
 
 Assumptions about the events
-* Sent votes are inferred from their use: a chosen value must have had a quorum of durable votes. So vote/forgotten applies to
-  that quorum, not to a single acceptor. (If outgoing messages are reported, ``AcceptorMemory`` checks each one.)
-* An acceptor's *floor* is the last slot that it has compacted, or that its snapshot or recovered commit index covers. Votes
-  up to the floor may be missing.
-* ``Promises`` handles every event first: it knows who has promised what. ``Decisions`` reports each value that is learned
-  for the first time in its slot.
+* Sent votes are inferred from their use: a chosen value must have had a quorum of durable votes. So vote/forgotten
+  applies to that quorum, not to a single acceptor. (If outgoing messages are reported, ``AcceptorMemory`` checks each
+  one.)
+* An acceptor's *floor* is the last slot that it has compacted, or that its snapshot or recovered commit index covers.
+  Votes up to the floor may be missing.
+* ``Promises`` handles every event first: it knows who has promised what. ``Decisions`` reports each value that is
+  learned for the first time in its slot.
 """
 
 from dataclasses import dataclass
@@ -127,8 +128,8 @@ class Votes(BaseOracle):
     def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if slot < self.floor.get(agent, slot + 1):
             return
-        # The same floor may be reported twice: when the learner compacts, and when the acceptor does (once the snapshot is
-        # durable). The acceptor may vote in between.
+        # The same floor may be reported twice: when the learner compacts, and when the acceptor does (once the snapshot
+        # is durable). The acceptor may vote in between.
         self.floor[agent] = slot
         latest = self.latest[agent]
         for below in [at for at in latest if at <= slot]:
@@ -160,7 +161,8 @@ class Votes(BaseOracle):
         self.latest[agent] = {at: now for at, now in recovered.items() if at > self.floor[agent]}
 
     def _check_lost_vote(self, agent: int, bit: int, slot: int, now: Ballot, time_ns: int) -> None:
-        """Record that the acceptor lost its votes above ballot ``now`` in this slot, and check that a chosen value survives."""
+        """Record that the acceptor lost its votes above ballot ``now`` in this slot,
+        and check that a chosen value survives."""
         tallies = self.slots[slot]
         for ballot, tally in tallies.items():
             if ballot > now:
@@ -218,9 +220,9 @@ class Votes(BaseOracle):
     def _check_value_is_safe(self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
         """Report a violation unless some quorum of promises allows this value in phase 1 of this ballot.
 
-        Acceptors that promised the ballot no longer vote below it, so their highest lower votes are fixed. With quorum size q,
-        every quorum's highest vote is at least the q-th lowest of these. The leader may also safely use votes from a partly
-        received promise that it did not count.
+        Acceptors that promised the ballot no longer vote below it, so their highest lower votes are fixed. With quorum
+        size q, every quorum's highest vote is at least the q-th lowest of these. The leader may also safely use votes
+        from a partly received promise that it did not count.
         """
         if slot in self.chosen and (self.chosen[slot] is value or self.chosen[slot] == value):
             return

@@ -1,8 +1,8 @@
 """Bad clocks: state left over from a faulty period must not block nodes after the heal.
 
 Either elections fail repeatedly until the heal, or most clocks run ahead and are set back once the leader has failed.
-Nodes are then left with long backoffs, a dead leader that still seems alive, or retransmission timers set far in the future.
-Little time remains after the heal, and often only one node can lead. The load is small, so such runs are cheap.
+Nodes are then left with long backoffs, a dead leader that still seems alive, or retransmission timers set far in the
+future. Little time remains after the heal, and often only one node can lead. The load is small, so such runs are cheap.
 """
 
 from msgspec.structs import replace
@@ -15,7 +15,8 @@ from nemesis.strategies.moves import agents, before_end, timeout_ns, timeouts, w
 from nemesis.triggers import ordinal
 
 _LOST = (12.0, 32.0)
-"""Length of a run with lost elections, in election timeouts. Each candidate loses two or three, with growing backoff."""
+"""Length of a run with lost elections, in election timeouts.
+Each candidate loses two or three, with growing backoff."""
 _SET_BACK = (8.0, 16.0)
 """Length of a run in which clocks are set back at the end, in election timeouts."""
 
@@ -57,7 +58,8 @@ def _lost_elections(plan: Plan, draw: Draw) -> Faults:
 
 
 def _clocks_set_back(plan: Plan, draw: Draw) -> Faults:
-    """Most clocks jump ahead by more than the settle time. The leader fails, and they jump back before the next election."""
+    """Most clocks jump ahead by more than the settle time.
+    The leader fails, and they jump back before the next election."""
     names = playing(plan.cluster, "proposer")
     voters = playing(plan.cluster, "acceptor")
     offset_ns = stepped(int(timeout_ns(plan) * 5 * 20 ** draw()))

@@ -1,8 +1,8 @@
 """Combined features: several optional features in one plan, such as membership changes and lost disks with leases,
 checksums and epochs.
 
-Each feature may be correct alone and wrong in combination: a node that forgot a leader confirms a read, or a snapshot omits
-the members. If features were chosen independently, they would rarely share a plan.
+Each feature may be correct alone and wrong in combination: a node that forgot a leader confirms a read, or a snapshot
+omits the members. If features were chosen independently, they would rarely share a plan.
 """
 
 from pkgutil import resolve_name

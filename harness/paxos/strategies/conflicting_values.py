@@ -1,10 +1,13 @@
-"""Conflicting values: two leaders leave different values in one slot, each at few voters, and a third leader finds both.
+"""Conflicting values: two leaders leave different values in one slot, each at few voters,
+and a third leader finds both.
 
-Phase 1 must then take the highest-ballot vote, regardless of arrival order or vote count. Random runs rarely get there. So the
-first leader reaches a minority, which is then partitioned. The second is elected without it, reaches one voter, and crashes.
-Then the minority returns and the others are partitioned. Sometimes the third leader also reaches only one voter.
+Phase 1 must then take the highest-ballot vote, regardless of arrival order or vote count. Random runs rarely get there.
+So the first leader reaches a minority, which is then partitioned. The second is elected without it, reaches one voter,
+and crashes. Then the minority returns and the others are partitioned. Sometimes the third leader also reaches only one
+voter.
 
-In other plans the second leader's voters received only later slots, so it fills the gap with a no-op, a value like any other.
+In other plans the second leader's voters received only later slots, so it fills the gap with a no-op,
+a value like any other.
 """
 
 from collections.abc import Sequence

@@ -1,8 +1,8 @@
 """Crash before first sync: repeated restarts overwrite the tail of a node's log.
 
-Syncs are slow and writes are frequent, so a power cut keeps a random subset of the unsynced writes. A restarted node must make
-its truncation of the log durable before it overwrites the tail. To test that, its power fails again during its first sync,
-several times in a row.
+Syncs are slow and writes are frequent, so a power cut keeps a random subset of the unsynced writes. A restarted node
+must make its truncation of the log durable before it overwrites the tail. To test that, its power fails again during
+its first sync, several times in a row.
 """
 
 from msgspec.structs import replace

@@ -1,7 +1,8 @@
 """Crash in recovery: a bare quorum is left, its disks are slow, and the power fails.
 
-With a minority down or partitioned, every vote counts. With slow syncs, some record is always unsynced. Duplicate requests are
-answered from in-memory state. A crash then, and another during recovery, exposes replies sent too early and lost state.
+With a minority down or partitioned, every vote counts. With slow syncs, some record is always unsynced. Duplicate
+requests are answered from in-memory state. A crash then, and another during recovery, exposes replies sent too early
+and lost state.
 """
 
 from harness.paxos.strategies.script import Faults, if_power, inject, random_unsynced, with_faults
@@ -62,8 +63,8 @@ def _crash(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> Fau
 
 
 def _two_crashes(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) -> Faults:
-    """Kill the node with unsynced records, let it restart from the page cache, and then cut its power. Whatever it sent in
-    between must have been durable."""
+    """Kill the node with unsynced records, let it restart from the page cache, and then cut its power. Whatever it sent
+    in between must have been durable."""
     trigger = _moment(draw, agent, ("appended", "appended", "accepted", "promised", "prepare", "snapshot", "installed"))
     again_ns = SHORTEST_NS + timeouts(plan, draw, 0.06, 1.2)
     first = choice(draw, ("kill", "kill", "power"))

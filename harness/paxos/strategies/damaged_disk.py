@@ -1,7 +1,7 @@
 """Damaged disk: a portfolio plan in which a node loses its disk, or its newest record is damaged.
 
-If it then votes again, two values may be chosen in one slot. That is most likely while the other members of its quorum are
-down, so some plans arrange that.
+If it then votes again, two values may be chosen in one slot. That is most likely while the other members of its quorum
+are down, so some plans arrange that.
 """
 
 from msgspec.structs import replace
@@ -72,7 +72,8 @@ def with_lost_memory(plan: Plan) -> Plan:
 
 
 def _faults_during_rejoin(plan: Plan, draw: Draw) -> Faults:
-    """The node restarts just before or after its readmission, or the leader is isolated once it is asked to readmit it."""
+    """The node restarts just before or after its readmission,
+    or the leader is isolated once it is asked to readmit it."""
     for trigger in ("first memory_lost", "2nd memory_lost", "first rejoined"):
         if draw() < 0.4:
             yield inject("kill", "it", trigger, after_ns=timeouts(plan, draw, 0.0, 1.5))
@@ -84,8 +85,8 @@ def _faults_during_rejoin(plan: Plan, draw: Draw) -> Faults:
 
 
 def _while_others_are_away(plan: Plan, draw: Draw, loss: Fault) -> list[Fault]:
-    """A bare quorum chooses values while a minority is partitioned. When the minority returns, the only member of that quorum
-    that is still up has lost its disk."""
+    """A bare quorum chooses values while a minority is partitioned. When the minority returns, the only member of that
+    quorum that is still up has lost its disk."""
     voters = playing(plan.cluster, "acceptor")
     shuffled = sample(draw, voters, len(voters))
     quorum = len(voters) // 2 + 1

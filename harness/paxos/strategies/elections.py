@@ -21,8 +21,8 @@ def bare_quorum(plan: Plan, draw: Draw, candidate: str, without: Sequence[str]) 
 def force_election(
     plan: Plan, draw: Draw, candidate: str, quorum: Sequence[str], trigger: str, after_ns: int
 ) -> list[Fault]:
-    """Make exactly this quorum elect the candidate: advance their clocks until they would grant a pre-vote, and the candidate's
-    clock until it campaigns."""
+    """Make exactly this quorum elect the candidate: advance their clocks until they would grant a pre-vote, and the
+    candidate's clock until it campaigns."""
     voters = [name for name in quorum if name != candidate]
     return [
         inject("clock_jump", agents(names), trigger, hops(plan, draw, 2.0, 6.0), after_ns=after_ns, offset_ns=ahead_ns)

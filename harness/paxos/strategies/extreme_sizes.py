@@ -1,8 +1,9 @@
 """Extreme sizes: another strategy's plan, with unusual cluster sizes, limits and timings.
 
 Ordinary sizes never test some rules: half of the acceptors is mistaken for a quorum only if their number is even, and a
-queue must be full to overflow. So this strategy chooses even node counts, tiny pages, batches and queues, a snapshot after
-every slot, fast and slow retries, long client timeouts, shared keys and full lists. The faults are the other strategy's.
+queue must be full to overflow. So this strategy chooses even node counts, tiny pages, batches and queues, a snapshot
+after every slot, fast and slow retries, long client timeouts, shared keys and full lists. The faults are the other
+strategy's.
 """
 
 from msgspec.structs import replace
@@ -67,7 +68,8 @@ def _timing(draw: Draw) -> Timing:
 
 
 def _limits(limits: Limits, draw: Draw) -> Limits:
-    """Each limit is extreme in about half of the plans. A short queue needs fast decisions, or some clients would starve."""
+    """Each limit is extreme in about half of the plans.
+    A short queue needs fast decisions, or some clients would starve."""
     limits = replace(
         limits,
         window=choice(draw, (limits.window, limits.window, 2, 64)),

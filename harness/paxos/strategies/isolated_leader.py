@@ -1,10 +1,10 @@
 """Isolated leader: a leader is cut off, keeps voting alone, and returns after other values were chosen.
 
-Its log then has votes in slots that the others have compacted. After installing their snapshot, it must not mistake those
-votes for chosen values. So its power fails while it writes the new state, or it becomes the next leader.
+Its log then has votes in slots that the others have compacted. After installing their snapshot, it must not mistake
+those votes for chosen values. So its power fails while it writes the new state, or it becomes the next leader.
 
-In other plans most voters are down, so the leader must step down. Or the leader can send but not receive. When it steps down,
-it must not refuse commands that it has proposed, and if it leads again it must not propose those that it refused.
+In other plans most voters are down, so the leader must step down. Or the leader can send but not receive. When it steps
+down, it must not refuse commands that it has proposed, and if it leads again it must not propose those that it refused.
 """
 
 from harness.paxos.strategies.script import Faults, Params, inject, with_faults

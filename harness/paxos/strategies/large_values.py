@@ -1,7 +1,7 @@
 """Large values: a few values so large that every byte limit is reached, with one fault scenario for each limit.
 
-After a few writes, snapshots are written and sent in pieces, batches and the window are full, and client sessions evict cached
-results. Unlike in ``sizes.py``, processing and transfer take no time, so a few hundred commands are enough.
+After a few writes, snapshots are written and sent in pieces, batches and the window are full, and client sessions evict
+cached results. Unlike in ``sizes.py``, processing and transfer take no time, so a few hundred commands are enough.
 """
 
 from msgspec.structs import replace
@@ -25,7 +25,8 @@ _MIXES = (
 
 
 def draws_heavy(seed: int, frame: Frame) -> bool:
-    """Whether the portfolio uses this strategy for the seed. It never does if the caller fixed the load or the limits."""
+    """Whether the portfolio uses this strategy for the seed.
+    It never does if the caller fixed the load or the limits."""
     return frame.workload is None and frame.limits is None and stream(f"{seed}/is heavy")() < SHARE
 
 

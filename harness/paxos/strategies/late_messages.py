@@ -1,8 +1,8 @@
 """Late messages: one message at the wrong time. Most concurrency bugs of distributed systems need no more than that.
 
-A single message is held back for several election timeouts, arrives a second time much later, or is lost, at a step where
-it matters. The leader changes in between. In some plans a message is also lost on all links, and the clock of its sender is set
-back at that moment: the sender must still retransmit it.
+A single message is held back for several election timeouts, arrives a second time much later, or is lost, at a step
+where it matters. The leader changes in between. In some plans a message is also lost on all links, and the clock of its
+sender is set back at that moment: the sender must still retransmit it.
 """
 
 from msgspec.structs import replace

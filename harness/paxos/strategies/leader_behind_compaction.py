@@ -1,10 +1,13 @@
-"""Leader behind compaction: one node (the *informed* one) has chosen values in a snapshot, and the next leader lacks them.
+"""Leader behind compaction: one node (the *informed* one) has chosen values in a snapshot,
+and the next leader lacks them.
 
-The others know those values only as votes. Either the informed node's messages are lost after it learns them, or the next
-leader is partitioned. Then one of four things happens:
+The others know those values only as votes. Either the informed node's messages are lost after it learns them, or the
+next leader is partitioned. Then one of four things happens:
 
-* The informed node misses the new leader's Prepare, votes in the new ballot for a slot that its snapshot covers, and crashes.
-* The informed node misses the Prepare, and replies to an Accept that the slot is compacted. The leader must give up that slot.
+* The informed node misses the new leader's Prepare, votes in the new ballot for a slot that its snapshot covers,
+  and crashes.
+* The informed node misses the Prepare, and replies to an Accept that the slot is compacted.
+  The leader must give up that slot.
 * The informed node reports its compaction, and fails before it can pass on the values.
 * The informed node stays up. The leader must not assume that the slots after the last reported vote are free.
 
@@ -105,7 +108,8 @@ def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) 
 
 
 def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
-    """The informed node is muted until it has compacted values that only it knows, votes for the next leader, and dies."""
+    """The informed node is muted until it has compacted values that only it knows, votes for the next leader,
+    and dies."""
     event = choice(draw, ("chosen", "chosen", "applied", "snapshot"))
     trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
     others = _others(plan, draw, informed, leader)
@@ -122,7 +126,8 @@ def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> Fault
 
 
 def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
-    """The next leader is partitioned while the others choose and compact values. Then the informed node helps elect it."""
+    """The next leader is partitioned while the others choose and compact values.
+    Then the informed node helps elect it."""
     absent = leader if plan.cluster.deployment == "collapsed" else choice(draw, _others(plan, draw))
     trigger = f"{nth(draw, 4, 12)} agent {absent} accepted"
     others = sorted(_others(plan, draw, leader, absent), key=lambda name: name != informed)

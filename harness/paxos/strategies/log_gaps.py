@@ -1,9 +1,9 @@
 """Log gaps: a leader's value reaches no node, its next value reaches one, and later leaders must close the gap.
 
 The next leader closes it with a no-op. Its successor must distinguish "nothing accepted" from "no-op accepted", compare
-older votes, and find chosen slots after an open one. So there are several leaders in a row. Each one's Accepts for one slot
-reach no voter, and its Accepts for the next slots reach only a few. The node with the oldest votes often leads again, or
-installs a snapshot over them and crashes before the snapshot is durable.
+older votes, and find chosen slots after an open one. So there are several leaders in a row. Each one's Accepts for one
+slot reach no voter, and its Accepts for the next slots reach only a few. The node with the oldest votes often leads
+again, or installs a snapshot over them and crashes before the snapshot is durable.
 """
 
 from collections.abc import Sequence
@@ -52,8 +52,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def _leave_gap(plan: Plan, draw: Draw, leader: str, slot: int) -> tuple[list[Fault], list[str]]:
-    """The leader's value in ``slot`` reaches no other node, and its next values reach only a few. Returns the faults and
-    those nodes."""
+    """The leader's value in ``slot`` reaches no other node, and its next values reach only a few.
+    Returns the faults and those nodes."""
     target = f"agent:{leader}"
     voters = playing(plan.cluster, "acceptor")
     accept, next_accept = (f"agent {leader} sent_accept slot {number}" for number in (slot, slot + 1))
@@ -104,7 +104,8 @@ def _second_leader_promises(plan: Plan, draw: Draw, trigger: str, who: Sequence[
 
 
 def _second_leader_stays(plan: Plan, draw: Draw, trigger: str, who: Sequence[str], reached: list[str]) -> Faults:
-    """The second leader stays. The first installs a snapshot over its own votes, and crashes before the snapshot is durable."""
+    """The second leader stays. The first installs a snapshot over its own votes,
+    and crashes before the snapshot is durable."""
     installed = f"first agent {who[0]} installed"
     yield inject("slow_sync", f"agent:{who[0]}", installed, timeout_ns(plan), delay_ns=hops(plan, draw, 2.0, 12.0))
     yield _crash(plan, draw, who[0], installed, 16.0)

@@ -1,7 +1,7 @@
 """Long promise: a lagging candidate needs many promise pages from a bare quorum, and is interrupted between them.
 
-A long promise is sent in several messages (pages). Either the candidate stops receiving and resumes at its next ballot, or an
-acceptor restarts or compacts its log. No spare acceptor can supply the missing pages.
+A long promise is sent in several messages (pages). Either the candidate stops receiving and resumes at its next ballot,
+or an acceptor restarts or compacts its log. No spare acceptor can supply the missing pages.
 """
 
 from msgspec.structs import replace
@@ -63,8 +63,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 def _compaction_between_pages(
     plan: Plan, draw: Draw, leader: str, candidate: str, quorum: list[str], trigger: str
 ) -> Faults:
-    """A candidate that never heard the leader campaigns while its quorum writes its first snapshots to slow disks, so its
-    later requests concern compacted slots."""
+    """A candidate that never heard the leader campaigns while its quorum writes its first snapshots to slow disks, so
+    its later requests concern compacted slots."""
     others = agents(one for one in quorum if one != candidate)
     yield campaign_first(plan, leader)
     yield drop_all(f"agent:{candidate}", 0, plan.duration_ns, "in", peer=leader)

@@ -1,9 +1,9 @@
 """Lossy leaders: each leader loses many of its messages, at random, and is soon replaced.
 
-One slot's value then reaches one acceptor, and the next slot's value another or none. The next leader fills the gaps with
-no-ops, which again reach only some acceptors. The leader after it finds slots with both no-op votes and votes for values. Most
-Prepares and promises arrive, since a leader that hears of no votes tests nothing. Some Prepares are late, so that two
-candidates of the same round both lead, one after the other.
+One slot's value then reaches one acceptor, and the next slot's value another or none. The next leader fills the gaps
+with no-ops, which again reach only some acceptors. The leader after it finds slots with both no-op votes and votes for
+values. Most Prepares and promises arrive, since a leader that hears of no votes tests nothing. Some Prepares are late,
+so that two candidates of the same round both lead, one after the other.
 """
 
 from harness.paxos.strategies.script import Faults, inject, with_faults

@@ -1,8 +1,8 @@
 """Members: a portfolio plan in which an operator adds, removes and replaces members at bad moments.
 
-A change (a *decree*) is chosen in one slot, and takes effect ``window`` slots later. Bugs need a fault in between, or a node
-that missed the change. So leaders fail just after applying a decree, remaining members are isolated during a removal, and
-changes follow each other as soon as allowed.
+A change (a *decree*) is chosen in one slot, and takes effect ``window`` slots later. Bugs need a fault in between, or a
+node that missed the change. So leaders fail just after applying a decree, remaining members are isolated during a
+removal, and changes follow each other as soon as allowed.
 """
 
 from msgspec.structs import replace
@@ -42,13 +42,15 @@ def draws_changes(plan: Plan) -> bool:
 
 
 def can_change(plan: Plan) -> bool:
-    """Whether members may change. Not with a corrupted log: that node stays down, so a removal could leave no quorum."""
+    """Whether members may change. Not with a corrupted log: that node stays down,
+    so a removal could leave no quorum."""
     replicas = plan.cluster.deployment == "collapsed" and plan.cluster.nodes > 1
     return replicas and not any(fault.kind == "corrupt" for fault in plan.faults)
 
 
 def with_changes(plan: Plan, frame: Frame) -> Plan:
-    """Add membership changes. Drop memory corruption, because two remaining members could not tell whose state is right."""
+    """Add membership changes. Drop memory corruption,
+    because two remaining members could not tell whose state is right."""
     draw = stream(f"{plan.seed}/members")
     spares = choice(draw, (1, 1, 2))
     kept = choice(draw, _KEPT)
@@ -150,7 +152,8 @@ def _alone_with_spares(plan: Plan, draw: Draw) -> Faults:
 
 
 def _undo_at_stale_leader(plan: Plan, draw: Draw) -> Faults:
-    """A leader is paused through a change while its clock hardly moves. Then an operator asks it to undo that change."""
+    """A leader is paused through a change while its clock hardly moves.
+    Then an operator asks it to undo that change."""
     spare = f"agent:r{plan.cluster.nodes}"
     at_ns = timeouts(plan, draw, 1.0, 2.0)
     away_ns = timeouts(plan, draw, 5.0, 8.0)

@@ -1,9 +1,10 @@
 """Only witness lost: one node (the *informed* one) has learned more than all others, passes on part of it, and fails
 permanently.
 
-The others must recover the compacted values from its snapshot or from their own votes. So the informed node is muted just after
-it learns or compacts a value, while another node is partitioned. Later it helps elect a new leader, and at that step it (or
-another needed node) goes down. Snapshots are frequent, hardly any log is kept, and the run ends soon after.
+The others must recover the compacted values from its snapshot or from their own votes. So the informed node is muted
+just after it learns or compacts a value, while another node is partitioned. Later it helps elect a new leader, and at
+that step it (or another needed node) goes down. Snapshots are frequent, hardly any log is kept, and the run ends soon
+after.
 """
 
 from msgspec.structs import replace

@@ -1,11 +1,11 @@
 """Portfolio: one of the other strategies, chosen by weight. The plan names the strategy that generated it.
 
 Every plan also cuts a node's power whenever its disk lacks something that it has sent (``would_forget``), so a recovery
-bug need not wait for a lucky crash. Most plans begin with an *opening*, a fault at one of the first leader's first Accepts,
-because many bugs show when leaders change with values in flight.
+bug need not wait for a lucky crash. Most plans begin with an *opening*, a fault at one of the first leader's first
+Accepts, because many bugs show when leaders change with values in flight.
 
-A few plans add an optional feature: processing costs, a damaged disk, local reads, membership changes, checksums, multi-key
-operations, epochs, large values, malformed requests, or several of these.
+A few plans add an optional feature: processing costs, a damaged disk, local reads, membership changes, checksums,
+multi-key operations, epochs, large values, malformed requests, or several of these.
 """
 
 from msgspec.structs import replace
@@ -87,7 +87,8 @@ def cut_if_unsynced(plan: Plan) -> Fault:
 
 
 def opening(plan: Plan, draw: Draw) -> list[Fault]:
-    """The first values reach only some acceptors, and the leader crashes, is replaced, or steps down and leads again."""
+    """The first values reach only some acceptors, and the leader crashes, is replaced,
+    or steps down and leads again."""
     kind = choice(draw, _KINDS)
     trigger = f"{nth(draw, 4, 12, 40)} {choice(draw, ('sent_accept', 'propose'))}"
     if kind == "reelection":

@@ -24,8 +24,8 @@ def sweep(
 ) -> Iterator[Plan]:
     """One plan for each append or sync, loss mode and target (``it``: that node; ``all``: the cluster).
 
-    ``boundaries``: node name -> "appended" or "synced" -> its count in a run of ``plan``. The power cut comes before the plan's
-    own faults, and lasts one election timeout.
+    ``boundaries``: node name -> "appended" or "synced" -> its count in a run of ``plan``. The power cut comes before
+    the plan's own faults, and lasts one election timeout.
     """
     for (agent, counts), event in product(boundaries.items(), BOUNDARIES):
         for number, target, unsynced in product(range(1, counts.get(event, 0) + 1), targets, UNSYNCED):

@@ -1,9 +1,9 @@
 """Random quorums: repeated elections with a random candidate and a random bare quorum. Each leader reaches few voters.
 
-Two quorums may share only one member, and phase 1 must cope with what that member missed. Normally the fastest node wins
-with all votes. Here the clocks of a bare quorum jump until they would grant a pre-vote, and one jumps further to become the
-candidate, while the other nodes are partitioned. Each voter misses some of the leader's Accepts. Sometimes two candidates share
-a round, or a node that campaigns again gets late answers to its earlier attempt.
+Two quorums may share only one member, and phase 1 must cope with what that member missed. Normally the fastest node
+wins with all votes. Here the clocks of a bare quorum jump until they would grant a pre-vote, and one jumps further to
+become the candidate, while the other nodes are partitioned. Each voter misses some of the leader's Accepts. Sometimes
+two candidates share a round, or a node that campaigns again gets late answers to its earlier attempt.
 """
 
 from msgspec.structs import replace

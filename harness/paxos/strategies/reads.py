@@ -1,8 +1,8 @@
 """Reads: leaders answer reads from their state while other nodes try to replace them.
 
 A read is stale if its leader does not know that it was deposed. So leaders are isolated from their peers but not their
-clients, paused, or delayed, and peers restart, which might make them forget a lease. With read-index reads, the peers' clocks
-also jump ahead to force an election. With leases, clocks stay within the drift bound, and some run at its limit.
+clients, paused, or delayed, and peers restart, which might make them forget a lease. With read-index reads, the peers'
+clocks also jump ahead to force an election. With leases, clocks stay within the drift bound, and some run at its limit.
 """
 
 from msgspec.structs import asdict, replace
@@ -99,8 +99,8 @@ def _replaced_leader(plan: Plan, draw: Draw, at_ns: int) -> Faults:
 
 
 def _isolated_with_leases(plan: Plan, draw: Draw, at_ns: int) -> Faults:
-    """The leader is isolated while it holds leases. Either the replies that granted them were delayed, or a node that has
-    long been cut off from it campaigns just after the granting acceptors restart."""
+    """The leader is isolated while it holds leases. Either the replies that granted them were delayed, or a node that
+    has long been cut off from it campaigns just after the granting acceptors restart."""
     voters = playing(plan.cluster, "acceptor")
     candidate = choice(draw, voters)
     if draw() < _GRANTORS_RESTART and len(voters) > 2:

@@ -1,8 +1,8 @@
 """Repeated catch-up: a node catches up after an absence, and gets the same answers again much later.
 
-Nodes take turns being briefly down or partitioned. The catch-up answers arrive again, reordered and several election timeouts
-later, and must not undo what the node has learned since. Often the one node that missed nothing then fails, and the last node
-to return must catch up from the others.
+Nodes take turns being briefly down or partitioned. The catch-up answers arrive again, reordered and several election
+timeouts later, and must not undo what the node has learned since. Often the one node that missed nothing then fails,
+and the last node to return must catch up from the others.
 """
 
 from msgspec.structs import replace

@@ -1,8 +1,9 @@
 """Repeated crash: a node crashes again while it recovers, and then once more.
 
-Until the first sync after a restart, what the node read may be only in the page cache, and its truncations and renames may
-be undone. The same holds after installing a snapshot, until the checkpoint is durable. So crashes come in quick chains
-while syncs are slow, starting at any append or sync, or just after a snapshot is installed. Snapshots are frequent.
+Until the first sync after a restart, what the node read may be only in the page cache, and its truncations and renames
+may be undone. The same holds after installing a snapshot, until the checkpoint is durable. So crashes come in quick
+chains while syncs are slow, starting at any append or sync, or just after a snapshot is installed. Snapshots are
+frequent.
 """
 
 from msgspec.structs import replace

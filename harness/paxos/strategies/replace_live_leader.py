@@ -5,8 +5,8 @@ within a few messages. The old leader goes on proposing until it hears of that. 
 arrive much later. So every slot may hold values of two or three leaders, and votes for one ballot arrive during another
 one.
 
-In other cases the leader's own clock jumps: it steps down and leads again at once, in a higher ballot, while answers to its old
-ballot are still on their way.
+In other cases the leader's own clock jumps: it steps down and leads again at once, in a higher ballot, while answers to
+its old ballot are still on their way.
 """
 
 from harness.paxos.strategies.elections import jump_past_timeout, reelect_leader

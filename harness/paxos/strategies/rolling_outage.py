@@ -1,7 +1,8 @@
 """Rolling outage: nodes go down or are partitioned in turn, so each must catch up from nodes that have gaps themselves.
 
-No node sees everything: when one returns the next one leaves, and old answers arrive late and twice. At the end the node whose
-turn is next fails permanently. Some plans have few snapshots, so that nodes catch up from the log; others have many.
+No node sees everything: when one returns the next one leaves, and old answers arrive late and twice. At the end the
+node whose turn is next fails permanently. Some plans have few snapshots, so that nodes catch up from the log; others
+have many.
 """
 
 from itertools import cycle

@@ -1,8 +1,8 @@
 """Same-round leaders: two consecutive leaders with the same round, each reaching different nodes.
 
-Ballots are ordered by round and then by node id, and the id matters only if two leaders share a round. So the clocks of two
-proposers jump at once, and the Prepares of the one with the higher id are delayed. The first leader's value reaches one voter,
-the second's reaches others, and a third leader finds both.
+Ballots are ordered by round and then by node id, and the id matters only if two leaders share a round. So the clocks of
+two proposers jump at once, and the Prepares of the one with the higher id are delayed. The first leader's value reaches
+one voter, the second's reaches others, and a third leader finds both.
 """
 
 from msgspec.structs import replace

@@ -19,7 +19,8 @@ Faults = Iterable[Fault]
 def inject(
     kind: str, target: str, start: int | str, duration_ns: int = 0, *, after_ns: int = 0, **params: Parameter
 ) -> Fault:
-    """A fault that begins at ``start``, which is a time or a trigger. A duration of -1 means until the end of the load."""
+    """A fault that begins at ``start``, which is a time or a trigger.
+    A duration of -1 means until the end of the load."""
     at_ns, trigger = (None, start) if isinstance(start, str) else (start, None)
     return Fault(kind, target, at_ns, trigger, after_ns, duration_ns, params)
 

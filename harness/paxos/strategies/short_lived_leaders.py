@@ -1,8 +1,9 @@
 """Short-lived leaders: several leaders in a row, each of which reaches only a few nodes.
 
-Phase 1 must sort out several unfinished proposals for one slot, left by several leaders, each at different acceptors. For that,
-leaders must follow each other without a quiet time in which the slot could be decided. So the first candidates and leaders lose
-messages on some links, or their messages arrive too late; and often the leader crashes or is replaced before its links recover.
+Phase 1 must sort out several unfinished proposals for one slot, left by several leaders, each at different acceptors.
+For that, leaders must follow each other without a quiet time in which the slot could be decided. So the first
+candidates and leaders lose messages on some links, or their messages arrive too late; and often the leader crashes or
+is replaced before its links recover.
 """
 
 from harness.paxos.strategies.elections import jump_past_timeout

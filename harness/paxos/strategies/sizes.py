@@ -1,7 +1,8 @@
-"""Sizes: a portfolio plan that models CPU and network costs, with many keys, large values, many clients or a slow machine.
+"""Sizes: a portfolio plan that models CPU and network costs, with many keys, large values,
+many clients or a slow machine.
 
-Without costs, no node is ever busy enough to lose its leadership, and no phase 1 is too long to finish. The portfolio uses
-moderate sizes; this strategy on its own also uses large ones. The faults are those of the base plan.
+Without costs, no node is ever busy enough to lose its leadership, and no phase 1 is too long to finish. The portfolio
+uses moderate sizes; this strategy on its own also uses large ones. The faults are those of the base plan.
 """
 
 import math
@@ -19,13 +20,15 @@ _VALUES = ((1000, 100), (100, 1000), (30, 4000), (5, 8000))
 """(keys, bytes of a value)"""
 _RATES = (60.0, 120.0, 120.0, 400.0)
 _LISTS_SHARE = 0.1
-"""The largest share of a processor's or link's time for reading lists. Lists grow, so their reads need a bound of their own."""
+"""The largest share of a processor's or link's time for reading lists.
+Lists grow, so their reads need a bound of their own."""
 _BUSY_SHARE = 0.5
 """The largest share of a processor's or link's time for the whole load."""
 _MESSAGES = 10
 """The messages that a leader of five nodes sends and receives per operation."""
 _SETTLE_TIMEOUTS = 20
-"""The shortest settle time, in election timeouts. Requests are rare then, so leadership must be stable in the first half."""
+"""The shortest settle time, in election timeouts.
+Requests are rare then, so leadership must be stable in the first half."""
 _LARGE = 0.5
 """The share of this strategy's own plans that are large."""
 _LARGE_VALUES = ((10_000, 400), (1000, 4000), (200, 16_000))
@@ -46,7 +49,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 
 def draws_sizes(seed: int, frame: Frame) -> bool:
-    """Whether the portfolio's plan of this seed has costs. It never does if the caller fixed the workload or the limits."""
+    """Whether the portfolio's plan of this seed has costs.
+    It never does if the caller fixed the workload or the limits."""
     return frame.workload is None and frame.limits is None and stream(f"{seed}/sized")() < SHARE
 
 
@@ -79,7 +83,8 @@ def _with_time_to_settle(plan: Plan, frame: Frame) -> Plan:
 
 
 def _with_client_timeout_for(costs: Costs, plan: Plan, frame: Frame) -> Plan:
-    """Lengthen short client timeouts, which a slow machine can exceed without any fault during a snapshot or a checksum."""
+    """Lengthen short client timeouts,
+    which a slow machine can exceed without any fault during a snapshot or a checksum."""
     least_ns = int(costs.slower * plan.timing.election_timeout_ns)
     timeout_ns = max(plan.timing.operation_timeout_ns, min(least_ns, frame.base.timing.operation_timeout_ns))
     return replace(plan, timing=replace(plan.timing, operation_timeout_ns=timeout_ns))

@@ -1,8 +1,8 @@
 """Slow everything: messages are slow, lost or one-way until the heal. Then the cluster must recover.
 
 Long faults drive timers, backoffs, retries and queues to values where they may get stuck. None of that may block the
-cluster after the heal, even if only a bare majority is healed. Such plans can be long, because a stalled cluster costs few
-events.
+cluster after the heal, even if only a bare majority is healed. Such plans can be long, because a stalled cluster costs
+few events.
 """
 
 from msgspec.structs import replace

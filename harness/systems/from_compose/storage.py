@@ -25,7 +25,8 @@ class Storage:
         self.mounts: dict[str, str] = {}
         self.files: dict[str, str] = {}
         self.sources: list[str] = []
-        """The names and host directories behind ``volumes``. Under Compose, services that name the same one share it."""
+        """The names and host directories behind ``volumes``.
+        Under Compose, services that name the same one share it."""
         for volume in service.volumes:
             self._add_volume(volume)
         for reference in service.configs:

@@ -1,8 +1,8 @@
 """Linux AIO on files: io_setup(2), io_submit(2) and io_getevents(2).
 
-A request with O_DIRECT takes a random time, so requests complete in any order, and a sync does not cover a write that is still
-in flight. A completed write is durable only with O_DSYNC or RWF_DSYNC, or after a later sync. As on Linux, buffered requests
-are executed within ``io_submit``. If such a request needs a sync, that sync completes later.
+A request with O_DIRECT takes a random time, so requests complete in any order, and a sync does not cover a write that
+is still in flight. A completed write is durable only with O_DSYNC or RWF_DSYNC, or after a later sync. As on Linux,
+buffered requests are executed within ``io_submit``. If such a request needs a sync, that sync completes later.
 """
 
 import errno
@@ -71,8 +71,8 @@ def _context(thread: Thread, number: int) -> Context:
 
 @handles("io_setup")
 def set_up(thread: Thread, capacity: int, address: int, *_: int) -> int:
-    """Libraries treat the context id as the address of the kernel's event ring, and fall back to a system call if they do not
-    find the ring's magic number there. So any readable address works as an id."""
+    """Libraries treat the context id as the address of the kernel's event ring, and fall back to a system call if they
+    do not find the ring's magic number there. So any readable address works as an id."""
     if signed(capacity) <= 0 or any(thread.read(address, 8)):
         return -errno.EINVAL
     if signed(capacity) > MAX_REQUESTS:

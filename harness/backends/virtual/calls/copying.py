@@ -1,4 +1,5 @@
-"""sendfile, splice and copy_file_range. If the target descriptor is simulated, the tracer copies the data, not the kernel."""
+"""sendfile, splice and copy_file_range.
+If the target descriptor is simulated, the tracer copies the data, not the kernel."""
 
 import errno
 import os

@@ -1,4 +1,5 @@
-"""System calls that sync, resize, map and stat files. Real timestamps and device and inode numbers are made deterministic."""
+"""System calls that sync, resize, map and stat files.
+Real timestamps and device and inode numbers are made deterministic."""
 
 import mmap
 import os
@@ -342,7 +343,8 @@ def _write_times(data: bytearray, offset: int, times: tuple[int, ...]) -> None:
 
 @handles("statfs", "fstatfs")
 def file_system_status(thread: Thread, which: int, buffer: int, *_: int) -> Result:
-    """Report the node's disk as ext4 with its simulated size and free space, and every other file system as half empty."""
+    """Report the node's disk as ext4 with its simulated size and free space,
+    and every other file system as half empty."""
     path = _path_at(thread, AT_CWD, which) if thread.number == NUMBERS["statfs"] else _path_at(thread, which, 0)
     if thread.execute_call() == 0:
         kind = thread.read(buffer, 8)

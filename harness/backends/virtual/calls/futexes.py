@@ -1,7 +1,7 @@
 """Futexes, emulated with wait queues in the tracer.
 
-Process-shared futexes are identified only by their offset within the page, which is the same in every mapping. A wake or
-requeue therefore wakes all waiters at that offset. The futex API allows such spurious wake-ups.
+Process-shared futexes are identified only by their offset within the page, which is the same in every mapping. A wake
+or requeue therefore wakes all waiters at that offset. The futex API allows such spurious wake-ups.
 """
 
 import errno

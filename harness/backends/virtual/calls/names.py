@@ -1,4 +1,5 @@
-"""Calls that create, rename and remove files. The kernel executes them; those on the node's disk also update the disk model."""
+"""Calls that create, rename and remove files.
+The kernel executes them; those on the node's disk also update the disk model."""
 
 import errno
 import os
@@ -51,7 +52,8 @@ def tracer_path(thread: Thread, directory: int, path: bytes) -> bytes:
 def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple[bytes, bytes]:
     """Split a path into its directory, as the tracer sees it, and its last name. ``follow``: resolve a final link too.
 
-    The kernel cannot do this for the tracer: it would look for the target of an absolute link below the tracer's root."""
+    The kernel cannot do this for the tracer: it would look for the target of an absolute link below the tracer's
+    root."""
     root = b"/proc/%d/root" % thread.tid
     here = root if path.startswith(b"/") else tracer_path(thread, directory, b"")
     parts = path.split(b"/")[::-1]
@@ -78,14 +80,16 @@ def _resolve(thread: Thread, directory: int, path: bytes, follow: bool) -> tuple
 
 
 def resolved_path(thread: Thread, directory: int, path: bytes, follow: bool = True) -> bytes:
-    """Like ``tracer_path``, but links are resolved within the node's root. An empty path means the descriptor itself."""
+    """Like ``tracer_path``, but links are resolved within the node's root.
+    An empty path means the descriptor itself."""
     if not path:
         return tracer_path(thread, directory, path)
     return b"/".join(_resolve(thread, directory, path, follow))
 
 
 def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Entry | None:
-    """Find a path's entry in the disk model. For a path outside the disk, mark its directory as modified and return None."""
+    """Find a path's entry in the disk model.
+    For a path outside the disk, mark its directory as modified and return None."""
     machine = thread.machine
     above, name = _resolve(thread, directory, path.rstrip(b"/"), follow)
     try:
@@ -146,7 +150,8 @@ def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
 
 
 def bind_to_path(thread: Thread, address: int, size: int) -> Result:
-    """Handle bind(2) on a real (not simulated) socket. Binding a Unix socket creates a file, which can survive a power cut."""
+    """Handle bind(2) on a real (not simulated) socket.
+    Binding a Unix socket creates a file, which can survive a power cut."""
     if size <= 2:
         return None
     data = thread.read(address, min(size, 110))  # struct sockaddr_un
@@ -197,7 +202,8 @@ def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes) -> Non
 
 
 def _is_project_bytecode(path: bytes) -> bool:
-    """Whether to hide this .pyc file. A project's cache varies between runs, and compiling changes Python's clock reads."""
+    """Whether to hide this .pyc file.
+    A project's cache varies between runs, and compiling changes Python's clock reads."""
     return path.endswith(b".pyc") and b"/__pycache__/" in path and b"/lib/python" not in path and b"/lib64/" not in path
 
 

@@ -1,4 +1,5 @@
-"""System calls that this backend cannot simulate. They fail, and are recorded to help explain a later exit of the program."""
+"""System calls that this backend cannot simulate.
+They fail, and are recorded to help explain a later exit of the program."""
 
 import errno
 

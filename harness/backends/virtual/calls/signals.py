@@ -24,13 +24,15 @@ from harness.backends.virtual.waiting import announce_signal, sleep_until, takes
 from harness.backends.virtual.x86_64 import NUMBERS
 
 _INFO, _FILE_INFO = struct.Struct("iii4xiiq96x"), struct.Struct("iiiii4xi4xi4xiiq72x")
-"""siginfo_t: number, error, code, sender or timer, user or overrun, value or status. signalfd_siginfo has a field for each."""
+"""siginfo_t: number, error, code, sender or timer, user or overrun,
+value or status. signalfd_siginfo has a field for each."""
 _FROM_TIMER = -2
 
 
 class SignalFile(Queue):
-    """Emulates signalfd(2). A real signalfd is readable only in the process whose signal is pending, so the tracer cannot poll
-    it. The signals stay in the kernel's queue; an item in this queue only means that a signal may be pending."""
+    """Emulates signalfd(2). A real signalfd is readable only in the process whose signal is pending, so the tracer
+    cannot poll it. The signals stay in the kernel's queue; an item in this queue only means that a signal may be
+    pending."""
 
     mask = 0
 
@@ -39,7 +41,8 @@ class SignalFile(Queue):
             thread.process.signal_files.append(self)
 
     def refresh(self, thread: Thread, fd: int) -> bool:
-        """Return whether a signal in ``mask`` is pending for the thread, and make the descriptor readable only if so."""
+        """Return whether a signal in ``mask`` is pending for the thread,
+        and make the descriptor readable only if so."""
         pending = bool(thread.signal_state().pending & self.mask)
         if not pending:
             self.clear(thread, fd)
@@ -88,7 +91,8 @@ def signal_sent(process: Process, number: int, to: Thread | None = None) -> None
 
 
 def report_state(process: Process, option: int, number: int) -> None:
-    """Record a stop or continue for the parent's wait call. The tracer emulates these, so the kernel cannot report them."""
+    """Record a stop or continue for the parent's wait call.
+    The tracer emulates these, so the kernel cannot report them."""
     process.unreported = (option, number)
     wake_waiting_parents(process.machine)
 
@@ -108,7 +112,8 @@ def send_signal(process: Process, number: int) -> None:
 
 
 def send_timer_signal(process: Process, number: int, tid: int, timer: int, value: int) -> bool:
-    """Send a POSIX timer's signal to thread ``tid`` (0: the process). Returns False if the previous one is still pending."""
+    """Send a POSIX timer's signal to thread ``tid`` (0: the process).
+    Returns False if the previous one is still pending."""
     target = next((thread for thread in process.threads if thread.tid == tid), None)
     if (tid and target is None) or (target or process.threads[0]).signal_state().pending & bit(number):
         return False

@@ -18,7 +18,8 @@ from harness.backends.virtual.waiting import TIMED_OUT, sleep_until
 from harness.backends.virtual.x86_64 import NUMBERS
 
 SLACK_NS, MAX_SLACK_NS = 50_000, 10_000_000
-"""Extra time added to each sleep: Linux's timer slack, growing to the maximum for a thread that polls with short sleeps."""
+"""Extra time added to each sleep: Linux's timer slack,
+growing to the maximum for a thread that polls with short sleeps."""
 SHORT_SLEEP_NS = 1_000_000
 MIN_INTERVAL_NS = 50_000
 ABSOLUTE = 1
@@ -28,7 +29,8 @@ _NOTIFY_THREAD = 4
 
 
 def processor_ns(machine: Machine) -> int:
-    """Return the simulated CPU time. Computing takes no virtual time, so this is derived from the node's system call count."""
+    """Return the simulated CPU time.
+    Computing takes no virtual time, so this is derived from the node's system call count."""
     return machine.calls * CALL_NS
 
 
@@ -112,7 +114,8 @@ def sleep_on_clock(thread: Thread, clock: int, flags: int, time: int, remaining:
 
 
 class Timer:
-    """A timer that calls ``expire`` with the number of elapsed periods. It is cancelled once ``alive()`` returns false."""
+    """A timer that calls ``expire`` with the number of elapsed periods.
+    It is cancelled once ``alive()`` returns false."""
 
     def __init__(
         self, machine: Machine, clock: int, expire: Callable[[int], object], alive: Callable[[], object]
@@ -174,7 +177,8 @@ class Timer:
 
 
 def _interval_timer(thread: Thread, which: int) -> Timer:
-    """Return the process's setitimer(2) timer. CPU-time timers never expire, because computing takes no virtual time."""
+    """Return the process's setitimer(2) timer.
+    CPU-time timers never expire, because computing takes no virtual time."""
     process, which = thread.process, signed(which)
     if not 0 <= which <= 2:
         raise OSError(errno.EINVAL, "no such timer")

@@ -12,8 +12,8 @@ from paxos_impl.messages import AnyMessage, Ballot, Value
 
 
 class Request(msgspec.Struct, array_like=True):
-    """``what``: start, handle, wake, begin_sync, end_sync, fail_sync or stop. At a watched event: go_on (resume), rot (corrupt
-    the in-memory state) or look (report whether that corruption is still present)."""
+    """``what``: start, handle, wake, begin_sync, end_sync, fail_sync or stop. At a watched event: go_on (resume), rot
+    (corrupt the in-memory state) or look (report whether that corruption is still present)."""
 
     what: str
     now_ns: int
@@ -22,7 +22,8 @@ class Request(msgspec.Struct, array_like=True):
     """The disk is full: appends fail."""
     batch: Sequence[tuple[tuple[int, int], AnyMessage]] = ()
     rot: Any = None
-    """For ``rot``: (the part of the state to corrupt, a seed). For ``look``: the description of the earlier corruption."""
+    """For ``rot``: (the part of the state to corrupt, a seed).
+    For ``look``: the description of the earlier corruption."""
 
 
 class Traced(msgspec.Struct, array_like=True, tag="t"):
@@ -47,7 +48,8 @@ Effect = Traced | FileChange
 
 
 class Answer(msgspec.Struct, array_like=True):
-    """The effects since the last answer. If ``done`` is false, the agent is paused at the last effect, a watched event."""
+    """The effects since the last answer.
+    If ``done`` is false, the agent is paused at the last effect, a watched event."""
 
     effects: list[Effect]
     done: bool

@@ -155,7 +155,8 @@ class RemoteNode:
         return self._applied
 
     def _request(self, request: Request) -> None:
-        """Send a request and apply its effects as they are reported. A fault trigger may kill the agent partway through."""
+        """Send a request and apply its effects as they are reported.
+        A fault trigger may kill the agent partway through."""
         process = self.process
         answer = process.ask(request)
         while True:
@@ -240,7 +241,8 @@ class LockstepProcess(SimulatedProcess):
         self._memory_request("look", found)
 
     def _memory_request(self, what: str, rot: Any) -> list[Effect]:
-        """Ask the process to corrupt its memory, or to check an earlier corruption. Safe mid-request; touches no files."""
+        """Ask the process to corrupt its memory, or to check an earlier corruption.
+        Safe mid-request; touches no files."""
         answer = self.ask(Request(what, 0, rot=rot))
         node: Any = self.node
         node.apply_effects(answer)
@@ -259,7 +261,8 @@ class LockstepProcess(SimulatedProcess):
             raise HarnessFault(f"the process of {self.name} exited although it was not killed") from error
 
     def _ended_by_itself(self) -> Exception:
-        """Handle an unexpected exit (perhaps due to a planted bug): undo unreported file changes, and return the exception."""
+        """Handle an unexpected exit (perhaps due to a planted bug): undo unreported file changes,
+        and return the exception."""
         os.kill(self.pid, signal.SIGKILL)  # in case it has only closed the connection
         found = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
         assert found is not None

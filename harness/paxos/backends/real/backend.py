@@ -2,7 +2,8 @@
 
 * An agent counts as up, and can be faulted, only after it has sent its first report to the harness.
 * Events that arrive while the backend waits for something else stay in ``events`` until they are handled.
-* Evidence of a fault's effect comes from exit codes, /proc, and counters in the switchboard (message proxy) and file layer.
+* Evidence of a fault's effect comes from exit codes, /proc,
+  and counters in the switchboard (message proxy) and file layer.
 * An agent that stopped by itself stays down until it is restarted, and its exit is noted in the run's record.
 """
 
@@ -66,7 +67,8 @@ class _Member(Member):
 
 
 class ProcessesBackend(RealTimeBackend[_Member]):
-    """Implements ``contract.Backend``. ``plan`` is scaled to real time, and ``data`` is where the agents keep their logs."""
+    """Implements ``contract.Backend``.
+    ``plan`` is scaled to real time, and ``data`` is where the agents keep their logs."""
 
     switch_log = "switchboard.log"
 
@@ -250,8 +252,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
     # -- the agents' events and state ----------------------------------------------------------------------------------
 
     def watch(self, kinds: Iterable[str]) -> None:
-        """Make agents wait for ``release_hold`` at exactly these kinds of event. ``would_forget`` is not available on this
-        backend."""
+        """Make agents wait for ``release_hold`` at exactly these kinds of event.
+        ``would_forget`` is not available on this backend."""
         bits = sum(WATCH_BITS[kind] for kind in frozenset(kinds) - SIMULATOR_ONLY)
         for panel in self._panels:
             panel.words[Word.WATCHED] = bits
@@ -260,7 +262,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         self._panels[event.agent].words[Word.GO] = event.number
 
     def applied(self) -> dict[str, int]:
-        """Return each learner's applied slot (0 if it is down). Omits learners that cannot start on a corrupted disk."""
+        """Return each learner's applied slot (0 if it is down).
+        Omits learners that cannot start on a corrupted disk."""
         return {
             member.name: self._panels[member.id].words[Word.APPLIED] if member.up else 0
             for member in self._members
@@ -415,7 +418,8 @@ class ProcessesBackend(RealTimeBackend[_Member]):
         return evidence
 
     def _set_clock(self, agent: int, jump_ns: int) -> Evidence:
-        """Shift the clock, and set its rate to the product of the active drifts. An ended drift leaves its offset behind."""
+        """Shift the clock, and set its rate to the product of the active drifts.
+        An ended drift leaves its offset behind."""
         rate = math.prod((one for _, one in self._clocks[agent].values()), start=1.0)
         panel = self._panels[agent]
         panel.set_clock(jump_ns=jump_ns, rate=rate)

@@ -1,8 +1,8 @@
 """The messages between the harness and its launcher, over one SOCK_SEQPACKET pair.
 
-The socket that connects the harness to the switchboard (the message proxy) is passed as a file descriptor with ``Started``.
-Commands to agents and clients, and their reports, do not use this pair. They pass through the switchboard, from and to
-``CONTROL_ADDRESS``, as lists whose first item is the name of the command or report.
+The socket that connects the harness to the switchboard (the message proxy) is passed as a file descriptor with
+``Started``. Commands to agents and clients, and their reports, do not use this pair. They pass through the switchboard,
+from and to ``CONTROL_ADDRESS``, as lists whose first item is the name of the command or report.
 """
 
 from typing import Literal

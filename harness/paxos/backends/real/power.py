@@ -1,10 +1,10 @@
 """Emulates power loss and disk corruption by editing the files of an agent (node) whose process is dead.
 
-SIGKILL alone loses no data, because the page cache survives. So each agent publishes in shared memory (its ``Panel``) which
-bytes and directory changes are not synced yet, and this module removes them.
+SIGKILL alone loses no data, because the page cache survives. So each agent publishes in shared memory (its ``Panel``)
+which bytes and directory changes are not synced yet, and this module removes them.
 
-Bytes are lost by the same model as on the other backends (``unsynced.py``). Directory changes are undone in reverse order. Not
-emulated: undoing a truncation, and losing bytes that the agent's file layer wrongly believes to be synced.
+Bytes are lost by the same model as on the other backends (``unsynced.py``). Directory changes are undone in reverse
+order. Not emulated: undoing a truncation, and losing bytes that the agent's file layer wrongly believes to be synced.
 """
 
 from pathlib import Path
@@ -73,7 +73,8 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
             return {"nothing_to_damage": True}
         record = read_disk_record(panel)
         for marker in filter(lambda path: is_marker(path.name), _files(directory)):
-            # Corruption at rest happens long after the OS has flushed the never-synced marker file, so treat it as durable.
+            # Corruption at rest happens long after the OS has flushed the never-synced marker file,
+            # so treat it as durable.
             record.durable[marker.stat().st_ino] = marker.stat().st_size
         publish(panel, record)
         name, start, end = found

@@ -1,11 +1,13 @@
-"""The switchboard: the message proxy of the ``processes`` backend. It is one non-blocking thread, and no fault kills it.
+"""The switchboard: the message proxy of the ``processes`` backend.
+It is one non-blocking thread, and no fault kills it.
 
 Rules
 * Every frame passes through the switchboard, which reads only a frame's header, unless the link has a fault.
 * ``nemesis.links`` decides whether a link fault drops, delays or duplicates a frame. Delayed frames wait in a heap.
-* A frame goes to the target's current incarnation, or is counted as lost if there is none. A dead sender's frames still arrive.
-* A receiver that does not read, such as a paused agent, has a bounded queue. Excess frames count as lost; commands are always
-  queued.
+* A frame goes to the target's current incarnation, or is counted as lost if there is none.
+  A dead sender's frames still arrive.
+* A receiver that does not read, such as a paused agent, has a bounded queue.
+  Excess frames count as lost; commands are always queued.
 
 The harness sends commands to ``SWITCHBOARD_ADDRESS`` as ``[name, number, …]``, and gets ``["answer", number, result]``.
 """
@@ -107,7 +109,8 @@ class Switchboard:
     # -- forwarding ---------------------------------------------------------------------------------------------------
 
     def _read(self, endpoint: Endpoint) -> None:
-        """Read one frame, or a batch if the last poll also found data here. An empty read costs more than another poll."""
+        """Read one frame, or a batch if the last poll also found data here.
+        An empty read costs more than another poll."""
         receive, unpack = endpoint.queue.receive, HEAD.unpack_from
         by_link, endpoints = self.links.by_link, self.endpoints
         frames = FRAMES_AT_ONCE if endpoint.read_in == self._round - 1 else 1
@@ -159,7 +162,8 @@ class Switchboard:
             self._epoll.modify(endpoint.queue, select.EPOLLIN)
 
     def _send_waiting(self, endpoint: Endpoint) -> bool:
-        """Send as much as the socket takes, and return whether that was everything. A partly sent frame is never dropped."""
+        """Send as much as the socket takes, and return whether that was everything.
+        A partly sent frame is never dropped."""
         waiting, packets = endpoint.waiting, endpoint.packets
         try:
             while waiting:

@@ -106,7 +106,8 @@ class SimulatedCluster:
     def make_process(self, spec: AgentSpec, config: Config, parts: Parts) -> SimulatedProcess:
         return SimulatedProcess(spec, config, parts, self.plan.seed, self.make_trace)
 
-    # -- processes ------------------------------------------------------------------------------------------------------
+    # -- processes
+    # ------------------------------------------------------------------------------------------------------
 
     def restart(self, process: SimulatedProcess) -> None:
         self.loop.at(self.loop.now_ns + RESTART_NS, self.start, process)
@@ -416,10 +417,12 @@ class SimulatedCluster:
             "crash/no-such-node", f"{sender} sent {type(message).__name__} to node {target}, which does not exist", ()
         )
 
-    # -- observing ------------------------------------------------------------------------------------------------------
+    # -- observing
+    # ------------------------------------------------------------------------------------------------------
 
     def make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
-        """Return one incarnation's trace callback. Each event goes to the checks, digest, record and triggers, in order."""
+        """Return one incarnation's trace callback.
+        Each event goes to the checks, digest, record and triggers, in order."""
         observer = self.observer
         loop = self.loop
         agent = process.id

@@ -4,10 +4,12 @@ Injects:
 * loss of unsynced bytes: all, a suffix, or a suffix replaced by garbage;
 * loss of random unsynced writes or 512-byte sectors, which then read as their old content or as zeros;
 * loss of a suffix of the unsynced directory changes, and loss of an unsynced truncation, even if appends followed it;
-* a flipped bit in synced data, the loss of everything, a full disk (an append writes half), and a failed sync (data lost).
+* a flipped bit in synced data, the loss of everything, a full disk (an append writes half),
+  and a failed sync (data lost).
 
-A sync takes time, and does not cover what is appended while it runs. Does not inject: reordered directory changes, lost synced
-data, or wrong data from a read. The *marker* is a small file with which a node detects that it has lost durable data.
+A sync takes time, and does not cover what is appended while it runs. Does not inject: reordered directory changes, lost
+synced data, or wrong data from a read. The *marker* is a small file with which a node detects that it has lost durable
+data.
 """
 
 from __future__ import annotations
@@ -23,7 +25,8 @@ from paxos_impl.marker import FIRST_MARKER, is_marker
 UNSYNCED_MODES = ("lost", "torn", "garbled", "scattered", "kept")
 
 SYNCS_TO_SETTLE = 3
-"""Synced bytes count as settled after this many further syncs of their file. The later records prove that they were durable."""
+"""Synced bytes count as settled after this many further syncs of their file.
+The later records prove that they were durable."""
 
 
 class _File:
@@ -63,7 +66,8 @@ class SimulatedDisk:
         """Called after bytes were appended, before anything else happens, so that a trigger can fire there."""
         self.appended_bytes = 0
         self.name_syncs = 0
-        """The number of syncs that made a directory change durable, and so changed which files a power cut would leave."""
+        """The number of syncs that made a directory change durable,
+        and so changed which files a power cut would leave."""
         self._durable_names: dict[str, _File] = {}
         self._directory_changes: list[_NameChange] = []
         self._syncing: list[tuple[_File, int]] = []
@@ -208,7 +212,8 @@ class SimulatedDisk:
         return lost
 
     def corrupt(self, draw: Callable[[], float], newest: bool = False) -> dict[str, int | str]:
-        """Flip one bit of settled data, or of the newest synced record, never of the marker. Returns {} if there is none."""
+        """Flip one bit of settled data, or of the newest synced record, never of the marker.
+        Returns {} if there is none."""
         if newest:
             return self._corrupt_newest(draw)
         names = [name for name, file in sorted(self.files.items()) if file.settled > 0 and not is_marker(name)]
@@ -225,7 +230,8 @@ class SimulatedDisk:
         if found is None:
             return {}
         for marker in filter(is_marker, self.files):
-            # Corruption at rest happens long after the OS has flushed the never-synced marker file, so treat it as durable.
+            # Corruption at rest happens long after the OS has flushed the never-synced marker file,
+            # so treat it as durable.
             self.files[marker].durable = len(self.files[marker].data)
         name, start, end = found
         at = start + int(draw() * (end - start))
@@ -238,7 +244,8 @@ class SimulatedDisk:
 
 
 def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], float]) -> int:
-    """Flip a bit in the surviving unsynced tail, or write noise that may extend it. Returns the number of bytes changed."""
+    """Flip a bit in the surviving unsynced tail, or write noise that may extend it.
+    Returns the number of bytes changed."""
     if kept and draw() < 0.5:
         file.data[start + int(draw() * kept)] ^= 1 << int(draw() * 8)
         return 1
@@ -249,7 +256,8 @@ def _garble(file: _File, start: int, kept: int, tail: int, draw: Callable[[], fl
 
 
 def _scatter(file: _File, draw: Callable[[], float]) -> int:
-    """Keep random unsynced writes or sectors, and perhaps undo an earlier truncation. Returns the unsynced bytes kept."""
+    """Keep random unsynced writes or sectors, and perhaps undo an earlier truncation.
+    Returns the unsynced bytes kept."""
     by_sectors = draw() < 0.35
     cut_lost = draw() < 0.5
     share = draw()

@@ -31,7 +31,8 @@ class SimulatedNemesis:
         cluster.watched = self.scheduler.watched_kinds
         cluster.trigger = self._trigger
 
-    # -- scheduling -----------------------------------------------------------------------------------------------------
+    # -- scheduling
+    # -----------------------------------------------------------------------------------------------------
 
     def schedule(self) -> None:
         at_ns = self.scheduler.next_time_ns()
@@ -67,7 +68,8 @@ class SimulatedNemesis:
         if self.observer.recording is not None:
             self.observer.recording.faults.append(row)
 
-    # -- faults ---------------------------------------------------------------------------------------------------------
+    # -- faults
+    # ---------------------------------------------------------------------------------------------------------
 
     def now_ns(self) -> int:
         return self.loop.now_ns

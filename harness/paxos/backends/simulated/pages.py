@@ -1,8 +1,8 @@
 """Checks that long messages are split into pages, because a real socket limits the size of a message.
 
-A sender adds values to a page until it reaches ``limits.page_bytes``, so only the last value may exceed that limit. A snapshot
-page may not exceed it at all. The real network rejects only messages that are far too long; the simulator is stricter, and
-reports a page that has even one value too many.
+A sender adds values to a page until it reaches ``limits.page_bytes``, so only the last value may exceed that limit. A
+snapshot page may not exceed it at all. The real network rejects only messages that are far too long; the simulator is
+stricter, and reports a page that has even one value too many.
 """
 
 import msgspec

@@ -1,9 +1,9 @@
 """The simulated process of one agent: it can be paused, slowed, killed, and restarted as a new incarnation.
 
-Injects: a crash between steps or between two side effects of a step, pauses after which messages and timers arrive in a burst,
-slowness (each step takes time), a restart that takes time. If the plan says that syncs block, what arrives during a sync is
-handled after it as one batch. Does not inject: partial execution of Python code inside one effect, loss of the page cache
-without a power cut.
+Injects: a crash between steps or between two side effects of a step, pauses after which messages and timers arrive in a
+burst, slowness (each step takes time), a restart that takes time. If the plan says that syncs block, what arrives
+during a sync is handled after it as one batch. Does not inject: partial execution of Python code inside one effect,
+loss of the page cache without a power cut.
 """
 
 from collections import deque
@@ -67,20 +67,23 @@ class SimulatedProcess:
         self.waiting: deque[Callable[[], None]] = deque()
         """Events that arrived while the agent was paused."""
         self.in_a_step = False
-        """True while a trigger fires in the middle of a step. Further steps of this agent wait until that step has ended."""
+        """True while a trigger fires in the middle of a step.
+        Further steps of this agent wait until that step has ended."""
         self.blocked = False
         """True while the agent waits for a blocking sync, or its processor is busy."""
         self.heard_ns: dict[int, int] = {}
         """When the agent last handled a message from each sender, keyed by address."""
         self.led_by: tuple[Ballot, int] = (NO_BALLOT, LONG_AGO_NS)
-        """(ballot, time) of the latest message from a leader. Messages from a leader's earlier incarnations do not count."""
+        """(ballot, time) of the latest message from a leader.
+        Messages from a leader's earlier incarnations do not count."""
         self.led_ns = LONG_AGO_NS
         """When the agent last heard from any leader."""
         self.commit_source = -1
         """The peer that last reported the commit index to this agent."""
         self.commit_source_changes = 0
         self.last_sent: AnyMessage | None = None
-        """The last ``Heartbeat`` or ``Vote`` that the agent sent. It is kept so that a broadcast is reported only once."""
+        """The last ``Heartbeat`` or ``Vote`` that the agent sent.
+        It is kept so that a broadcast is reported only once."""
         self.held_until_ns = 0
         """Messages sent before this time may be stale, because of a pause, a slow disk or a clock change."""
         self.inbox: list[tuple[Sender, AnyMessage]] = []

@@ -1,7 +1,7 @@
 """The processor of one simulated agent, for plans with ``costs``: work takes time in proportion to its size.
 
-An agent has one core. A step's effects happen when the core starts it, and its messages leave one by one as the core gets
-to them. Whatever arrives meanwhile waits, and is then handled as one batch.
+An agent has one core. A step's effects happen when the core starts it, and its messages leave one by one as the core
+gets to them. Whatever arrives meanwhile waits, and is then handled as one batch.
 
 Injects: time for messages, commands, logged bytes, snapshots and checksums; a slow machine; other programs on the core.
 Does not inject: the clients' work, or a core shared by agents.
@@ -36,7 +36,8 @@ class Processor:
         self.process = process
         self.free_ns = 0
         self.sync_waits = False
-        """True while a finished sync waits for the core. It goes before new work, or a busy agent would never handle it."""
+        """True while a finished sync waits for the core.
+        It goes before new work, or a busy agent would never handle it."""
         self._owed_ns = 0.0
         """Processing time that has been incurred but not yet added to ``free_ns``."""
         self._node: Node | None = None
@@ -60,7 +61,8 @@ class Processor:
         return counted
 
     def send(self, size: int, now_ns: int) -> int:
-        """Charge for a message, and return when it leaves. ``size`` is 0 if it was already encoded for another target."""
+        """Charge for a message, and return when it leaves.
+        ``size`` is 0 if it was already encoded for another target."""
         return self._take(self.costs.message_ns + self.costs.coding_ns_per_kb * size / KB, now_ns)
 
     def work(self, node: Node, now_ns: int) -> None:

@@ -1,9 +1,11 @@
-"""Reports to the oracles (invariant checks) which messages an agent sends and receives. This does not affect the run's digest.
+"""Reports to the oracles (invariant checks) which messages an agent sends and receives.
+This does not affect the run's digest.
 
-Messages that state something the agent must not forget (promises, votes, durable snapshots) can also be written to the record.
+Messages that state something the agent must not forget (promises, votes,
+durable snapshots) can also be written to the record.
 
-A sync or a pause can delay a message long after it was created (``SimulatedProcess.hold``). For such a message, or if the
-agent's clock is wrong, the oracles get None instead of timing data, and skip their timing checks.
+A sync or a pause can delay a message long after it was created (``SimulatedProcess.hold``). For such a message, or if
+the agent's clock is wrong, the oracles get None instead of timing data, and skip their timing checks.
 """
 
 from collections.abc import Callable, Mapping, Sequence, Set
@@ -50,7 +52,8 @@ LONG_SYNC = 8
 
 
 def recent_ns(plan: Plan) -> int:
-    """How long a received message counts as recent, and how long timing checks stay off after a delay or clock change."""
+    """How long a received message counts as recent,
+    and how long timing checks stay off after a delay or clock change."""
     return DEAF_TIMEOUTS * plan.timing.election_timeout_ns
 
 
@@ -81,9 +84,10 @@ class SeenMessages:
         judges: bool,
         records: bool,
     ) -> None:
-        """``handlers``: the oracles' handlers by event kind. ``observed`` returns a handler that also records the event.
-        ``found`` reports an overlong page. ``wanted``: the high-volume kinds that an oracle needs now. ``judges`` enables the
-        oracles, and ``records`` the recording; without ``judges``, only the kinds that are recorded are reported."""
+        """``handlers``: the oracles' handlers by event kind. ``observed`` returns a handler that also records the
+        event. ``found`` reports an overlong page. ``wanted``: the high-volume kinds that an oracle needs now.
+        ``judges`` enables the oracles, and ``records`` the recording; without ``judges``, only the kinds that are
+        recorded are reported."""
         self.loop = loop
         self.processes = processes
         self.page_bytes = plan.limits.page_bytes
@@ -153,7 +157,8 @@ class SeenMessages:
         handler(process.id, process.incarnation, self.loop.now_ns, ballot, slot, value, extra)
 
     def _is_on_time(self, process: SimulatedProcess) -> bool:
-        """Whether the agent's timing can be trusted: its clock runs at the true rate, and nothing has delayed it recently."""
+        """Whether the agent's timing can be trusted: its clock runs at the true rate,
+        and nothing has delayed it recently."""
         runs_true = process.clock_is_true or process.clock.rate == 1.0
         return runs_true and self.loop.now_ns > process.held_until_ns + self.recent_ns
 
@@ -196,7 +201,8 @@ class SeenMessages:
         return [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
 
     def _report_accepts_if_wanted(self) -> None:
-        """Start reporting Accepts once a check needs them. They are the most frequent message, so they are off by default."""
+        """Start reporting Accepts once a check needs them.
+        They are the most frequent message, so they are off by default."""
         if "told_accept" in self._wanted:
             self.on_send[Accept] = self._report_accept
 
@@ -259,7 +265,8 @@ class SeenMessages:
             report(process, sender, message)
 
     def _is_current_incarnation(self, sender: Sender) -> bool:
-        """Whether the sender has not restarted since sending. If it has, the receiver may rightly ignore the message."""
+        """Whether the sender has not restarted since sending.
+        If it has, the receiver may rightly ignore the message."""
         return sender[1] == self.processes[sender[0]].incarnation
 
     def _on_received_leader(self, process: SimulatedProcess, sender: Sender, message: Accept | Heartbeat) -> None:

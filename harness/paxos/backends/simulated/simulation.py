@@ -1,8 +1,9 @@
-"""The simulator: a whole cluster, its clients and its nemesis in one process and virtual time. Equal plans give identical runs.
+"""The simulator: a whole cluster, its clients and its nemesis in one process and virtual time.
+Equal plans give identical runs.
 
-A run has these phases: (1) load and faults for ``duration_ns``; (2) the faults are healed and delayed messages arrive; (3) load
-for ``settle_ns``, to check liveness; (4) operations in flight finish; (5) all agents (nodes) lose power, if the plan says so;
-(6) the learners converge.
+A run has these phases: (1) load and faults for ``duration_ns``; (2) the faults are healed and delayed messages arrive;
+(3) load for ``settle_ns``, to check liveness; (4) operations in flight finish; (5) all agents (nodes) lose power, if
+the plan says so; (6) the learners converge.
 """
 
 import contextlib
@@ -127,7 +128,8 @@ class Simulation:
         self.loop.at(RESTART_NS, self.cluster.load.start)
 
     def _heal(self) -> None:
-        """Heal all faults. If ``plan.heal`` is "majority", heal only a majority of the voters and half of the other nodes."""
+        """Heal all faults. If ``plan.heal`` is "majority",
+        heal only a majority of the voters and half of the other nodes."""
         broken = self.nemesis.scheduler.minority() if self.plan.heal == "majority" else frozenset[int]()
         self._heal_and_restart(lambda: self.nemesis.scheduler.heal_all(broken), broken)
 
@@ -158,7 +160,8 @@ class Simulation:
             self.loop.run_until(min(self.loop.now_ns + self.plan.timing.client_retry_ns, bound_ns))
 
     def _await_convergence(self, furthest: int, bound_ns: int) -> None:
-        """Wait until all agents are up and all learners stay at one slot, at least ``furthest``, for an election timeout."""
+        """Wait until all agents are up and all learners stay at one slot, at least ``furthest``,
+        for an election timeout."""
         timeout_ns = self.plan.timing.election_timeout_ns
         previous: set[int] = set()
         while self.loop.now_ns < bound_ns:
@@ -178,8 +181,8 @@ class Simulation:
         }
 
     def _await_catch_up(self) -> None:
-        """Give lagging learners time to catch up: one round trip and one sync per page, which may hold a single slot, plus
-        a heartbeat to learn that the last slot is chosen."""
+        """Give lagging learners time to catch up: one round trip and one sync per page, which may hold a single slot,
+        plus a heartbeat to learn that the last slot is chosen."""
         network, disk = self.plan.network, self.plan.disk
         round_trip_ns = 2 * (network.latency_ns + network.jitter_ns) + 2 * (disk.sync_ns + disk.jitter_ns)
         if lacking := self._slots_apart():
@@ -221,7 +224,8 @@ class Simulation:
             crashes.append(Violation("liveness/down", sentence, self.loop.now_ns))
 
     def _check_rejoined(self) -> None:
-        """Liveness: long after the heal, agents that lost their disks are readmitted, unless the leader is still faulted."""
+        """Liveness: long after the heal, agents that lost their disks are readmitted,
+        unless the leader is still faulted."""
         broken = self.nemesis.scheduler.broken()
         if self.observer.last_leader in broken:
             return

@@ -1,9 +1,10 @@
 """Trial restarts: they test what an agent (node) would recover if its power failed now.
 
-A bug in logging, checkpoints or recovery shows only if the power fails at the right moment. So recovery is tried on a copy of
-the disk, after syncs that changed the set of files and sometimes after others. This does not affect the run: nothing is sent or
-recorded, and none of its random numbers are used. If the agent would lose a promise, vote or other state that it has reported
-to its peers, the trigger ``would_forget`` fires. Its fault then causes a real restart, which the checks see.
+A bug in logging, checkpoints or recovery shows only if the power fails at the right moment. So recovery is tried on a
+copy of the disk, after syncs that changed the set of files and sometimes after others. This does not affect the run:
+nothing is sent or recorded, and none of its random numbers are used. If the agent would lose a promise, vote or other
+state that it has reported to its peers, the trigger ``would_forget`` fires. Its fault then causes a real restart, which
+the checks see.
 """
 
 from collections.abc import Callable
@@ -17,9 +18,11 @@ from harness.paxos.oracles.recall import RECOVERY_KINDS, Recall, Step
 from paxos_impl.node import Node
 
 TRIALS_AFTER_EVENT = {"installed": 3, "restored": 1}
-"""For each event that can leave an agent's memory ahead of its files, how many of the next syncs get a trial restart."""
+"""For each event that can leave an agent's memory ahead of its files,
+how many of the next syncs get a trial restart."""
 ALWAYS_TRIED_SYNCS = 6
-"""The first this many syncs that change the set of files always get a trial restart; later ones get one ever more rarely."""
+"""The first this many syncs that change the set of files always get a trial restart;
+later ones get one ever more rarely."""
 ONE_SYNC_IN = 64
 """Of the other syncs, one in this many is followed by a trial restart."""
 
@@ -59,7 +62,8 @@ class TrialRestarts:
         return self._draw() * (changes / ALWAYS_TRIED_SYNCS if changed else ONE_SYNC_IN) < 1.0
 
     def would_forget(self, process: SimulatedProcess, now_ns: int) -> bool:
-        """Whether a power cut now would leave the agent unable to start, or lose state that it has reported to peers."""
+        """Whether a power cut now would leave the agent unable to start,
+        or lose state that it has reported to peers."""
         self.made += 1
         steps: list[Step] = []
 
