@@ -159,7 +159,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """With `system`: give each node a client and a reader that stay with it, so that both sides of a partition get requests."""
     generation: int = 1
     """With `system`: the version of the load generator, so that a stored plan keeps its requests. From 2 on, every node is
-    probed when the load begins, and `txn-register` also uses keys that are written only once."""
+    probed when the load begins, clients reconnect less often to a node that keeps failing,
+    and `txn-register` also uses keys that are written only once."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -109,6 +109,8 @@ class Client:
         """The consumer's backlog at its last attempt to catch up."""
         self.refusals = 0
         """The number of consecutive failures."""
+        self.blocked_ns = 0
+        """How long the clients that this one replaces were blocked, one after the other. An answer resets it."""
         self.declined = False
         """Whether the last operation was declined by a node that seems healthy, such as a follower."""
         self.replaced = False
@@ -249,14 +251,24 @@ class BlackBoxClients:
                     self._end(client, "info", TIMED_OUT)
                     client.timed_out = True
                     self.stuck_threads += 1
-                blocked = client.role in ("pinned", "reader") and waited_ns > patience_ns
+                blocked = client.role in ("pinned", "reader") and waited_ns > patience_ns + self._extra_patience_ns(
+                    client
+                )
                 replaceable = not client.replaced and client.role not in ("surge", "probe")
                 replace = replaceable and (client.timed_out or blocked)
                 client.replaced |= replace or client.timed_out
                 if client.replaced and not client.began_ns:
                     self._clients.remove(client)
             if replace and self.running and self.stuck_threads <= STUCK_MAX:
-                self._add_client(client.index, client.node_index + (client.role == "roaming"), client.role, client.rate)
+                node_index = client.node_index + (client.role == "roaming")
+                blocked_ns = client.blocked_ns + waited_ns
+                self._add_client(client.index, node_index, client.role, client.rate, blocked_ns=blocked_ns)
+
+    def _extra_patience_ns(self, client: Client) -> float:
+        """Each replacement opens a connection, so they back off at a node that stays silent."""
+        if self.workload.generation == 1:
+            return 0
+        return min(BACKOFF * client.blocked_ns, LONGEST_BACKOFF_S * 1e9)
 
     def progress(self) -> dict[str, Any]:
         return {
@@ -307,10 +319,17 @@ class BlackBoxClients:
     # -- one client ---------------------------------------------------------------------------------------------------
 
     def _add_client(
-        self, index: int, node_index: int, role: Role, rate: float = 0.0, surge: Surge | None = None
+        self,
+        index: int,
+        node_index: int,
+        role: Role,
+        rate: float = 0.0,
+        surge: Surge | None = None,
+        blocked_ns: int = 0,
     ) -> None:
         client = self._new_client(index, node_index, role)
         client.rate, client.surge = rate, surge
+        client.blocked_ns = blocked_ns
         self._clients.append(client)
         threading.Thread(target=self._serve, args=(client,), name=f"client {index}", daemon=True).start()
 
@@ -466,12 +485,18 @@ class BlackBoxClients:
                 self.stuck_threads -= client.role == "probe"
                 return "info", TIMED_OUT, None
             self._end(client, type_, error, answer)
+        client.blocked_ns = 0
         client.refusals = client.refusals + 1 if type_ == "fail" else 0
-        if type_ != "ok" and (client.role == "roaming" or client.refusals % REFUSALS_PER_CONNECTION == 0):
+        if type_ != "ok" and (client.role == "roaming" or self._suspects_connection(client)):
             close(client.connection)
             client.connection = None
             client.node_index += client.role == "roaming"
         return type_, error, answer
+
+    def _suspects_connection(self, client: Client) -> bool:
+        """True after an unknown outcome, and after 8, 16, 32 … refusals in a row."""
+        rounds, rest = divmod(client.refusals, REFUSALS_PER_CONNECTION)
+        return rest == 0 and (self.workload.generation == 1 or rounds.bit_count() <= 1)
 
     def _outcome(self, client: Client, request: Request) -> tuple[OperationType, str, Any]:
         """Anything that the user's code raises is an outcome, even ``SystemExit``."""
