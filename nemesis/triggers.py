@@ -24,6 +24,7 @@ effect. So a fault with ``limit: 1`` that is triggered by ``sent_accept`` affect
 import re
 from collections import Counter
 from collections.abc import Mapping
+from functools import lru_cache
 
 import msgspec
 
@@ -109,6 +110,7 @@ class Trigger(msgspec.Struct, frozen=True):
     """Events are counted per incarnation of each node."""
 
 
+@lru_cache(maxsize=4096)
 def split_site(text: str) -> tuple[str, str]:
     """Split a trigger into the words before its site, and the site, which is empty if there is none."""
     words = text.split()
@@ -121,6 +123,7 @@ def event_of(text: str | None) -> str:
     return parse_trigger(text).kind if text else ""
 
 
+@lru_cache(maxsize=4096)
 def parse_trigger(text: str) -> Trigger:
     """Parse a trigger in the grammar above. Raises TriggerError."""
     head, site = split_site(text)

@@ -301,7 +301,7 @@ def test_campaign_prints_its_findings_even_if_the_disk_is_full(call: Call, monke
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     monkeypatch.setattr("harness.paxos.simulated_run.write_simulated_run", refuse)
-    ended = call("simulate", "--runs", 8, "--jobs", 1, "--mutant", "P01")
+    ended = call("simulate", "--runs", 8, "--fail-fast", "--jobs", 1, "--mutant", "P01")
     assert ended.code == 1
     assert "✘ FAIL" in ended.out
     assert "No space left on device; free" in ended.err and "Traceback" not in ended.err

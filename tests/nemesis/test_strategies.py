@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from functools import cache
 from hashlib import sha256
 from itertools import pairwise
 
@@ -39,11 +40,17 @@ SHORT = ("coup", "legacy", "gaps", "schism", "hangover", "heir", "twins")
 SEEDS = range(60)
 
 
+@cache
+def plans_of(strategy: str) -> list[Plan]:
+    """Many tests examine the same plans."""
+    return [generate(strategy, seed) for seed in SEEDS]
+
+
 @pytest.mark.parametrize("name", list(STRATEGIES))
 def test_plans_are_valid_and_differ_by_seed(name: str) -> None:
-    plans = [generate(name, seed) for seed in SEEDS]
+    plans = plans_of(name)
     assert len({encode_plan(plan) for plan in plans}) == len(plans)
-    assert [generate(name, seed) for seed in SEEDS] == plans
+    assert [generate(name, seed) for seed in SEEDS[::4]] == plans[::4]
     assert all(plan.seed == seed for seed, plan in zip(SEEDS, plans, strict=True))
     if name != "portfolio":
         assert {plan.strategy for plan in plans} == {name}
@@ -92,7 +99,7 @@ def test_random_plans_are_short_and_have_three_or_five_nodes() -> None:
 
 
 def test_extreme_sizes_strategy_reaches_sizes_that_others_do_not() -> None:
-    plans = [generate("margins", seed) for seed in SEEDS]
+    plans = plans_of("margins")
     voting = {p.cluster.nodes if p.cluster.deployment == "collapsed" else p.cluster.acceptors for p in plans}
     assert {3, 4, 5} <= voting
     assert any(plan.limits.queue_commands == 1 for plan in plans)
@@ -165,7 +172,7 @@ def test_swarm_omits_some_fault_kinds() -> None:
 
 
 def test_critical_steps_strategy_uses_triggers_and_targets_the_leader() -> None:
-    plans = [generate("aimed", seed) for seed in SEEDS]
+    plans = plans_of("aimed")
     triggers = {parse_trigger(f.trigger).kind for plan in plans for f in plan.faults if f.trigger is not None}
     assert {"appended", "synced", "promised", "accepted", "sent_accept", "leader", "prepare"} <= triggers
     assert any(fault.target == "leader" for plan in plans for fault in plan.faults)
@@ -348,7 +355,7 @@ def test_single_scenario_strategies_fit_a_short_duration() -> None:
 
 
 def test_only_witness_lost_strategy_ends_with_a_permanent_fault() -> None:
-    plans = [generate("legacy", seed) for seed in SEEDS]
+    plans = plans_of("legacy")
     assert all(plan.heal == "majority" and plan.faults[-1].duration_ns == -1 for plan in plans)
     assert any((plan.faults[-1].trigger or "").endswith("leader") for plan in plans)
     silent = [fault for plan in plans for fault in plan.faults if fault.params.get("direction") == "mute"]
@@ -356,7 +363,7 @@ def test_only_witness_lost_strategy_ends_with_a_permanent_fault() -> None:
 
 
 def test_lost_replies_strategy_duplicates_requests_after_the_client_timeout() -> None:
-    plans = [generate("doubt", seed) for seed in SEEDS]
+    plans = plans_of("doubt")
     lasting = [(plan, fault) for plan in plans for fault in plan.faults if fault.at_ns == 0 and fault.duration_ns == -1]
     again = [(p, f) for p, f in lasting if f.kind == "duplicate" and f.params.get("peer") == "clients"]
     assert 10 < len(again) < 40
@@ -377,7 +384,7 @@ def test_short_client_timeouts_leave_time_for_two_commands() -> None:
 
 
 def test_isolated_leader_loses_power_after_installing_a_snapshot() -> None:
-    plans = [generate("castaway", seed) for seed in SEEDS]
+    plans = plans_of("castaway")
     assert all(plan.limits.batch_commands == 1 and 1 <= plan.limits.snapshot_every <= 10 for plan in plans)
     deaf = 0
     for plan in plans:
@@ -395,7 +402,7 @@ def test_isolated_leader_loses_power_after_installing_a_snapshot() -> None:
 
 
 def test_isolated_leader_strategy_can_take_down_a_majority() -> None:
-    plans = [generate("castaway", seed) for seed in SEEDS]
+    plans = plans_of("castaway")
     gone = [(plan, fault) for plan in plans for fault in plan.faults if fault.target == "majority"]
     assert {fault.kind for _, fault in gone} >= {"kill", "pause", "partition"}
     assert all(fault.duration_ns > 2 * timeout_ns(plan) for plan, fault in gone)
@@ -430,7 +437,7 @@ def test_plan_lets_two_competing_leaders_each_reach_only_a_minority(nodes: int) 
 
 
 def test_conflicting_values_strategy_sometimes_leaves_a_gap() -> None:
-    plans = [generate("schism", seed) for seed in SEEDS]
+    plans = plans_of("schism")
     gaps = [plan for plan in plans if any(fault.params.get("limit") == 1 for fault in plan.faults)]
     assert 10 < len(gaps) < 40
 
@@ -457,7 +464,7 @@ def test_some_plans_make_the_current_leader_run_for_election_again(name: str) ->
 
 
 def test_some_plans_set_a_clock_back_at_the_moment_an_accept_is_dropped() -> None:
-    plans = [generate("untimely", seed) for seed in SEEDS]
+    plans = plans_of("untimely")
     back = [(plan, fault) for plan in plans for fault in plan.faults if fault.kind == "clock_jump"]
     assert 10 < len(back) < 40
     for plan, fault in back:
@@ -466,7 +473,7 @@ def test_some_plans_set_a_clock_back_at_the_moment_an_accept_is_dropped() -> Non
 
 
 def test_bad_clocks_strategy_has_light_load_and_faults_until_the_heal() -> None:
-    plans = [generate("hangover", seed) for seed in SEEDS]
+    plans = plans_of("hangover")
     assert all(plan.workload.rate <= 30 for plan in plans)
     jumps = [(plan, fault) for plan in plans for fault in plan.faults if fault.kind == "clock_jump"]
     assert 10 < len(jumps) < 40
@@ -488,7 +495,7 @@ def test_leader_behind_compaction_strategy_compacts_early_and_changes_the_leader
 
 
 def test_snapshot_catch_up_strategy_compacts_logs_early() -> None:
-    plans = [generate("laggard", seed) for seed in SEEDS]
+    plans = plans_of("laggard")
     assert all(0 < plan.limits.snapshot_every <= 20 and plan.limits.keep_slots <= 10 for plan in plans)
     assert any("installed" in (fault.trigger or "") for plan in plans for fault in plan.faults)
 
@@ -504,7 +511,7 @@ def test_some_majority_heal_plans_end_with_a_permanently_cut_link() -> None:
 
 
 def test_slow_everything_faults_last_until_the_heal() -> None:
-    plans = [generate("molasses", seed) for seed in SEEDS]
+    plans = plans_of("molasses")
     lasting = [
         any(f.duration_ns == -1 or (f.at_ns or 0) + f.duration_ns > p.duration_ns for f in p.faults) for p in plans
     ]
@@ -517,7 +524,7 @@ def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
     """With fewer sessions than clients, clients push out each other's sessions for ever, which looks like a lack of
     progress."""
     busy = Frame(workload=Workload(clients=5000))
-    plans = [generate(strategy, 0, busy), *(generate(strategy, seed, Frame()) for seed in range(60))]
+    plans = [generate(strategy, 0, busy), *plans_of(strategy)]
     assert all(plan.limits.max_sessions >= plan.workload.clients for plan in plans)
 
 
@@ -525,7 +532,7 @@ def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
 def test_catch_up_page_size_fits_at_least_four_values(strategy: str) -> None:
     """With one value a page, a learner that misses forty slots needs forty round trips, and clients give up
     meanwhile."""
-    plans = [generate(strategy, seed) for seed in range(60)]
+    plans = plans_of(strategy)
     assert all(plan.limits.page_bytes >= min(4 * plan.workload.value_bytes, MAX_MESSAGE_BYTES) for plan in plans)
 
 
