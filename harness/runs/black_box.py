@@ -125,7 +125,9 @@ class BlackBoxProcedure:
     def _workload(self) -> str:
         """Return the workload that the plan names, or else the first one that the system's clients support."""
         offered = set(self._backend.clients.offered)
-        system, load, requested = self._system, self._run.plan.workload, system_used(self._run.plan).workload
+        system = self._system
+        load = self._run.plan.workload
+        requested = system_used(self._run.plan).workload
         mix = ",".join(f"{function}={share}" for function, share in load.mix.items() if load.mix != DEFAULT_MIX)
         requested = with_options(requested, None if load.keys == Workload().keys else load.keys, mix)
         declarations = declared.declared_by(system)
@@ -247,7 +249,8 @@ class BlackBoxProcedure:
     def _final_reads(self, command: str = "read_back") -> Evidence:
         """Send the workload's final reads to every node, and repeat them while the system may still be converging."""
         run, backend = self._run, self._backend
-        quiet_ends_ns, pause_ns = backend.now_ns() + int(self._quiet_s * SECOND), REREAD_PAUSE_NS
+        quiet_ends_ns = backend.now_ns() + int(self._quiet_s * SECOND)
+        pause_ns = REREAD_PAUSE_NS
         if self._system.final_reads_once:
             run.sleep(int(self._system.quiet_s * SECOND))
         while True:

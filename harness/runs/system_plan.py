@@ -75,7 +75,9 @@ def base_plan(asked: PlanOptions) -> Plan:
     used = replace(used, images=image_digests(used, system))
     name, at, options = (asked.workload or used.workload).partition("@")
     name = name or default_workload(system)
-    if named_workload := with_options(f"{name}{',' if at and '@' in name else at}{options}", asked.keys, asked.mix):
+    separator = "," if at and "@" in name else at  # the default workload may have options of its own
+    named_workload = with_options(name + separator + options, asked.keys, asked.mix)
+    if named_workload:
         if not named_workload.startswith("@"):
             find_workload(named_workload)
         used = replace(used, workload=named_workload)
@@ -101,7 +103,8 @@ def base_plan(asked: PlanOptions) -> Plan:
 
 
 def _size(system: System, used: SystemUsed, name: str) -> int:
-    if type(size := getattr(system, name)) is not int or size not in SIZES_MB:
+    size = getattr(system, name)
+    if type(size) is not int or size not in SIZES_MB:
         raise UserError(f"{used.name}: {name}: {SIZES_MB_TEXT}, not {size!r}")
     return size
 
@@ -162,12 +165,13 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
     load = replace(
         plan.workload, clients=asked.clients or varied.clients, rate=varied.rate if asked.rate is None else asked.rate
     )
+    usual_episodes = VIRTUAL_EPISODES if asked.virtual else REAL_TIME_EPISODES
     return replace(
         plan,
         storm=replace(
             plan.storm or Storm(),
             kinds=tuple(dict.fromkeys(asked.kinds or ())),
-            scenarios=1 if asked.duration_ns else VIRTUAL_EPISODES if asked.virtual else REAL_TIME_EPISODES,
+            scenarios=1 if asked.duration_ns else usual_episodes,
             without=without,
         ),
         workload=load,

@@ -125,22 +125,30 @@ class VirtualBackend:
         self._tracer = Tracer(tuple(self.system.packages))
         self._tracer.answer = self._code.offsets_for
         self._tracer.answer_java = self._code.probes_for
-        nodes = tuple((node.name, node.address) for node in self.machines)
-        events, trace = dict(self.system.log_events), self._inspection.trace
-        used = system_used(self.plan)  # a replay from another directory keeps the clients' original directory
-        file = Path(used.name.partition(".py")[0] + ".py")
-        working_directory = Path.cwd() if located(file, used) == file.absolute() else used.directory
-        until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
-        roots = {name: container.root for name, container in in_images.items()}
-        names = {node.name: hostnames(self.system, node) for node in self.machines}
-        paths = str(self.directory), str(working_directory)
-        secrets = secrets_of(self.plan)
-        self._tracer.begin(
-            Setup(self.plan.seed, *paths, nodes, events, dict(os.environ), trace, until_load, roots, names, secrets)
-        )
+        self._tracer.begin(self._setup())
         for name, seen in self.restart(first_to_start(self.system, self.cluster)).items():
             if "error" in seen:
                 raise BackendError(f"{name} did not start: {seen['error']}")
+
+    def _setup(self) -> Setup:
+        used = system_used(self.plan)
+        file = Path(used.name.partition(".py")[0] + ".py")
+        # A replay from another directory keeps the clients' original directory.
+        working_directory = Path.cwd() if located(file, used) == file.absolute() else used.directory
+        until_load = msgspec.structs.replace(self.plan.virtual, split_share=0.0, socket_buffer_bytes=0)
+        return Setup(
+            seed=self.plan.seed,
+            directory=str(self.directory),
+            working_directory=str(working_directory),
+            nodes=tuple((node.name, node.address) for node in self.machines),
+            log_events=dict(self.system.log_events),
+            environment=dict(os.environ),
+            trace=self._inspection.trace,
+            virtual=until_load,
+            roots={node.name: node.container.root for node in self._machines if node.container},
+            hostnames={node.name: hostnames(self.system, node) for node in self.machines},
+            secrets=secrets_of(self.plan),
+        )
 
     def _call(self, request: Request) -> Any:
         """Forward a method call on ``_simulation`` to the tracer, and process the events and exits that happened during it."""
@@ -186,8 +194,10 @@ class VirtualBackend:
 
     @property
     def heartbeats(self) -> int:
-        self._steps += self._frozen or self._code.reading  # debugging or reading a large binary is not a stall
-        return self._steps + (0 if (tracer := self._tracer) is None else tracer.heartbeats)
+        if self._frozen or self._code.reading:  # debugging or reading a large binary is not a stall
+            self._steps += 1
+        tracer = self._tracer  # another thread may close it
+        return self._steps + (tracer.heartbeats if tracer else 0)
 
     def facts(self) -> Mapping[str, Any]:
         if not self._facts:

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from multiprocessing.connection import Connection, wait
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from harness.backends.contract import BackendError, CannotRun
 from harness.backends.python_command import ROOT
@@ -50,7 +50,15 @@ _LAUNCH = (
     "from harness.backends.virtual.tracer import launch_tracers; "
     "launch_tracers(socket.socket(fileno=os.dup(0)), {packages!r}, began_s)"
 )
-_launchers: dict[tuple[int, str], tuple[subprocess.Popen[bytes], socket.socket]] = {}
+
+
+class _Launcher(NamedTuple):
+    process: subprocess.Popen[bytes]
+    requests: socket.socket
+
+
+_launchers: dict[tuple[int, str], _Launcher] = {}
+"""By the id of the process that started the launcher, and the code that it runs."""
 _lock = threading.Lock()
 
 
@@ -60,8 +68,8 @@ def _launcher(packages: tuple[str, ...]) -> socket.socket:
     code = _LAUNCH.format(paths=paths if str(ROOT) in paths else [*paths, str(ROOT)], packages=preloaded)
     key = (os.getpid(), code)
     with _lock:
-        if key in _launchers and _launchers[key][0].poll() is not None:
-            _launchers.pop(key)[1].close()
+        if key in _launchers and _launchers[key].process.poll() is not None:
+            _launchers.pop(key).requests.close()
         if key not in _launchers:
             stop_launchers(keep=MAX_LAUNCHERS - 1)
             near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -73,14 +81,14 @@ def _launcher(packages: tuple[str, ...]) -> socket.socket:
                 process = subprocess.Popen(
                     command, stdin=far.fileno(), stdout=subprocess.DEVNULL, env=environment, cwd="/", process_group=0
                 )
-            _launchers[key] = (process, near)
-        return _launchers[key][1]
+            _launchers[key] = _Launcher(process, near)
+        return _launchers[key].requests
 
 
 @atexit.register
 def stop_launchers(keep: int = 0) -> None:
     """Stop this process's launchers and their tracers, except for the newest ``keep``."""
-    keys = [key for key in _launchers if key[0] == os.getpid()]
+    keys = [(owner, code) for owner, code in _launchers if owner == os.getpid()]
     for key in keys[: max(0, len(keys) - keep)]:
         process, requests = _launchers.pop(key)
         requests.close()

@@ -8,7 +8,7 @@ import signal
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, assert_never
+from typing import Any, NamedTuple, assert_never
 
 from harness.backends.boxes.network import CLIENTS_ADDRESS
 from harness.backends.exits import CRASHES
@@ -45,12 +45,21 @@ RECENT_CALLS = 300
 FLUSH_ROWS = 20_000
 
 
+class _RunningProgram(NamedTuple):
+    log: OutputLog
+    streams: dict[int, int]
+    """The inode of each output stream -> the tracer's end of that stream."""
+    first_pid: int
+
+
 class Simulation:
     def __init__(self, setup: Setup, starter: ClientStarter) -> None:
-        self.setup, self._starter = setup, starter
+        self.setup = setup
+        self._starter = starter
         self.directory = Path(setup.directory)
         sandbox.prepare(self.directory, setup.virtual.processors)
-        pages, instructions = ClockPages(sandbox.CLOCK), Instructions()
+        pages = ClockPages(sandbox.CLOCK)
+        instructions = Instructions()
         self.scheduler = Scheduler(setup.seed)
         self.supervisor = Supervisor(self.scheduler, CallLog(self.directory), pages, instructions)
         self.supervisor.on_end = self._on_end
@@ -64,8 +73,7 @@ class Simulation:
         self.breakpoints.nodes = self.nodes
         homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
         self._boxes = [sandbox.Box(name, address, setup.roots.get(name)) for name, address in setup.nodes]
-        self._logs: dict[tuple[Machine, str], tuple[OutputLog, dict[int, int], int]] = {}
-        """For each running program: its log, the tracer's ends of its output streams (by inode number), and its first pid."""
+        self._running: dict[tuple[Machine, str], _RunningProgram] = {}
         self._closed_logs: list[OutputLog] = []
         self._survived: set[tuple[Machine, str, str]] = set()
         """Node, program and a refused call that an earlier start of it outlived. It explains no later exit."""
@@ -77,7 +85,8 @@ class Simulation:
         for machine, box, home in zip(self.nodes, self._boxes, homes, strict=True):
             sandbox.mount_disk(machine.name)
             machine.disk = Disk(machine, home, FOLDERS / machine.name)
-            machine.interfaces, machine.calls_per_turn = box.interfaces, calls_per_turn
+            machine.interfaces = box.interfaces
+            machine.calls_per_turn = calls_per_turn
         if setup.trace:
             self.supervisor.print_call = CallPrinter(setup.trace, lambda: self._started_ns)
         pages.map_here(shared=False)
@@ -85,7 +94,8 @@ class Simulation:
 
     def _add_machine(self, number: int, name: str, address: str) -> Machine:
         machine = Machine(number, name, address, self.supervisor, self.network, self.setup.virtual)
-        machine.image, machine.hostnames = self.setup.roots.get(name), self.setup.hostnames.get(name, ())
+        machine.image = self.setup.roots.get(name)
+        machine.hostnames = self.setup.hostnames.get(name, ())
         self.network.machines[address] = machine
         return machine
 
@@ -97,7 +107,8 @@ class Simulation:
     # -- time
 
     def run(self, until_ns: int, watched: frozenset[str]) -> None:
-        scheduler, step_ns = self.scheduler, CHECK_EVERY_NS
+        scheduler = self.scheduler
+        step_ns = CHECK_EVERY_NS
         scheduler.watched = watched
         scheduler.sites.watch(watched)
         while True:
@@ -115,7 +126,8 @@ class Simulation:
 
     def start_clock(self) -> None:
         self._started_ns = self.scheduler.now
-        for log in (*self._closed_logs, *(log for log, _, _ in self._logs.values())):
+        open_logs = [program.log for program in self._running.values()]
+        for log in self._closed_logs + open_logs:
             log.started_ns = self._started_ns
 
     # -- programs
@@ -158,10 +170,11 @@ class Simulation:
         log.mask = Mask(self.setup.secrets)
 
         def report_sites(lines: bytes) -> None:
-            for site in self.scheduler.sites.log_lines(machine.number, lines) if machine.number >= 0 else ():
+            for site in self.scheduler.sites.log_lines(machine.number, lines):
                 self.scheduler.report(machine.number, site)
 
-        log.on_lines = report_sites
+        if machine is not self.clients:
+            log.on_lines = report_sites
 
         def take(stream: int, data: bytes) -> None:
             for event in log.take(data, stream):
@@ -178,7 +191,7 @@ class Simulation:
         if process is None:
             printed = os.read(tracer_ends[-1], 4096).decode(errors="replace")
             raise OSError(f"a process for {machine.name} cannot be set up: {printed}")
-        self._logs[machine, name] = (log, streams, process.pid)
+        self._running[machine, name] = _RunningProgram(log, streams, process.pid)
         return process
 
     def _on_end(self, process: Process, code: int) -> None:
@@ -186,22 +199,36 @@ class Simulation:
         if is_exec(process):
             return
         machine, name = process.machine, process.program
-        log, streams, first = self._logs[machine, name]
+        first_pid = self._running[machine, name].first_pid
         others = self._processes(machine, name)
-        left, in_background = len(others), process.parent is None and all(one.pid != first for one in others)
-        if process.pid == first or not left or (in_background and code in CRASHES):
-            recent = [call for call, count in machine.refused.items() if machine.non_print_calls - count < RECENT_CALLS]
-            self._survived |= {(machine, name, call) for call in machine.refused if call not in recent}
-            refused = [call for call in recent if (machine, name, call) not in self._survived]
-            self.ended.append(Ended(machine.number, name, code, process.pid == first, left, refused))
+        is_first = process.pid == first_pid
+        in_background = process.parent is None and all(other.pid != first_pid for other in others)
+        if is_first or not others or (in_background and code in CRASHES):
+            refused = self._suspect_calls(machine, name)
+            self.ended.append(Ended(machine.number, name, code, is_first, len(others), refused))
             self.scheduler.events.append((machine.number, ""))
-        if not left:
-            del self._logs[machine, name]
-            for inode, fd in streams.items():
-                del machine.known_files[inode]
-                os.close(fd)
-            log.end()
-            self._closed_logs.append(log) if self._started_ns is None else log.close()
+        if not others:
+            self._close_output(machine, self._running.pop((machine, name)))
+
+    def _suspect_calls(self, machine: Machine, name: str) -> list[str]:
+        """The refused calls that may have caused the program's exit."""
+        suspects = []
+        for call, calls_before in machine.refused.items():
+            if machine.non_print_calls - calls_before >= RECENT_CALLS:
+                self._survived.add((machine, name, call))
+            elif (machine, name, call) not in self._survived:
+                suspects.append(call)
+        return suspects
+
+    def _close_output(self, machine: Machine, program: _RunningProgram) -> None:
+        for inode, fd in program.streams.items():
+            del machine.known_files[inode]
+            os.close(fd)
+        program.log.end()
+        if self._started_ns is None:
+            self._closed_logs.append(program.log)  # start_clock must still rewrite its timestamps
+        else:
+            program.log.close()
 
     @staticmethod
     def _processes(machine: Machine, name: str | None) -> list[Process]:
@@ -228,8 +255,9 @@ class Simulation:
         if name is None and on != (machine in self._paused):
             self._paused ^= {machine}
             machine.pause(1 if on else -1)
-        for process in self._processes(machine, name) if name is not None or not on else ():
-            process.stopped = on
+        if name is not None or not on:  # resuming a node also resumes each of its programs
+            for process in self._processes(machine, name):
+                process.stopped = on
         machine.holds_changed()
 
     # -- faults

@@ -16,6 +16,7 @@ import time
 import traceback
 from contextlib import suppress
 from functools import partial
+from itertools import product
 from multiprocessing.connection import Connection
 from pathlib import Path
 from types import ModuleType
@@ -39,6 +40,8 @@ from harness.backends.virtual.simulation import Simulation
 
 PRELOADED = ("harness.backends.virtual.remote", "harness.clients.processes", "http.client", "json", "encodings.idna")
 MAX_SHARERS = 64
+PROCESSOR_FIELD = 36
+"""In /proc/self/stat, counted from the field after the name."""
 STACK_BYTES = 8 << 20
 
 
@@ -66,7 +69,9 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
             fds = socket.recv_fds(requests, 1, 3)[1]
             os.write(done_writer, b"!" if fds else b".")
             requests.close()
-            _enter_namespaces(*fds) if fds else os._exit(0)
+            if not fds:
+                os._exit(0)
+            _enter_namespaces(*fds)
 
 
 def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
@@ -98,9 +103,10 @@ def _pin_to_core(claim: socket.socket, starter: int) -> None:
     other runs that the core is in use."""
     cores = sorted(os.sched_getaffinity(0))
     with open("/proc/self/stat", "rb") as status:  # noqa: PTH123
-        current = int(status.read().rpartition(b")")[2].split()[36])
+        _, _, after_name = status.read().rpartition(b")")
+    current = int(after_name.split()[PROCESSOR_FIELD])
     cores.sort(key=lambda core: core != current)
-    for sharers, core in ((sharers, core) for sharers in range(MAX_SHARERS) for core in cores):
+    for sharers, core in product(range(MAX_SHARERS), cores):
         with suppress(OSError):
             claim.bind(f"\0paxos-torture/core/{core}/{sharers}")
             break

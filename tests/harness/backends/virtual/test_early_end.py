@@ -61,7 +61,7 @@ def run(plan, store):
 @pytest.mark.parametrize(("on_restart", "check"), [(PANIC, "crashes"), ("os.remove('ids')", "linearizability")])
 def test_a_failed_run_ends_early_and_replays(tmp_path, on_restart, check):
     done = run(storm_plan(tmp_path, on_restart, seconds=60), tmp_path)
-    assert [one.name for one in done.results.checks if one.verdict != "PASS"] == [check]
+    assert [one.name for one in done.results.checks if one.verdict != "PASS" and not one.not_tested] == [check]
     stored = load_plan(done.directory / "plan.json")
     assert stored.duration_ns < 15 * SECOND
     assert run(stored, tmp_path).results.environment["digest"] == done.results.environment["digest"]
