@@ -160,7 +160,7 @@ def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: _Options)
     result.stats.update(illegal.counts)
     if illegal.counts["operations"] <= HINT_OPERATIONS:
         result.violations[0].details.update(weaker_levels(stream.history(), Register(options.init)))
-    return result
+    return replace(result, coverage=illegal.coverage)
 
 
 def _check_history(

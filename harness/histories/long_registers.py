@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from harness.checkers.coverage import all_of
 from harness.checkers.linearizability.history import NEVER as PENDING
 from harness.checkers.linearizability.history import UNKNOWN, History, Op
 from harness.checkers.linearizability.models import Register
@@ -22,7 +21,7 @@ from harness.histories.events import Event
 from harness.histories.keys import values_have_keys
 from harness.histories.reader import KEYS_IN_VALUES, Stream, peek
 from harness.histories.source import HEAD_BYTES
-from harness.record.results import CheckResult
+from harness.record.results import CheckResult, Coverage
 
 _TYPES = {"invoke": 0, "ok": 1, "fail": 2, "info": 3}
 _INVOKE, _OK, _FAIL, _INFO = range(4)
@@ -36,6 +35,7 @@ class IllegalKey(NamedTuple):
     part: History
     """The operations on one illegal key."""
     counts: dict[str, Any]
+    coverage: Coverage | None = None
 
 
 def check_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult | IllegalKey | None:
@@ -65,15 +65,16 @@ def _check(stream: Stream, init: Any, guessed: bool) -> CheckResult | IllegalKey
     if len(ambiguous(columns)):
         return None
     notes = [*stream.task.notes, *([KEYS_IN_VALUES] if keys_detected else [])]
+    coverage = Coverage(int((columns.ret < NEVER).sum()), counts["operations"], "operations")
     finding = check_columns(columns).finding
     if finding is not None:
         part = table.only(finding.key)
         part.notes, part.times_are_ns = notes, stream.task.clock == "time" and stream.task.in_ns
-        return IllegalKey(part, counts)
+        return IllegalKey(part, counts, coverage)
     sentence = f"{counts['operations']} operations have a legal order (zones)"
     result = Result(True, sentence, "zones", stats=counts | ({"model_guessed": True} if guessed else {}))
     checked = to_check_result(result, History([], notes=notes), Register(init))
-    return replace(checked, coverage=all_of(counts["operations"], "operations"))
+    return replace(checked, coverage=coverage)
 
 
 def _numbers(found: Iterable[Any], count: int) -> Ints:
@@ -152,7 +153,7 @@ class _Table:
         outcome = np.where(completed, kinds[ended], _INFO)
         if (writes & (outcome == _OK) & (returned != requested) & (returned != nil)).any():
             raise _Unsupported
-        if not (outcome == _OK).any() or (completed & (writes != is_write[ended])).any():
+        if not (~writes & (outcome == _OK)).any() or (completed & (writes != is_write[ended])).any():
             raise _Unsupported
         happened = outcome != _FAIL
         kept = happened & (writes | (outcome == _OK))

@@ -1,4 +1,7 @@
-"""The bundled workloads. To add one, add a file here and a line below. A user's ``FILE.py`` needs no registration."""
+"""The bundled workloads. To add one, add a file here, a line below, and a row in ``tests/harness/conformance/rows.py``.
+
+A user's ``FILE.py`` needs no registration.
+"""
 
 import math
 from collections.abc import Collection

@@ -14,6 +14,7 @@ GUARDED = "guarded"
 COMMANDS_PER_GROUP = 12
 _TEXTS = ("a", "b", "")
 _NUMBERS = (-1, 0, 1, 2)
+_ARGUMENTS: dict[str, tuple[Any, ...]] = {"read": (None,), "add": _NUMBERS}
 
 
 class GuardedCommands:
@@ -38,7 +39,7 @@ class GuardedCommands:
 
     def _operation(self) -> list[Any]:
         f = choice(self._draw, ("read", "read", "write", "add", "add", "append", "delete"))
-        values: tuple[Any, ...] = (None,) if f == "read" else _NUMBERS if f == "add" else _TEXTS
+        values = _ARGUMENTS.get(f, _TEXTS)
         return [f, self._key(), choice(self._draw, values)]
 
 

@@ -55,7 +55,8 @@ def _without_leader(case: Case) -> CheckResult:
     writes = [op for op in run.history if kind_of(op.f, op.value) not in READS]
     outages = [one for one in run.faults if one.kind in OUTAGES and one.index >= 0 and not all(map(one.hit, run.nodes))]
     stalls_ns = [_stall_ns(run, fault, writes) for fault in outages]
-    times_ns = [stall_ns for stall_ns in stalls_ns if stall_ns]
+    expects_none = note(case, "workload").get("failover_s") == 0
+    times_ns = [] if expects_none else [stall_ns for stall_ns in stalls_ns if stall_ns]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     longest_s = max((outage.end_ns - outage.start_ns for outage in outages), default=0) / 1e9
     if median_ns is not None:
@@ -64,7 +65,7 @@ def _without_leader(case: Case) -> CheckResult:
         )
     elif not outages:
         summary = f"{NO_FAILOVER}: no fault took a node away from the others; use partition, kill or pause"
-    elif note(case, "workload").get("failover_s") == 0:
+    elif expects_none:
         summary = f"{NO_FAILOVER}, as the system file expects (failover_s = 0)"
     elif 0 in stalls_ns:
         summary = (

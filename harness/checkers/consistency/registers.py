@@ -37,9 +37,13 @@ class RegisterHistory:
         """Position -> the value read; ``Not`` for a failed compare-and-set that did not return the value that it found."""
         for position, op in enumerate(ops):
             if op.f == "cas":
-                (expected, new), (applied, found) = op.value, (True, None) if op.result is UNKNOWN else op.result
-                self.read[position] = expected if applied else Not(frozenset({expected})) if found is UNKNOWN else found
-                self.wrote |= {position: new} if applied else {}
+                expected, new = op.value
+                applied, found = (True, None) if op.result is UNKNOWN else op.result
+                if applied:
+                    self.read[position] = expected
+                    self.wrote[position] = new
+                else:
+                    self.read[position] = Not(frozenset({expected})) if found is UNKNOWN else found
                 if not applied and found == expected:
                     raise RuleViolation("garbage-read", f"{show(op)} failed although it found the expected value", op)
             elif op.f != "read":

@@ -1,6 +1,6 @@
 """Choose the model for a history: infer it from the operations, look it up by name, or load it from the user's file."""
 
-from typing import Any
+from typing import Any, NoReturn
 
 import msgspec
 
@@ -46,6 +46,13 @@ def guess_model(history: History) -> str:
         return "log"
     if used == {"read"} and _are_balances([op.result for op in ops if op.result not in (None, UNKNOWN)]):
         return "bank"
+    name = _guess_register(ops, used) or _guess_container(history, ops, used)
+    if not name:
+        _reject(used)
+    return name
+
+
+def _guess_register(ops: list[Op], used: set[str]) -> str:
     if used <= {"read", "write", "txn"} and ("txn" in used or malformed_transaction(ops) is None):
         return "multi-register"
     if used <= {"read", "write"}:
@@ -55,6 +62,10 @@ def guess_model(history: History) -> str:
         return "versioned-register" if _has_versions(ops) else "register"
     if used <= {"read", "write", "cas"}:
         return "versioned-register" if _has_versions(ops) else "cas-register"
+    return ""
+
+
+def _guess_container(history: History, ops: list[Op], used: set[str]) -> str:
     if used <= MODELS["mutex"].functions:
         return _kind_of_lock(ops)
     if used <= MODELS["unordered-queue"].functions:
@@ -71,6 +82,10 @@ def guess_model(history: History) -> str:
     for name in ("append-list", "kv"):
         if used <= MODELS[name].functions:
             return name
+    return ""
+
+
+def _reject(used: set[str]) -> NoReturn:
     known = frozenset[str]().union(*(model.functions for model in MODELS.values()))
     if unsupported := sorted(used - known):
         raise ValueError(

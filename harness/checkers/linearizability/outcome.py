@@ -15,6 +15,7 @@ from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "linearizability"
 ABOUT = "Some order of the operations that respects real time explains every result."
+_NEED_READS = ("register", "cas-register", "set", "unordered-queue", "fifo-queue")
 
 
 def to_check_result(
@@ -62,6 +63,8 @@ def _coverage(result: Result, history: History, model: Model) -> Coverage:
     unreadable = [op for op in completed if op.result is not UNKNOWN and model.unreadable(op)]
     checked = 0 if result.legal is None else len(completed) - len(unreadable)
     why = "" if completed else "no operation succeeded"
+    if completed and model.name in _NEED_READS and all(op.f in ("write", "add", "enqueue") for op in completed):
+        checked, why = 0, "nothing was read, so no result could have been wrong"
     if unreadable:
         why = f"{model.unreadable(unreadable[0])}, but it returned {show_value(unreadable[0].result):.80}"
     return Coverage(checked, len(history.ops), "operations", len(unreadable), why)

@@ -51,9 +51,10 @@ def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any
     def read_up_to(slot: int) -> None:
         while reads and reads[-1].seen < slot:
             call = reads.pop()
-            for model, which in ((right, sound), (wrong, explained)):
-                if call.result == model.state.get(call.key):
-                    which.add(call.index)
+            if call.result == right.state.get(call.key):
+                sound.add(call.index)
+            if call.result == wrong.state.get(call.key):
+                explained.add(call.index)
 
     for one in case.entries:
         if not damaged and one.slot > entry["after"]:
@@ -69,9 +70,7 @@ def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any
         if damaged and wrong.state.get(key) != right.state.get(key):
             damaged_values.setdefault(key, []).append(wrong.state.get(key))
         if one.call is not None and one.call.index in calls:
-            for outcome, which in zip(outcomes, (sound, explained), strict=True):
-                if explains(outcome, one.call):
-                    which.add(one.call.index)
+            _note_matches(one.call, outcomes, (sound, explained))
     if not damaged:
         wrong.state[entry["key"]] = entry["value"]
     read_up_to(1 << 62)
@@ -79,6 +78,13 @@ def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any
     if case.plan.cluster.reads != "log":  # the log does not show which state answered a read
         answered = [call for call in calls.values() if call.f == "read"]
         yield from (call.index for call in answered if call.result in damaged_values.get(call.key, ()))
+
+
+def _note_matches(call: Call, outcomes: list[Outcome], matches: tuple[set[int], ...]) -> None:
+    """Add the call to the set of each replay whose outcome explains it."""
+    for outcome, indexes in zip(outcomes, matches, strict=True):
+        if explains(outcome, call):
+            indexes.add(call.index)
 
 
 def explains(outcome: Outcome, call: Call) -> bool:

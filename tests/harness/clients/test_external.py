@@ -13,6 +13,7 @@ from harness.clients import external
 from harness.clients.external import ClientError, ClientPrograms
 from harness.clients.follower_errors import declines
 from harness.systems.system import Cluster, Node, Refused, System
+from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.catalogue import find_workload
 
 NODE = Node("n1", 0, "10.77.0.1", Path("/"))
@@ -123,3 +124,9 @@ def test_client_program_that_never_answers_is_marked_broken(programs, monkeypatc
         with pytest.raises((ClientError, OSError)):
             pool.ready(NODE, CLUSTER)
     assert "'./missing' cannot be run" in pools[0].broken and "usage" in pools[1].broken and not pools[2].broken
+
+
+def test_result_in_another_field_is_named(programs):
+    with pytest.raises(UnreadableAnswer, match='not "result"'):
+        ask(programs("""echo '{"type": "ok", "result": 5}'"""))
+    assert ask(programs("""echo '{"type": "ok", "f": "read"}'""")) is None

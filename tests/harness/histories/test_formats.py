@@ -505,6 +505,8 @@ def recorded() -> list[Operation]:
         Operation("ok", 40, 1, 2, "cas", "x", ["b", "c"], applied=False, seen="a"),
         Operation("invoke", 50, 2, 1, "read", "y"),
         Operation("info", 60, 2, 1, "read", "y", error='a "timeout"'),
+        Operation("invoke", 70, 1, 3, "read", "x"),
+        Operation("ok", 80, 1, 3, "read", "x", "a"),
     ]
 
 

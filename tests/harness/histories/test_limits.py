@@ -47,7 +47,8 @@ def test_deep_nesting_is_refused(tmp_path: Path, kind: str, capsys: pytest.Captu
 @pytest.mark.parametrize("kind", TEXTS)
 def test_many_leading_blank_lines_are_handled(tmp_path: Path, kind: str) -> None:
     (tmp_path / "h").write_text("\n" * 150_000 + TEXTS[kind] % 1)
-    assert check_file(tmp_path / "h").verdict is Verdict.PASS
+    result = check_file(tmp_path / "h")
+    assert (result.coverage.total, result.verdict) == (1, Verdict.INCONCLUSIVE)  # one write, which nobody read
 
 
 def test_nesting_limit_does_not_depend_on_chunk_boundaries() -> None:

@@ -1,0 +1,38 @@
+"""A sample of the matrix with real processes."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from harness.backends.boxes.machine import abilities
+from harness.backends.virtual.support import why_not
+from harness.runs.execute import execute
+from harness.runs.system_plan import PlanOptions, plan_for
+from nemesis.plan import SECOND, Fault
+
+SYSTEM = str(Path(__file__).with_name("served_store.py"))
+VIRTUAL = pytest.param("virtual", marks=pytest.mark.skipif(bool(why_not()), reason="virtual time"))
+BOXES = pytest.param("boxes", marks=pytest.mark.skipif(bool(abilities().boxes), reason="boxes"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("backend", [VIRTUAL, BOXES])
+@pytest.mark.parametrize(
+    ("workload", "store", "rule"),
+    [
+        ("register", "Sharded", None),
+        ("log", "LimitsBatches", None),
+        ("log", "SkipsRecords", "linearizability/skipped"),
+        ("set@eventual", "Diverges", "consistency/not-converged"),
+    ],
+)
+def test_sample(backend, workload, store, rule, tmp_path):
+    options = PlanOptions(SYSTEM, (f"store={store}",), workload, seed=1, duration_ns=2 * SECOND, kinds=(), rate=40)
+    kill = Fault("kill", "agent:n3", at_ns=SECOND // 2, duration_ns=SECOND)
+    results = execute(replace(plan_for(options), faults=(kill,)), tmp_path, backend=backend, report=False).results
+    if rule is None:
+        assert results.verdict == "PASS", results.sentence
+    else:
+        assert results.verdict == "FAIL", results.sentence
+        assert rule in {violation.rule for violation in results.violations}
