@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from harness.api.listener import Interrupted as Interrupted
     from harness.api.reproducing import replay as replay
     from harness.api.reproducing import shrink as shrink
+    from harness.api.retesting import add_known as add_known
+    from harness.api.retesting import retest as retest
     from harness.api.running import run as run
     from harness.api.running import simulate as simulate
     from harness.checkers.checker import Checker as Checker
@@ -40,6 +42,7 @@ _EXPORTS = {
     "harness.api.checking": ("check",),
     "harness.api.listener": ("Interrupted",),
     "harness.api.reproducing": ("replay", "shrink"),
+    "harness.api.retesting": ("add_known", "retest"),
     "harness.api.running": ("run", "simulate"),
     "harness.checkers.checker": ("Checker", "Inconclusive"),
     "harness.compose.variables": ("Variables",),

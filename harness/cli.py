@@ -30,6 +30,8 @@ GROUPS = {
         "replay": "Run a recorded run or a plan again.",
         "shrink": "Find a smaller plan that fails in the same way.",
         "bundle": "Pack a run into one file that another person can replay.",
+        "retest": "Run variations of shrunk plans, to see whether their bugs are fixed.",
+        "known": "Add findings to a file of known findings.",
         "check": "Check a recorded run again, or a history from another tool.",
         "report": "Write the report of a run or a campaign again.",
     },

@@ -16,6 +16,7 @@ import shlex
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
     from harness.api.options import SystemLike
     from harness.record.results import Results, Violation
     from harness.runs.result import RunResult
+    from harness.search.retest import RetestResult
     from harness.search.tally import CampaignResult
 
 Result = TypeVar("Result")
@@ -105,19 +107,39 @@ class Torture:
     def simulate(self, system: SystemLike = None, **options: Any) -> CampaignResult:
         """Run a campaign in virtual time. The arguments are those of ``harness.simulate``."""
         from harness.api.running import simulate
+        from harness.findings.finding import NEW
+        from harness.runs.result import RunResult
 
         given = self._arguments(system, {"runs": self._marker_options.get("seeds"), **options})
         key = self._key(given | {"simulated": True})
         if time_limit := self._config.getoption("--torture-for"):
             given |= {"runs": None, "time_limit": time_limit}
-        self._run_remembered(key, given)
+        if given.get("known") is None:  # the failure of last time may have become a known finding since
+            self._run_remembered(key, given)
         campaign = _call_or_fail(simulate, **given)
-        for failed in campaign.failed_runs[:1]:
-            self._assert_passed(key, failed, f"{campaign.sentence}; see {campaign.report}\n")
+        new = [one for one in campaign.findings if one.status == NEW]
+        if new and Path(new[0].directory, "results.json").is_file():
+            listed = "".join(f"new      {one.title}: {one.command}\n" for one in new)
+            failed = RunResult(Path(new[0].directory))
+            self._assert_passed(key, failed, f"{campaign.sentence}; see {campaign.report}\n{listed}")
         self._node.user_properties.append(("torture_report", str(campaign.report)))
         if campaign.verdict != "PASS":
             _fail(f"{campaign.verdict}: {campaign.sentence}\n\nreport   {campaign.report}")
         return campaign
+
+    @_own_reports_package()
+    def retest(self, *plans: str | Path, system: SystemLike = None, **options: Any) -> RetestResult:
+        """Retest shrunk plans, or directories of them. The arguments are those of ``harness.retest``."""
+        from harness.api.retesting import retest
+
+        given = self._arguments(system, options)
+        del given["seed"], given["duration"]
+        beside = self._node.path.parent
+        paths = [beside / plan if (beside / plan).exists() else plan for plan in plans]
+        result = _call_or_fail(partial(retest, *paths), **given)
+        if result.verdict != "PASS":
+            _fail("\n".join(f"{one.verdict}: {one.plan}: {one.sentence}" for one in result.plans))
+        return result
 
     def _arguments(self, system: SystemLike, options: dict[str, Any]) -> dict[str, Any]:
         """The command line overrides the call, and the call overrides the marker."""
@@ -130,7 +152,7 @@ class Torture:
         for name, number in NUMERIC_OPTIONS.items():
             if isinstance(given.get(name), str) and given[name].replace(".", "", 1).isdigit():
                 given[name] = number(float(given[name]))
-        for name in ("workload", "plan"):
+        for name in ("workload", "plan", "known"):
             if isinstance(given.get(name), str | Path) and (self._node.path.parent / given[name]).is_file():
                 given[name] = self._node.path.parent / given[name]
         if isinstance(system, str | os.PathLike):

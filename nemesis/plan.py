@@ -13,6 +13,7 @@ from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.nesting import MAX_DEPTH, Nesting
 from nemesis.plan_data import *  # noqa: F403
 from nemesis.plan_data import FUNCTIONS, PLAN_VERSION, Costs, Plan, Plant, Storm, SystemUsed, members
+from nemesis.reproducer import Reproducer, SourceLine, Symptom
 from nemesis.shorthand import ShorthandError, expand
 from nemesis.suggest import unknown_name
 from nemesis.validation import problems
@@ -21,7 +22,7 @@ MAX_FAULTS = 100_000
 MAX_PLAN_BYTES = 64 << 20
 MAX_PROBLEMS = 20
 _OMITTED_IF_UNUSED = (
-    *("system", "costs", "storm", "virtual", "cluster.reads", "cluster.spares", "cluster.names"),
+    *("system", "costs", "storm", "reproducer", "virtual", "cluster.reads", "cluster.spares", "cluster.names"),
     *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned"),
 )
 
@@ -133,7 +134,16 @@ def _type_problem(text: str) -> str:
 
 def _fields_at(path: str) -> tuple[str, ...]:
     record: Any = Plan
-    optional = {"faults": Fault, "mutant": Plant, "system": SystemUsed, "costs": Costs, "storm": Storm}
+    optional = {
+        "faults": Fault,
+        "mutant": Plant,
+        "system": SystemUsed,
+        "costs": Costs,
+        "storm": Storm,
+        "reproducer": Reproducer,
+        "symptoms": Symptom,
+        "lines": SourceLine,
+    }
     for name in re.findall(r"[a-z_]+", path):
         record = optional.get(name) or type(getattr(Plan(), name))
     return tuple(record.__struct_fields__)

@@ -11,6 +11,7 @@ from typing import Literal
 import msgspec
 
 from nemesis.faults import Fault
+from nemesis.reproducer import Reproducer
 
 PLAN_VERSION = 1
 MILLISECOND = 1_000_000
@@ -300,6 +301,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     virtual: Virtual = Virtual()
     durable_first_boot: bool = False
     """With `system`: sync the nodes' disks before the load begins, so that no power cut loses files from their first start."""
+    reproducer: Reproducer | None = None
+    """In a shrunk plan: how it fails, and how often."""
 
     @property
     def built_in(self) -> bool:

@@ -6,12 +6,15 @@ from pathlib import Path, PurePath
 
 import msgspec
 
+from harness.findings.finding import Finding
 from harness.plugins.registry import DEFAULT
 from harness.record.campaign_verdict import campaign_sentence, campaign_verdict
+from harness.record.log_warnings import LogWarnings
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
 from nemesis.strategies.names import descriptive
 from reports import line_coverage
+from reports.findings import explanation, write_summaries
 from reports.page import render, write_page
 from reports.sites import reached
 from reports.wording import joined
@@ -62,6 +65,9 @@ class Campaign(msgspec.Struct, frozen=True):
     untested: tuple[str, ...] = ()
     coverage_points: dict[str, str] = {}
     processor_s: float = 0.0
+    findings: tuple[Finding, ...] = ()
+    absent: tuple[str, ...] = ()
+    log_warnings: LogWarnings = msgspec.field(default_factory=LogWarnings)
 
     @property
     def verdict(self) -> str:
@@ -106,6 +112,15 @@ class ClusterRow:
 
 
 @dataclass(frozen=True)
+class FindingRow:
+    finding: Finding
+    explanation: str
+    folder: str
+    links: dict[str, str]
+    """Name -> a file below ``folder``."""
+
+
+@dataclass(frozen=True)
 class Grid:
     """Fault counts, with kinds as rows and targets as columns. ``empty`` says, for each kind, which targets it never hit."""
 
@@ -121,7 +136,7 @@ def read_campaign(directory: Path) -> Campaign:
 
 
 def write_campaign_page(directory: Path) -> Path:
-    """Write report.html into a campaign's directory. Raises what ``read_campaign`` raises."""
+    """Write report.html and the summaries into a campaign's directory. Raises what ``read_campaign`` raises."""
     campaign = read_campaign(directory)
     warnings: list[str] = []
     clusters = (*campaign.clusters[:MAX_CLUSTERS], *campaign.undecided)
@@ -130,6 +145,8 @@ def write_campaign_page(directory: Path) -> Path:
         "campaign": campaign,
         "verdict": campaign.verdict,
         "clusters": [_cluster_row(directory, campaign, cluster) for cluster in clusters],
+        "findings": [_finding_row(directory, finding) for finding in campaign.findings[:MAX_CLUSTERS]],
+        "log_warnings": campaign.log_warnings,
         "strategies": strategies(directory, warnings),
         "grid": grid(campaign.cells),
         "situations": situations(campaign),
@@ -139,9 +156,17 @@ def write_campaign_page(directory: Path) -> Path:
         "descriptive": descriptive,
         "warnings": warnings,
     }
+    write_summaries(directory, campaign)
     path = directory / "report.html"
     write_page(path, render("campaign.html.j2", context, scripts=("report.js",)))
     return path
+
+
+def _finding_row(directory: Path, finding: Finding) -> FindingRow:
+    folder = PurePath(finding.directory).name
+    files = {"shrunk run": "shrunk/report.html", "shrunk plan": "shrunk.json", "first run": "report.html"}
+    links = {name: file for name, file in files.items() if (directory / folder / file).is_file()}
+    return FindingRow(finding, explanation(finding), folder, links or {"files": ""})
 
 
 def _cluster_row(directory: Path, campaign: Campaign, cluster: Cluster) -> ClusterRow:

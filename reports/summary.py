@@ -27,10 +27,14 @@ _BACKTICKS = re.compile(r"`+")
 
 
 def markdown(model: RunModel) -> str:
-    """The summary, at most ``MAX_BYTES`` bytes; what does not fit is left out, with a note."""
+    return within_limit(_blocks(model))
+
+
+def within_limit(blocks: Iterator[str]) -> str:
+    """Join the blocks, up to ``MAX_BYTES`` bytes; what does not fit is left out, with a note."""
     kept: list[str] = []
     used = 0
-    for block in _blocks(model):
+    for block in blocks:
         size = len(block.encode()) + 2
         if used + size > MAX_BYTES - 200:
             kept.append("*Shortened: the rest is in report.html.*")
@@ -44,23 +48,25 @@ def github_annotations(model: RunModel) -> str:
     """GitHub workflow commands: an error for each violation, a warning for missing evidence; empty for a pass."""
     results = model.results
     if results is None:
-        return _command("error", "not checked", "results.json is missing or damaged: the run was not checked")
+        return workflow_command("error", "not checked", "results.json is missing or damaged: the run was not checked")
     lines = []
     for check in results.checks:
         if check.verdict is Verdict.FAIL:
             found = check.violations or (Violation(check.name, check.summary),)
-            lines += [_command("error", violation.rule, violation.sentence) for violation in found]
+            lines += [workflow_command("error", violation.rule, violation.sentence) for violation in found]
         elif check.verdict is not Verdict.PASS and not _had_no_input(check):
-            lines.append(_command("error" if check.verdict is Verdict.ERROR else "warning", check.name, check.summary))
+            lines.append(
+                workflow_command("error" if check.verdict is Verdict.ERROR else "warning", check.name, check.summary)
+            )
     if not lines and results.verdict is not Verdict.PASS:
-        lines.append(_command("warning", str(results.verdict), results.sentence))
+        lines.append(workflow_command("warning", str(results.verdict), results.sentence))
     if len(lines) > MAX_ANNOTATIONS:
         more = len(lines) - MAX_ANNOTATIONS + 1
-        lines = [*lines[: MAX_ANNOTATIONS - 1], _command("notice", "more", f"{more} more, in results.json")]
+        lines = [*lines[: MAX_ANNOTATIONS - 1], workflow_command("notice", "more", f"{more} more, in results.json")]
     return "".join(lines)
 
 
-def _command(level: str, title: str, message: str) -> str:
+def workflow_command(level: str, title: str, message: str) -> str:
     """One workflow command. ``shown`` has already replaced the line breaks, which GitHub would need escaped too."""
     name = shown(f"torture: {title}", 120).replace("%", "%25").replace(":", "%3A").replace(",", "%2C")
     return f"::{level} title={name}::{shown(message, 600).replace('%', '%25')}\n"

@@ -6,13 +6,16 @@ from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.record.results import Results, read_results
 from harness.search.backend_choice import named_backend
-from harness.search.blackbox_tactics import TRIES, BlackBoxTactics
 from harness.search.recorded_runner import RecordedRunner, kinds_of_rules
 from harness.search.runner import Wanted
 from harness.search.shrink import Shrinker
+from harness.search.shrinking import excerpt
+from harness.search.shrinking.tactics import TRIES, BlackBoxTactics
+from nemesis.faults import Fault
 from nemesis.plan import Plan
 
 
@@ -79,3 +82,18 @@ class TryingShrinker:
 def kinds_of(results: Results) -> frozenset[str]:
     """The kinds of failure that a run shows."""
     return kinds_of_rules(one.rule for check in results.checks for one in check.violations)
+
+
+def earlier(plan: Plan) -> Plan:
+    """The plan with its faults at the start, and no long pauses between them. A plan with triggers is returned unchanged."""
+    if any(fault.trigger is not None for fault in plan.faults):
+        return plan
+    faults = sorted(plan.faults, key=excerpt.start_ns)
+    warm_up_ns = min([excerpt.WARM_UP_NS, *map(excerpt.start_ns, faults)])
+    moved = tuple(map(excerpt.moved, faults, excerpt.shifts(faults, list(map(_end_ns, faults)), warm_up_ns)))
+    duration_ns = max(map(_end_ns, moved), default=0) + excerpt.WARM_UP_NS + excerpt.COOL_DOWN_NS
+    return replace(plan, faults=moved, duration_ns=min(plan.duration_ns, duration_ns))
+
+
+def _end_ns(fault: Fault) -> int:
+    return (fault.at_ns or 0) + max(0, fault.duration_ns)

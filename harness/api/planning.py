@@ -38,11 +38,13 @@ def task_maker(
     *,
     backend: str | None = None,
     simulated: bool = False,
+    campaign: bool = False,
 ) -> TaskMaker:
     """``given`` holds the normalized options. A system file is read once, so editing it does not affect a running campaign."""
     named = _system_spec(system)
     if "plan" in given or "faults" in given:
-        plan = given_plan(system, given, listener)
+        # In a campaign, the seed option is the first of many seeds, which replace that of the plan.
+        plan = given_plan(system, {name: given[name] for name in given if name != "seed" or not campaign}, listener)
         return lambda seed: _task(plan if seed is None else replace(plan, seed=seed), generated=False)
     make_task: TaskMaker = plugin_named(named).tasks(named, given, backend, simulated)
     return make_task

@@ -15,7 +15,9 @@ from harness.api.options import Duration, PathLike, SystemLike, check_positive, 
 from harness.api.planning import given_plan
 from harness.api.running import usable_cores
 from harness.backends.registry import find_backend, recorded_backend
+from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import HarnessFault, UserError
+from harness.findings.finding import kept_for
 from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import ensure_writable, find_run, read_environment
 from harness.runs.checking import render
@@ -126,7 +128,14 @@ def shrink(
     with interruptible(), tempfile.TemporaryDirectory(prefix=".shrink-", dir=directory) as scratch:
         jobs = jobs or (usable_cores() if virtual else 1)
         shrinker = Shrinker(
-            plan, budget or BUDGET, improved, runner=runner, seconds=seconds, jobs=jobs, scratch=Path(scratch)
+            plan,
+            budget or BUDGET,
+            improved,
+            runner=runner,
+            seconds=seconds,
+            jobs=jobs,
+            scratch=Path(scratch),
+            measure=True,
         )
         other_backend = run is not None and recorded_backend(plan, read_environment(run)).name != runner.backend
         try:
@@ -169,10 +178,16 @@ def _must_be_runnable(plan: Plan, run: Path | None, runner: Runner) -> None:
 
 
 def _recorded(run: Path | None, runner: Runner, other_backend: bool) -> Attempt | None:
-    """Return the recorded run as the starting point for shrinking in real time, where a failure may be hard to reproduce."""
-    if run is None or other_backend or runner.deterministic or not isinstance(runner, RecordedRunner):
+    """Return the recorded run as the starting point for shrinking, which saves its longest run."""
+    if run is None or other_backend or not isinstance(runner, RecordedRunner) or not (run / "results.json").is_file():
         return None
-    return runner.read(read_results(run), run) if (run / "results.json").is_file() else None
+    results = read_results(run)
+    programs = results.environment.get("programs", {})
+    if runner.deterministic and file_hashes(programs) != programs:
+        return None  # the record says nothing about a rebuilt program
+    attempt = runner.read(results, run)
+    symptom = kept_for(run)
+    return attempt.showing(symptom) if symptom else attempt
 
 
 def _save(result: ShrinkResult, last: Attempt, directory: Path) -> ShrinkResult:
@@ -203,7 +218,8 @@ def _confirm(result: ShrinkResult, runs: int, run: Path, listener: Listener) -> 
         raise Interrupted(result) from None
     text = f"failed in {failed} of {done} runs on backend {real.backend}"
     result = replace(result, confirmation=text if done else f"not tried on backend {real.backend}: {problem}")
-    write_shrink_facts(result, run)
+    if result.run:
+        write_shrink_facts(result, run)
     return result
 
 

@@ -14,7 +14,9 @@ from harness.api.options import Duration, Options, PathLike, SystemLike, check_p
 from harness.api.planning import TaskMaker, task_maker
 from harness.backends.registry import find_backend
 from harness.errors import UserError
+from harness.findings.known import read_known
 from harness.plugins.registry import plugin_for
+from harness.record.results import SHRUNK_RUN
 from harness.runs.checking import index_store, render, render_campaign
 from harness.runs.execute import execute
 from harness.runs.result import RunResult
@@ -25,9 +27,10 @@ from harness.search.dask_cluster import DaskExecutor, cluster_threads
 from harness.search.interrupt import interruptible
 from harness.search.memory import CampaignMemory
 from harness.search.reruns import explain_first_failure, find_causes
-from harness.search.runner import HANG_S, runner_for
+from harness.search.runner import HANG_S, Runner, runner_for
 from harness.search.tally import CampaignResult
 from harness.search.tasks import Task
+from harness.search.triage import SHRINK_S
 from harness.systems.resolve import named_system
 from nemesis.plan import Plan, scaled
 
@@ -57,6 +60,7 @@ def run(
     jobs: int | None = None,
     cluster: str | None = None,
     resume: PathLike | None = None,
+    known: PathLike | None = None,
     backend: str | None = None,
     store: PathLike = "store",
     listener: Listener | None = None,
@@ -72,6 +76,7 @@ def run(
     jobs: int | None = None,
     cluster: str | None = None,
     resume: PathLike | None = None,
+    known: PathLike | None = None,
     backend: str | None = None,
     store: PathLike = "store",
     listener: Listener | None = None,
@@ -85,19 +90,20 @@ def run(
     With ``runs`` or ``time_limit`` it runs a campaign over consecutive seeds and returns a ``CampaignResult``: ``jobs`` runs at
     a time (default 1), or on the Dask scheduler at the address ``cluster``. ``resume`` is the directory of an earlier
     campaign: the search continues with its memory and its next seed, and with its system and options unless you give others.
+    The findings that the file ``known`` lists are counted, but do not fail the campaign.
     """
     system, given, memory = _with_memory(resume, system, options)
     listener = listener or Listener()
     single = runs is None and time_limit is None
-    for flag, value in {"--jobs": jobs, "--cluster": cluster, "--continue": resume}.items():
+    for flag, value in {"--jobs": jobs, "--cluster": cluster, "--continue": resume, "--known": known}.items():
         if single and value is not None:
             raise UserError(f"{flag} needs --runs or --for")
-    make = task_maker(system, given, listener, backend=backend)
+    make = task_maker(system, given, listener, backend=backend, campaign=not single)
     if single:
         return _single(make(given.get("seed")), backend, Path(store), listener)
     seed = given["seed"] if "seed" in given else make(None).seed
     chosen = named_backend(make(seed).make_plan(), backend)
-    return _campaign(make, seed, chosen, Path(store), listener, runs, time_limit, jobs, cluster, memory)
+    return _campaign(make, seed, chosen, Path(store), listener, runs, time_limit, jobs, cluster, memory, known)
 
 
 def simulate(
@@ -110,7 +116,10 @@ def simulate(
     fail_fast: bool = False,
     hang: Duration | None = None,
     repeat_all: bool = False,
+    shrink_for: Duration | None = None,
+    corpus: bool = True,
     resume: PathLike | None = None,
+    known: PathLike | None = None,
     store: PathLike = "store",
     listener: Listener | None = None,
     **options: Unpack[Options],
@@ -118,13 +127,15 @@ def simulate(
     """Run a campaign in virtual time, on all cores. Every failure can be replayed exactly.
 
     It ends after ``runs`` runs or ``time_limit``, whichever comes first; by default after 100 runs (built-in Paxos: 1000).
-    ``fail_fast`` ends it at the first failure. Seeds start at 0. ``hang`` is the real time after which a run of the built-in
-    Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is deterministic. The other arguments
-    are those of ``run``.
+    ``fail_fast`` ends it at the first new finding. Otherwise each finding is shrunk on one core, for up to ``shrink_for``
+    (default four minutes; 0: not at all). Seeds start at 0. ``hang`` is the real time after which a run of the
+    built-in Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is deterministic. Without
+    ``corpus``, the search does not mutate earlier episodes. The other arguments are those of ``run``.
     """
     system, given, memory = _with_memory(resume, system, options)
     listener = listener or Listener()
-    make = task_maker(system, given, listener, simulated=True)
+    memory.sites.use_corpus = corpus
+    make = task_maker(system, given, listener, simulated=True, campaign=True)
     seed = given.get("seed", 0)
     backend = deterministic_backend(make(seed).make_plan())
     in_memory = runner_for(backend).in_memory
@@ -135,8 +146,16 @@ def simulate(
     if runs is None and time_limit is None:
         runs = IN_MEMORY_RUNS if in_memory else RUNS
     hang_s = HANG_S if hang is None else nanoseconds("hang", hang) / 1e9
-    more = {"hang_s": hang_s, "repeat_all": repeat_all, "fail_fast": fail_fast}
-    return _campaign(make, seed, backend, Path(store), listener, runs, time_limit, jobs, cluster, memory, **more)
+    more = {"hang_s": hang_s, "repeat_all": repeat_all, "fail_fast": fail_fast, "shrink_s": _shrink_s(shrink_for)}
+    return _campaign(make, seed, backend, Path(store), listener, runs, time_limit, jobs, cluster, memory, known, **more)
+
+
+def _shrink_s(shrink_for: Duration | None) -> float:
+    if shrink_for is None:
+        return SHRINK_S
+    if shrink_for in (0, "0", "0s", "0ns"):
+        return 0
+    return nanoseconds("shrink_for", shrink_for) / 1e9
 
 
 def _with_memory(
@@ -152,9 +171,10 @@ def _with_memory(
             )
         system, options = system or search.system, search.options | {"seed": search.next_seed} | options
     given = normalized(options)
-    search.system = (
-        shlex.quote(os.fspath(system)) if isinstance(system, os.PathLike) else system if isinstance(system, str) else ""
-    )
+    if isinstance(system, os.PathLike):
+        search.system = shlex.quote(os.fspath(system))
+    else:
+        search.system = system if isinstance(system, str) else ""
     if "plan" not in given and "faults" not in given:
         search.options = msgspec.to_builtins(options, enc_hook=str)
     return system, given, memory
@@ -197,6 +217,7 @@ def _campaign(
     jobs: int | None,
     cluster: str | None,
     memory: CampaignMemory,
+    known: PathLike | None,
     **more: Any,
 ) -> CampaignResult:
     """Run a campaign and write its reports. ``more`` is passed on to ``run_campaign``."""
@@ -208,8 +229,7 @@ def _campaign(
         raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name}")
     memory.search.name = name
     warn_of_limits(first, backend, listener)
-    if jobs is None:
-        jobs = cluster_threads(cluster) if cluster is not None else usable_cores() if runner.deterministic else 1
+    jobs = jobs or default_jobs(runner, cluster)
     with interruptible():
         result = run_campaign(
             map(make, itertools.islice(itertools.count(seed), runs)),
@@ -222,19 +242,32 @@ def _campaign(
             runner=runner,
             system=" ".join((system.name, *system.arguments)),
             memory=memory,
+            known=() if known is None else read_known(Path(known)),
             **more,
         )
         if not result.interrupted:
             explain_first_failure(runner, result, listener.step)
         for file in result.unwritten:
             listener.warning(f"could not write {file}; free some disk space, or choose another directory with --store")
-        kept = [Path(one.directory) for one in (*result.clusters, *result.undecided)]
-        warnings = render_campaign(Path(result.directory), [] if result.interrupted else kept[:MAX_REPORTS])
+        warnings = render_campaign(Path(result.directory), [] if result.interrupted else _reported_runs(result))
         for warning in (*warnings, *index_store(store)):
             listener.warning(warning)
     if result.interrupted:
         raise Interrupted(result)
     return result
+
+
+def _reported_runs(result: CampaignResult) -> list[Path]:
+    """A shrunk run comes before its original, whose report links to it."""
+    kept = [one.directory for one in result.findings] + [one.directory for one in (*result.clusters, *result.undecided)]
+    runs = list(dict.fromkeys(kept))[:MAX_REPORTS]
+    return [path for run in runs for path in (Path(run, SHRUNK_RUN), Path(run))]
+
+
+def default_jobs(runner: Runner, cluster: str | None) -> int:
+    if cluster is not None:
+        return cluster_threads(cluster)
+    return usable_cores() if runner.deterministic else 1
 
 
 def usable_cores() -> int:

@@ -5,16 +5,19 @@ from pathlib import Path
 from typing import Any
 
 import click
+import msgspec
 
 from harness.commands.output import MAX_SENTENCE, print_headline, print_warnings
 from harness.commands.progress import pace
 from harness.search.tally import CampaignResult
 from nemesis.strategies.names import descriptive
+from reports.findings import explanation, headline
 from reports.line_coverage import summary_line
+from reports.log_warnings import terminal_lines
 from reports.sites import reached
 from reports.wording import count, shown
 
-MAX_RULES_SHOWN = 10
+MAX_FINDINGS_SHOWN = 10
 MAX_POINTS_SHOWN = 5
 """The most coverage points ("situations") to list on one output line. The report lists all of them."""
 
@@ -25,6 +28,9 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
     return {name: getattr(result, name) for name in ("verdict", "exit_code", "sentence", *totals, *details)} | {
         "run_directory": result.directory,
         "reruns_equal": result.reruns - len(result.mismatches),
+        "findings": [msgspec.to_builtins(one) | {"rule": one.rule, "command": one.command} for one in result.findings],
+        "absent": result.absent,
+        "log_warnings": result.log_warnings,
         "clusters": [
             {"rule": one.rule, "count": one.count, "sentence": one.first.sentence, "run_directory": one.directory}
             for one in result.clusters
@@ -40,6 +46,7 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
 def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     print_warnings(warnings)
     print_headline(result.verdict, result.sentence)
+    _print_findings(result)
     click.echo(
         f"  {result.system} on backend {result.backend}: {count(result.commands, 'successful operation')} in "
         f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {result.processor_s:.1f} s"
@@ -48,18 +55,28 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     untested = (f"not tested: {one}" for one in result.untested)
     for line in (*_determinism(result), *_coverage(result), *coverage_lines(Path(result.directory)), *untested):
         click.echo(f"  {shown(line, MAX_SENTENCE)}")
-    for one in (*result.clusters[:MAX_RULES_SHOWN], *result.undecided):
-        verb = "report" if one in result.undecided else "replay" if one.rule.startswith("harness/") else "shrink"
+    for line in terminal_lines(result.log_warnings):
+        click.echo(f"  {line}")
+    for one in result.undecided:
         click.echo(f"  {one.count:5} × {one.rule}")
         sentence = shown(one.first.sentence, MAX_SENTENCE)
         click.echo(f"          first: seed {one.first.seed}, {descriptive(one.first.strategy)}: {sentence}")
-        click.echo(f"          torture {verb} {shlex.quote(one.directory)}")
-    if len(result.clusters) > MAX_RULES_SHOWN:
-        click.echo(f"  … and {count(len(result.clusters) - MAX_RULES_SHOWN, 'more rule')} in the report")
+        click.echo(f"          torture report {shlex.quote(one.directory)}")
     if result.trouble:
         click.echo(f"  ended early: {result.trouble}")
     click.echo(f"run        {result.directory}")
     click.echo(f"report     {result.report}")
+
+
+def _print_findings(result: CampaignResult) -> None:
+    for finding in result.findings[:MAX_FINDINGS_SHOWN]:
+        click.secho(f"  {finding.status:<6} {shown(headline(finding), MAX_SENTENCE)}", bold=True)
+        for line in filter(None, (explanation(finding), finding.command)):
+            click.echo(f"         {shown(line, MAX_SENTENCE)}")
+    if len(result.findings) > MAX_FINDINGS_SHOWN:
+        click.echo(f"  … and {count(len(result.findings) - MAX_FINDINGS_SHOWN, 'more finding')} in the report")
+    for name in result.absent:
+        click.echo(f"  known, but not seen: {shown(name, MAX_SENTENCE)}")
 
 
 def coverage_lines(directory: Path) -> list[str]:

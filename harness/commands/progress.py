@@ -84,6 +84,8 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         limit = "" if self._seconds is None else f"/{self._seconds:g}"
         others = "".join(f"  {number} {verdict.lower()}" for verdict, number in state.undecided.items())
         others += f"  repeating {state.repeating} to check exact replay" * bool(state.repeating)
+        if state.shrinking:
+            others += f"  shrinking {state.shrinking}"
         self._show(
             f"{state.wall_s:4.0f}{limit} s  {runs} ({pace(state.runs, state.wall_s)})  "
             f"{count(state.failures, 'failure')}{others}"

@@ -82,6 +82,12 @@ plan_options = option_group(
     ),
 )
 campaign_options = option_group(
+    click.option(
+        "--known",
+        type=click.Path(path_type=Path),
+        metavar="FILE",
+        help="Count the findings that this file lists, but do not fail on them.",
+    ),
     click.option("--cluster", metavar="ADDRESS", help="Run the campaign on this Dask scheduler's workers."),
     click.option(
         "--continue",

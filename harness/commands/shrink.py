@@ -83,6 +83,8 @@ def _summary(result: ShrinkResult) -> dict[str, Any]:
     runner = runner_for(result.backend)
     return {name: getattr(result, name) for name in (*copied, "shown", "share_runs", "confirmation", "summary")} | {
         "mistake_chance": None if runner.deterministic else 0.5 ** runner.tactics().tries,
+        "variations": result.variations,
+        "variations_failed": result.variations_failed,
         "faults": list(result.sentences),
         "plan": result.plan_file,
         "test": result.test_file,
@@ -105,6 +107,8 @@ def _print(result: ShrinkResult, warnings: list[str]) -> None:
     if result.share_runs:
         how = " with the same digest" if runner_for(result.backend).deterministic else ""
         click.echo(f"it failed{how} in {result.shown} of {result.share_runs} further runs")
+    if result.variations:
+        click.echo(f"under other seeds it failed {result.variations_failed} of {count(result.variations, 'variation')}")
     if result.confirmation:
         click.echo(f"in real time: {result.confirmation}")
     if result.stopped:
@@ -112,6 +116,6 @@ def _print(result: ShrinkResult, warnings: list[str]) -> None:
     print_warnings(warnings)
     again = f"torture replay --backend {result.backend} {shlex.quote(result.plan_file)}"
     files = {"plan": result.plan_file, "test": result.test_file, "report": _report(result)}
-    for name, text in (*files.items(), ("again", again)):
+    for name, text in (*files.items(), ("again", again), ("fixed?", f"torture retest {shlex.quote(result.plan_file)}")):
         if text:
             click.echo(f"{name:<7} {text}")

@@ -16,7 +16,12 @@ from harness.errors import UserError
 @plan_options
 @click.option("--runs", type=click.IntRange(1), help="Number of runs.  [default without --for: 100; Paxos: 1000]")
 @click.option("--for", "time_limit", type=Duration(), help="Start no run after this much real time.")
-@click.option("--fail-fast", is_flag=True, help="Start no run after the first failure.")
+@click.option("--fail-fast", is_flag=True, help="Start no run after the first new finding, and do not shrink it.")
+@click.option(
+    "--shrink-for",
+    type=Duration(zero=True),
+    help="The longest time for which one core shrinks a finding; 0: do not shrink.  [default: 4m]",
+)
 @jobs_option(None, "one for each core")
 @campaign_options
 @click.option("--duration", type=Duration(), help="Virtual time of load and faults in each run.")
@@ -24,6 +29,9 @@ from harness.errors import UserError
 @click.option("--seed", type=int, help="Seed of the first run; the others count up from it.  [default: 0]")
 @load_options
 @click.option("--repeat-all", is_flag=True, help="Run every plan twice and compare digests, not only a sample.")
+@click.option(
+    "--corpus/--no-corpus", default=True, help="Whether the search mutates episodes that reached something new."
+)
 @paxos_options
 @click.option(
     "--hang",
@@ -41,7 +49,7 @@ from harness.errors import UserError
 def command(lockstep: int, as_json: bool, **options: Any) -> int:
     """Run a system under many fault plans in virtual time, on all cores.
 
-    Failures are grouped by rule. The first of each group is kept with its report, and `torture replay` repeats it exactly.
+    Failures are grouped into findings. A run of each is kept and shrunk, so that `torture retest` can confirm a fix.
     Ctrl-C keeps the results so far. Sizes and durations that you do not set are chosen by the system and the strategy.
     """
     from harness.api.running import simulate

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.findings.symptoms import Failure
 from harness.paxos.oracles.situations import SITUATIONS
 from harness.paxos.system import make_parts
-from harness.record.results import Verdict
+from harness.record.results import Verdict, Violation
 from harness.record.store import environment, write_environment, write_plan
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.replay import Try, runner
@@ -96,6 +97,9 @@ class ProcessRunner(RecordedRunner):
 
     def attempt(self, plan: Plan, scratch: Path | None, *, generated: bool = False, limit_s: float = HANG_S) -> Attempt:
         return super().attempt(in_real_time(plan), scratch, generated=generated)
+
+    def symptoms(self, violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
+        return ()  # as in the simulator, the rule is the symptom
 
     def same_failure(self, rule: str, other: str) -> bool:
         return rule == other

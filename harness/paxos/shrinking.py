@@ -16,12 +16,22 @@ from msgspec.structs import replace
 from harness.errors import NOT_THE_TESTED_CODE
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.search.runner import HANG_S, Attempt, Begun, Best, Move, Moves, Runner, first_of_each_rule
-from harness.search.tactics import FEW_FAULTS, in_order, simpler_faults, with_fault, without_one_fault
+from harness.search.tactics import (
+    FEW_FAULTS,
+    drop_early_faults,
+    in_order,
+    leave_out_faults,
+    simpler_faults,
+    sweep,
+    with_fault,
+    without_one_fault,
+)
 from harness.search.time_limit import Hang, time_limit
-from nemesis.draws import Draw, below, between, choice, sample
+from nemesis.draws import Draw, below, between, choice, sample, stream
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members
 from nemesis.triggers import SIMULATOR_ONLY, WATCHABLE, ordinal, parse_trigger
+from nemesis.variations import variation
 from paxos_impl.mutants.registry import MutantError
 from paxos_impl.parts import CORRECT
 
@@ -29,13 +39,15 @@ TRIGGER_KINDS = ("leader", "prepare", "promised", "propose", "accepted", "chosen
 """Events that are useful in a trigger, the most informative first."""
 TRIGGER_COUNT_MAX = 20
 """A trigger such as "84th applied" explains no more than a timestamp does, so higher counts are not used."""
+ROUNDS = 2
+"""Each smaller plan is a different run, in which something else may be simplified. A third round rarely helps."""
 MANY_FAULTS = 5
+VARIATION_TIMEOUTS = 4
+"""A shrunk plan ends at its violation, so a variation runs longer by this many election timeouts."""
 LEAVE_OUT_REPLAYS = 30
 SEARCH_REPLAYS = 20
 PATIENT_REPLAYS = 150
 """The replay budget of the random search for rare bugs, where leaving out faults did not help."""
-SEEDS = 3
-"""Seeds tried per candidate, for bugs that depend on timing."""
 SEARCHED_FAULTS = 8
 """The random search picks from this many of the latest faults."""
 CANDIDATE_S = 5.0
@@ -46,9 +58,7 @@ CANDIDATE_TIMES = 20
 class SimulatorTactics:
     tries = 1
     final_runs = 0
-    many_faults = MANY_FAULTS
-    search_replays = (SEARCH_REPLAYS, PATIENT_REPLAYS)
-    leave_out_replays = LEAVE_OUT_REPLAYS
+    measured_runs = 30
 
     def __init__(self, *, as_recorded: bool = False) -> None:
         self._as_recorded = as_recorded
@@ -81,28 +91,53 @@ class SimulatorTactics:
             if clean or plan.mutant is None:
                 raise
             return Attempt("harness/raised", f"{type(error).__name__}: {error}")
-        if not run.violations:
-            return Attempt("", "")
-        first = run.violations[0]
         invoked = sum(row.type == "invoke" for row in simulation.observer.history)
         begun = {
             row.fault: Begun(row.time_ns, row.targets, simulation.nemesis.leader_at[row.fault])
             for row in run.faults
             if row.edge == "begin" and row.fault >= 0
         }
+        if not run.violations:
+            return Attempt("", "", begun=begun)
+        first = run.violations[0]
         violations = first_of_each_rule([first])
         return Attempt(first.rule, first.sentence, first.time_ns, run.healed_ns, invoked, begun, violations)
 
-    def cut(self, best: Best) -> Iterator[Move]:
-        return _cut_after_violation(best)
+    def variation(self, plan: Plan, number: int) -> Plan:
+        varied = variation(plan, number, strength=0.5)
+        duration_ns = varied.duration_ns + VARIATION_TIMEOUTS * plan.timing.election_timeout_ns
+        # Shrinking may have cut the time to recover down to what one seed needs.
+        settle_ns = plan.settle_ns and max(plan.settle_ns, Plan().settle_ns)
+        return replace(varied, duration_ns=duration_ns, settle_ns=settle_ns)
 
-    def suspects(self, best: Best) -> list[int]:
-        return in_order(best)
+    def reduce(self, best: Best) -> None:
+        """Cut what came after the violation, keep the latest faults, leave out groups of faults, and simplify the rest."""
+        draw = stream(f"{best.plan.seed}/shrink")
+        sweep(best, _cut_after_violation)
+        drop_early_faults(best)
+        self._search(best, draw, SEARCH_REPLAYS)
+        leave_out_faults(best, LEAVE_OUT_REPLAYS)
+        self._search(best, draw, PATIENT_REPLAYS)
+        sweep(best, _cut_after_violation)
+        for _ in range(ROUNDS):
+            helped = [sweep(best, moves) for moves in self.simplifications()]
+            sweep(best, _cut_after_violation)
+            if not any(helped):
+                return
+            if len(best.plan.faults) > FEW_FAULTS:
+                break
+        sweep(best, without_one_fault)
 
-    def with_only(self, best: Best, kept: Sequence[int], *, persist: bool) -> Iterator[Plan]:
-        plan = best.plan
-        faults = tuple(plan.faults[index] for index in kept)
-        return (replace(plan, faults=faults, seed=plan.seed + step) for step in range(SEEDS if persist else 1))
+    def _search(self, best: Best, draw: Draw, replays: int) -> None:
+        """While many faults remain, look for a few of them that fail under another seed."""
+        last_replay = best.replays + replays
+
+        def candidates() -> Iterator[Plan]:
+            while best.replays < last_replay and (plan := self.random_candidate(best, draw)) is not None:
+                yield plan
+
+        while len(best.plan.faults) > MANY_FAULTS and best.take_first(candidates()) is not None:
+            pass
 
     def random_candidate(self, best: Best, draw: Draw) -> Plan | None:
         """Return a plan that keeps only a few of the latest faults, moved near the start, or one that drops a few faults."""

@@ -6,7 +6,8 @@ from typing import Any
 def campaign_verdict(campaign: Any) -> str:
     """``campaign`` has the fields of campaign.json."""
     undecided = {group.rule: group.count for group in campaign.undecided}
-    if campaign.failures:
+    only_known = campaign.findings and not _new_findings(campaign)
+    if campaign.failures and not only_known:
         return "FAIL"
     if campaign.trouble or "ERROR" in undecided:
         return "ERROR"
@@ -21,8 +22,22 @@ def campaign_sentence(campaign: Any) -> str:
     if campaign.untested:
         others += "; some faults could not be tested"
     prefix = "interrupted: " if campaign.interrupted else ""
+    if campaign.findings:
+        prefix += f"{_counted_findings(campaign)}; "
     if campaign.failures:
         return f"{prefix}{campaign.failures:,} of {runs} broke a rule{others}"
     if campaign.trouble:
         return f"ended after {runs} without a violation: {campaign.trouble}"
     return f"{prefix}{runs}, no violation{others}"
+
+
+def _new_findings(campaign: Any) -> int:
+    return sum(one.status == "new" for one in campaign.findings)
+
+
+def _counted_findings(campaign: Any) -> str:
+    """Such as "1 new finding, 2 known"."""
+    new = _new_findings(campaign)
+    known = len(campaign.findings) - new
+    text = f"{new} new findings" if new > 1 else f"{new or 'no'} new finding"
+    return f"{text}, {known} known" if known else text

@@ -1,17 +1,18 @@
-"""Campaigns: many runs of any system on any backend, over many cores, with failures kept and grouped by rule.
+"""Campaigns: many runs of any system on any backend, over many cores, with failures grouped into findings.
 
 * Workers live as long as the campaign. The executor may be anything with the interface of ``concurrent.futures``.
 * If a worker dies, the unfinished tasks run again, each alone. If that fails too, the campaign ends and keeps what it
   found, unless a planted bug caused the crash, which counts as a failed run.
 * On a deterministic backend a sample of the runs is repeated, and the digests are compared. For an in-memory simulator a
   mismatch is a bug of the harness and ends the campaign. For real programs it is a leak of nondeterminism: every recorded
-  history is still valid, so the campaign goes on and reports it, and every failure is repeated too.
+  history is still valid, so the campaign goes on and reports it, and the first run of each finding is repeated too.
+* Shrinking a finding occupies one worker, while the others go on searching (``triage.py``).
 """
 
 import itertools
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,6 +22,8 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
+from harness.findings.grouping import Group
+from harness.findings.known import Known
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.campaign_store import CampaignStore
@@ -28,8 +31,10 @@ from harness.search.interrupt import deferred_interrupts
 from harness.search.memory import CampaignMemory
 from harness.search.pool import WORKER_BYTES, Pool, local_executor
 from harness.search.runner import HANG_S, Runner, discard_record, runner_for
+from harness.search.shrink_job import Shrunk, run_shrink_job
 from harness.search.tally import CampaignResult, CampaignState, FailureCluster
 from harness.search.tasks import RunRow, Task, code_hash, run_alone, run_batch
+from harness.search.triage import SHRINK_S, FailedTask, ShrinkBudget, Triage
 from nemesis.plan import Plan
 
 BATCH = 2
@@ -61,10 +66,13 @@ def run_campaign(
     repeat_all: bool = False,
     fail_fast: bool = False,
     memory: CampaignMemory | None = None,
+    known: Sequence[Known] = (),
+    shrink_s: float = SHRINK_S,
 ) -> CampaignResult:
     """Run tasks until they end, ``seconds`` have passed or the user interrupts. ``runner``: by default the simulator of the
     default system. ``system``: a name for reports. ``repeat_all``: check the digest of every run, not of a sample.
-    ``fail_fast``: start no run after the first failure. ``memory``: what earlier campaigns have learned.
+    ``fail_fast``: start no run after the first new finding. ``memory``: what earlier campaigns have learned. ``shrink_s``: the
+    longest time for which a finding is shrunk.
 
     A HarnessFault or UserError that ends the campaign early is raised after everything is written, unless failures were found:
     then its message is in the result's ``trouble``.
@@ -74,7 +82,9 @@ def run_campaign(
     limit = WORKER_BYTES if runner.in_memory else None  # Go and Java reserve far more address space than they use
     make = make_executor or (lambda: local_executor(jobs, limit))
     work = _Work(hang_s, code_hash(), runner, kept.scratch if make_executor is None else None)
-    campaign = _Campaign(tasks, kept, make, work, jobs, seconds, repeat_all, fail_fast, memory or CampaignMemory())
+    memory = memory or CampaignMemory()
+    triage = Triage(known, runner, kept, memory, ShrinkBudget(jobs, seconds, shrink_s))
+    campaign = _Campaign(tasks, kept, make, work, jobs, seconds, repeat_all, fail_fast, memory, triage)
     try:
         campaign.run(progress)
     finally:
@@ -117,6 +127,7 @@ class _Campaign:
     _repeat_all: bool
     _fail_fast: bool
     _memory: CampaignMemory
+    _triage: Triage
 
     def __post_init__(self) -> None:
         self._runner = self._work.runner
@@ -124,10 +135,11 @@ class _Campaign:
         self.interrupted = self._exhausted = False
         self.error: HarnessFault | UserError | None = None
         # A queued run starts even after the time limit, so slow runs are not queued.
-        self._batch_size, self._max_pending = (BATCH, 2 * self._jobs) if self._runner.in_memory else (1, self._jobs)
+        self._batch_size = BATCH if self._runner.in_memory else 1
+        self._max_pending = 2 * self._jobs if self._runner.in_memory else self._jobs
         self._errors = 0
         self._mismatches: list[tuple[Task, str]] = []
-        self._pool: Pool[_Batch] = Pool(self._make_executor)
+        self._pool: Pool[_Batch | Group[FailedTask]] = Pool(self._make_executor)
 
     def run(self, progress: Progress | None) -> None:
         try:
@@ -142,7 +154,9 @@ class _Campaign:
         except (HarnessFault, UserError) as error:
             self.error = error
         for batch, rows in self._pool.finished():
-            if not batch.digest:
+            if isinstance(batch, Group):
+                self._triage.finish(batch, rows)
+            elif not batch.digest:
                 self._add_all(batch.tasks, rows)
 
     def result(self, system: str) -> CampaignResult:
@@ -170,6 +184,9 @@ class _Campaign:
             tuple(sorted(state.untested)),
             self._runner.coverage_points,
             round(state.processor_s, 3),
+            findings=self._triage.grouping.findings(),
+            absent=self._triage.grouping.absent(),
+            log_warnings=state.log_warnings,
         )
 
     def _clusters(self, counts: Counter[str]) -> list[FailureCluster]:
@@ -193,7 +210,8 @@ class _Campaign:
     def _feed(self) -> bool:
         """Keep every worker busy. Returns whether any task is in progress."""
         over = self._seconds is not None and self.state.wall_s >= self._seconds
-        over |= self._fail_fast and self.state.failures > 0
+        over |= self._fail_fast and self._triage.has_new_finding
+        self._start_shrinks(is_over=over or self._exhausted)
         while not self._exhausted and not over and len(self._pool) < self._max_pending:
             batch = list(itertools.islice(self._tasks, self._batch_size))
             self._exhausted = len(batch) < self._batch_size
@@ -201,7 +219,28 @@ class _Campaign:
                 batch = [replace(task, memory=self._memory.packed()) for task in batch]
             if batch:
                 self._pool.submit(_Batch(batch), run_batch, batch, *self._work)
+        if not len(self._pool):
+            self._start_shrinks(is_over=True)
         return len(self._pool) > 0
+
+    def _start_shrinks(self, *, is_over: bool) -> None:
+        while len(self._pool) < self._max_pending:
+            chosen = self._triage.next_job(self.state.wall_s, is_over=is_over, only_for_verdict=self._fail_fast)
+            if chosen is None:
+                break
+            group, job = chosen
+            self._pool.submit(group, run_shrink_job, job, self._runner)
+        self.state.shrinking = len(self._triage.shrinking)
+
+    def _finish_shrink(self, group: Group[FailedTask], result: Callable[[], Shrunk]) -> None:
+        """An error in shrinking must not end the search. The finding is then reported without a plan."""
+        try:
+            shrunk = result()
+        except (Exception, SystemExit) as error:
+            shrunk = None
+            group.finding.sentence += f" It could not be shrunk: {str(error) or type(error).__name__}"
+        with deferred_interrupts():
+            self._triage.finish(group, shrunk)
 
     def _collect(self, timeout_s: float) -> None:
         began_s = time.monotonic()
@@ -212,7 +251,10 @@ class _Campaign:
         first_error: HarnessFault | UserError | None = None
         for batch, result in done:
             try:
-                self._add_result(batch, result)
+                if isinstance(batch, Group):
+                    self._finish_shrink(batch, result)
+                else:
+                    self._add_result(batch, result)
             except (HarnessFault, UserError) as error:  # a batch that ended at the same time may have found something
                 first_error = first_error or error
         if first_error is not None:
@@ -244,15 +286,17 @@ class _Campaign:
                 self._store.add(task, row)
                 if row.learned:
                     self._memory.add(row.learned, task.seed)
+                is_new = bool(row.rule) and self._triage.add(task, row)
+                if row.learned:
                     self._store.save(self._memory)
             self._errors = self._errors + 1 if row.undecided == Verdict.ERROR else 0
-            if self._is_repeated(row) and not self.interrupted and self.error is None:
+            if self._is_repeated(row, is_new) and not self.interrupted and self.error is None:
                 # Repeat the stored plan, as a replay would.
                 stored = task if row.plan is None else Task(task.strategy, task.seed, plan=row.plan)
                 self._pool.submit(_Batch([stored], row.digest), run_batch, [stored], *self._work)
                 self.state.repeating += 1
 
-    def _is_repeated(self, row: RunRow) -> bool:
+    def _is_repeated(self, row: RunRow, is_new_finding: bool) -> bool:
         if not row.digest or row.undecided == Verdict.ERROR:
             return False
         if self._repeat_all:
@@ -260,7 +304,7 @@ class _Campaign:
         if self._runner.in_memory:
             return self.state.runs % RERUN_ONE_IN == 1
         first = 1 if self._seconds is None else 0  # under a time limit, do not spend one of few runs on a repeat
-        return bool(row.rule) or self.state.runs % RERUN_PROGRAMS_ONE_IN == first
+        return is_new_finding or self.state.runs % RERUN_PROGRAMS_ONE_IN == first
 
     def _compare(self, task: Task, digest: str, row: RunRow) -> None:
         discard_record(row.directory)

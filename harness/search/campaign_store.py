@@ -6,17 +6,23 @@ If a write fails, that is noted and the campaign continues, because its verdict 
 import re
 import shutil
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import msgspec
 
 from harness.errors import writing_to
+from harness.findings.finding import SYMPTOM_FILE
 from harness.record.store import environment, link_latest, new_run_directory, write_environment
 from harness.search.interrupt import deferred_interrupts
 from harness.search.memory import CampaignMemory
 from harness.search.runner import Attempt, Runner, discard_record
+from harness.search.shrink import ShrinkResult
+from harness.search.shrunk import write_shrunk, write_shrunk_run
 from harness.search.tally import CampaignResult
-from harness.search.tasks import RunRow, Task, unpack
+from harness.search.tasks import RunRow, Task, extracted, unpack
+from nemesis.reproducer import Symptom
 
 KEPT_IN_REAL_TIME = 5
 """How many failed runs are kept for each rule. A deterministic backend keeps one, since seeds reproduce the others."""
@@ -34,7 +40,7 @@ class CampaignStore:
         """The directory of the first run for each violated rule, and for the verdicts INCONCLUSIVE and ERROR."""
         self._runner = runner
         self._counts: Counter[str] = Counter()
-        self._pending: list[tuple[Task, RunRow, Path]] = []
+        self._pending: dict[Path, tuple[Task, RunRow]] = {}
         self._rows_failed = False
         with writing_to(self.directory):
             write_environment(self.directory, environment())
@@ -43,20 +49,52 @@ class CampaignStore:
         link_latest(store / name, self.directory)
 
     def add(self, task: Task, row: RunRow) -> None:
+        """Write the row, and keep the first runs of each rule. The caller keeps or discards any other failed run."""
         self._write_row(row)
         group = row.rule or row.undecided
         if not group:
             return
         self._counts[group] += 1
-        if self._counts[group] > (KEPT_IN_REAL_TIME if row.rule and not self._runner.deterministic else 1):
+        if self._counts[group] <= (KEPT_IN_REAL_TIME if row.rule and not self._runner.deterministic else 1):
+            self.first.setdefault(group, self.keep(task, row))
+        elif not row.rule:
             discard_record(row.directory)
-            return
-        label = "failure-" + re.sub(r"[^\w.-]", "-", row.rule)[:120] if row.rule else group.lower()
+
+    def keep(self, task: Task, row: RunRow, symptom: Symptom | None = None) -> Path:
+        """Keep the run, if that has not been done yet, and return its directory. ``symptom``: what it is kept for."""
+        label = "failure-" + re.sub(r"[^\w.-]", "-", row.rule)[:120] if row.rule else row.undecided.lower()
         kept = self.directory / f"{label}-{row.seed}"
-        self.first.setdefault(group, kept)
-        self._pending.append((task, row, kept))
+        if not kept.exists():
+            self._pending[kept] = task, row
         if not self._runner.in_memory:  # an in-memory run is kept by running it again, which can wait
             self._keep_pending()
+        if symptom is not None and row.attempt is not None and len(row.attempt.symptoms) > 1:
+            with self._noting_errors(kept):
+                (kept / SYMPTOM_FILE).write_bytes(msgspec.json.encode(symptom))
+        return kept
+
+    def keep_shrunk(self, run: Path, result: ShrinkResult, archive: bytes) -> str:
+        """Store a shrunk plan beside the run that it came from. Returns its file, or "" if it could not be written."""
+        self._keep_pending()
+        with self._noting_errors(run):
+            plan_file, _ = write_shrunk(result, run)
+            record = Attempt("", "", directory=extracted(archive, self.scratch)) if archive else None
+            write_shrunk_run(result, run, record)
+            return str(plan_file)
+        return ""
+
+    def release(self, directory: str) -> None:
+        """Delete a run that no finding needs, unless it is the first of its rule."""
+        if Path(directory) not in self.first.values():
+            self._pending.pop(Path(directory), None)
+            discard_record(directory)
+
+    @contextmanager
+    def _noting_errors(self, run: Path) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            self.unwritten.append(f"{run.name}: {error.strerror}")
 
     def _write_row(self, row: RunRow) -> None:
         if self._rows_failed:
@@ -78,14 +116,14 @@ class CampaignStore:
                 self.unwritten.append(problem)
 
     def _keep_pending(self) -> None:
-        while self._pending:
-            with deferred_interrupts():
-                task, row, kept = self._pending.pop(0)
-                try:
-                    attempt = Attempt(row.rule, row.sentence, directory=unpack(row, self.scratch).directory)
-                    self._runner.keep(task.make_plan(), attempt, kept)
-                except OSError as error:
-                    self.unwritten.append(f"{kept.name}: {error.strerror}")
+        for kept in list(self._pending):
+            with deferred_interrupts(), self._noting_errors(kept):
+                task, row = self._pending.pop(kept)
+                plan = row.plan or task.make_plan()
+                attempt = Attempt(row.rule, row.sentence, directory=unpack(row, self.scratch).directory)
+                if attempt.directory and not Path(attempt.directory).exists():  # it was deleted as a likely duplicate
+                    attempt = self._runner.attempt(plan, self.scratch)
+                self._runner.keep(plan, attempt, kept)
 
     def close(self, *, keep_scratch: bool) -> None:
         """Store the pending runs. Set ``keep_scratch`` if an error message may refer to the logs of an unfinished run."""

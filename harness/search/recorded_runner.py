@@ -3,19 +3,25 @@
 import shutil
 import tempfile
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from pkgutil import resolve_name
 
+import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
-from harness.record.results import Results, Violation, times_ns
+from harness.checkers.recorded import evidence
+from harness.findings.symptoms import Failure, failures_in
+from harness.record.results import Results, Verdict, Violation, times_ns
+from harness.record.rows import FaultEvent, RecordedRun
 from harness.runs.checking import check_run
 from harness.runs.execute import execute
-from harness.search.blackbox_tactics import BlackBoxTactics
 from harness.search.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first_of_each_rule
+from harness.search.shrinking.anchors import Trail
+from harness.search.shrinking.tactics import BlackBoxTactics
 from nemesis.plan import Plan, load_plan
+from nemesis.reproducer import SourceLine, Symptom
 
 MISMATCH_TRIES = 3
 DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
@@ -60,17 +66,15 @@ class RecordedRunner:
             detectable_ns[one.rule] = min(time_ns, detectable_ns.get(one.rule, time_ns))
         violations = tuple(replace(one, time_ns=detectable_ns[one.rule]) for one in first_of_each_rule(found))
         first = violations[0] if violations else Violation("", results.sentence)
+        rows = RecordedRun(directory).faults() if found else []
+        final_cuts_ns = (row.time_ns - results.started_ns for row in rows if row.fault < 0 and row.edge == "begin")
         return Attempt(
             first.rule,
             first.sentence,
             first.time_ns,
             healed_ns=results.healed_ns or 0,
             operations=results.counts.get("by_type", {}).get("ok", 0),
-            begun={
-                fault.index: Begun(fault.begin_ns, fault.targets, "", fault.end_ns)
-                for fault in (*results.faults, *results.verifications)
-                if fault.begin_ns is not None
-            },
+            begun=_begun(results, rows, Trail(directory, results.started_ns) if found else None),
             violations=violations,
             verdict=results.verdict,
             digest=str(results.environment.get("digest", "")),
@@ -80,7 +84,18 @@ class RecordedRunner:
             by_role=next((check.stats["by_role"] for check in results.checks if "by_role" in check.stats), None),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
             backend_processor_s=results.environment.get("processor_s", 0.0),
+            symptoms=self.symptoms(found, directory, results.started_ns),
+            final_cut_ns=next(final_cuts_ns, None),
+            warnings=results.warnings,
+            unchecked=_unchecked(results),
+            lines=msgspec.convert(results.environment.get("source_lines", ()), tuple[SourceLine, ...]),
         )
+
+    def symptoms(self, violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
+        failures = failures_in(violations, directory, started_ns)
+        if self._wanted is None:
+            return failures
+        return tuple(replace(one, symptom=Symptom(one.symptom.rule, "wanted")) for one in failures)
 
     def keep(self, plan: Plan, attempt: Attempt, directory: Path) -> None:
         shutil.move(attempt.directory, directory)
@@ -113,6 +128,32 @@ def kinds_of_rules(rules: Iterable[str]) -> frozenset[str]:
         family = rule.partition("/")[0]
         kinds.update(KINDS.get(family, (family,)), (DATA,) if rule in UNUSABLE_DISK_RULES else ())
     return frozenset(kinds)
+
+
+def _begun(results: Results, rows: Sequence[FaultEvent], trail: Trail | None) -> dict[int, Begun]:
+    elections = [row for row in rows if row.kind == "leader" and row.targets]
+    begun = {}
+    for fault in (*results.faults, *results.verifications):
+        if fault.begin_ns is None or "unsupported" in fault.evidence:
+            continue
+        leaders = [row.targets[0] for row in elections if row.time_ns <= results.started_ns + fault.begin_ns]
+        begun[fault.index] = Begun(
+            fault.begin_ns,
+            fault.targets,
+            leader=leaders[-1] if leaders else "",
+            end_ns=fault.end_ns,
+            landed=fault.landed,
+            triggered_by=fault.evidence.get("triggered_by", ""),
+            anchors=trail.anchors(fault.begin_ns, fault.targets) if trail else (),
+        )
+    return begun
+
+
+def _unchecked(results: Results) -> str:
+    for check in results.checks:
+        if check.verdict is Verdict.INCONCLUSIVE and check.name != evidence.NAME and not check.not_tested:
+            return f"{check.name}: {check.summary}"
+    return ""
 
 
 def _ends_ns(violation: Violation, started_ns: int) -> list[int]:

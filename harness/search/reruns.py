@@ -65,6 +65,9 @@ def explain_first_failure(runner: Runner, campaign: CampaignResult, announce: Ca
         if results := find_causes(runner, Path(cluster.directory), announce):
             found = (one for one in results.violations if one.rule == cluster.rule)
             cluster.first = replace(cluster.first, sentence=next(found).sentence)
+            for finding in campaign.findings:
+                if (finding.directory, finding.rule) == (cluster.directory, cluster.rule):
+                    finding.sentence = cluster.first.sentence
             with suppress(OSError):
                 write_json(Path(campaign.directory, "campaign.json"), campaign)
 

@@ -12,17 +12,30 @@ from pathlib import Path
 from typing import Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
+from harness.findings.symptoms import Failure, is_similar
 from harness.plugins.registry import plugin_deployed_as
+from harness.record.log_warnings import LogWarnings
 from harness.record.results import Results, Verdict, Violation
-from nemesis.draws import Draw
 from nemesis.plan import Plan
+from nemesis.reproducer import SourceLine, Symptom
 
 HANG_S = 60.0
 """An in-memory run that takes longer than this in real time is considered hung."""
 Wanted = Callable[[Results, Path], Sequence[Violation]]
 """Selects the violations that count, given a run's results and directory."""
+
+
+class Anchor(msgspec.Struct, frozen=True):
+    """A site that a node passed ``delay_ns`` before a fault began."""
+
+    node: str
+    site: str
+    delay_ns: int
+    previous_ns: int
+    """When the node had passed it the time before; 0 if never."""
 
 
 class Begun(msgspec.Struct, frozen=True):
@@ -34,6 +47,10 @@ class Begun(msgspec.Struct, frozen=True):
     """The leader when the fault began; empty if there was none or it is unknown."""
     end_ns: int | None = None
     """When the fault ended, if that is known."""
+    landed: bool = True
+    """Whether it took effect."""
+    triggered_by: str = ""
+    anchors: tuple[Anchor, ...] = ()
 
 
 class Attempt(msgspec.Struct, frozen=True):
@@ -65,6 +82,37 @@ class Attempt(msgspec.Struct, frozen=True):
     """The processor time of the run's processes that are not children of the caller."""
     by_role: dict[str, int] | None = None
     """Number of effective faults, keyed by "<fault kind> <node role>". None if the roles are not known."""
+    symptoms: tuple[Failure, ...] = ()
+    """The distinct failures, the earliest first. Empty if the runner tells failures apart by their rule alone."""
+    final_cut_ns: int | None = 0
+    """When the final power cut began; None if it never did, and 0 if that is unknown."""
+    unchecked: str = ""
+    """Why a check of the system's behaviour was inconclusive, if one was."""
+    lines: tuple[SourceLine, ...] = ()
+    """The source lines that the plan's triggers name."""
+    warnings: LogWarnings | None = None
+
+    @property
+    def failures(self) -> tuple[Failure, ...]:
+        if self.symptoms or not self.rule:
+            return self.symptoms
+        violations = self.violations or (Violation(self.rule, self.sentence, self.time_ns),)
+        return tuple(Failure(Symptom(one.rule, one.rule), one.sentence, one.time_ns) for one in violations)
+
+    def showing(self, symptom: Symptom) -> Attempt | None:
+        """The attempt reduced to its failure with that symptom, or else a similar one; None if it has neither."""
+        similar = [one for one in self.failures if is_similar(symptom, one.symptom)]
+        if not similar:
+            return None
+        failure = min(similar, key=lambda one: one.symptom != symptom)
+        return replace(
+            self,
+            rule=failure.symptom.rule,
+            sentence=failure.sentence,
+            time_ns=failure.time_ns,
+            cause_ns=failure.since_ns,
+            symptoms=(failure,),
+        )
 
     @property
     def rules(self) -> tuple[str, ...]:
@@ -111,9 +159,19 @@ class Best(Protocol):
 
     plan: Plan
     last: Attempt
+    replays: int
 
     def count_replay(self) -> None:
         """Charge an extra run to the budget."""
+
+    def take_first(self, candidates: Iterable[Plan]) -> int | None:
+        """Make the first candidate that still fails the best plan. Returns its position, or None if all pass."""
+
+    def failing(self, plans: Sequence[Plan]) -> list[tuple[Plan, Attempt]]:
+        """Run the plans, and return those that fail in the same way. The best plan stays as it is."""
+
+    def adopt(self, plan: Plan, attempt: Attempt) -> None:
+        """Make a plan that has failed the best one."""
 
 
 Moves = Callable[[Best], Iterator[Move]]
@@ -124,12 +182,8 @@ class Tactics(Protocol):
     """How often a candidate is run before it is rejected."""
     final_runs: int
     """How often the result is run again, to see how reliably it fails."""
-    many_faults: int
-    """The random search runs while more faults than this remain."""
-    search_replays: tuple[int, int]
-    """The number of runs allowed for the random search, before and after delta debugging."""
-    leave_out_replays: int
-    """The number of runs allowed for delta debugging."""
+    measured_runs: int
+    """The least number of variations from which the result's failure rate is measured."""
 
     def attempt(self, runner: Runner, plan: Plan, scratch: Path) -> Attempt:
         """Run a candidate. May be called in a worker process."""
@@ -137,20 +191,11 @@ class Tactics(Protocol):
     def confirms(self, best: Best, candidate: Plan) -> bool:
         """Whether to accept a candidate that has reproduced the failure."""
 
-    def cut(self, best: Best) -> Iterator[Move]:
-        """Yield candidates that drop everything after the violation."""
+    def reduce(self, best: Best) -> None:
+        """Offer ever smaller plans to ``best``, which raises an exception when its budget ends."""
 
-    def suspects(self, best: Best) -> list[int]:
-        """Indexes of the faults that may have caused the violation, in the order in which they began."""
-
-    def with_only(self, best: Best, kept: Sequence[int], *, persist: bool) -> Iterator[Plan]:
-        """Yield plans that keep only the faults with these indexes. ``persist``: try harder, with more seeds."""
-
-    def random_candidate(self, best: Best, draw: Draw) -> Plan | None:
-        """A much smaller plan under a new seed; None if there is none."""
-
-    def simplifications(self) -> Sequence[Moves]:
-        """What to try once few faults remain."""
+    def variation(self, plan: Plan, number: int) -> Plan:
+        """A variation of a shrunk plan. Measuring and retesting use the same kind, so that the measured rate applies."""
 
 
 def runner_for(backend: str) -> Runner:

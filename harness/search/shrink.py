@@ -1,18 +1,10 @@
 """Shrinking: the smallest plan that still fails in the same way, on any backend.
 
-The steps, in order:
-
-1. Cut what came after the violation.
-2. Keep only the latest few faults.
-3. If many faults remain, search for a few of them that fail under another seed.
-4. Leave out ever smaller groups of faults (delta debugging), then search again.
-5. Simplify what remains, for at most ``ROUNDS`` rounds.
-
-The backend's ``Tactics`` supply the candidates of each step. With several jobs, candidates run side by side and the first
-one in order that fails is taken, so on a deterministic backend the number of jobs affects only how soon the budget runs out.
+The backend's ``Tactics`` offer the candidates. This module runs them, keeps the best plan, enforces the budget, and finally
+measures how often the result fails. With several jobs, candidates run side by side and the first one in order that fails is
+taken, so on a deterministic backend the number of jobs affects only how soon the budget runs out.
 """
 
-import functools
 import itertools
 import tempfile
 import time
@@ -23,19 +15,27 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
+from harness.findings.symptoms import is_same
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
-from harness.search.pool import Pool, WorkerDied, local_executor
-from harness.search.runner import Attempt, Moves, Runner, Tactics, discard_record, runner_for
-from harness.search.tactics import FEW_FAULTS, in_order, without_one_fault
+from harness.search.runner import Attempt, Runner, Tactics, discard_record, runner_for
+from harness.search.tactics import in_order
+from harness.search.trials import Trials, missed_faults
 from nemesis.describe import describe
-from nemesis.draws import Draw, stream
 from nemesis.narrative import narrative
 from nemesis.plan import Plan, PlanError, encode_plan, validate
+from nemesis.reproducer import Reproducer, Symptom
 
 BUDGET = 400
-ROUNDS = 2
-"""Each smaller plan is a different run, in which something else may be simplified. A third round rarely helps."""
+SEARCH_SHARE = 0.8
+"""The share of a time limit that goes to the search. The rest is for measuring the result."""
+OVERTIME_SHARE = 0.1
+"""How much longer the measurement may take, if it has too few runs at the time limit."""
+ENOUGH_FAILURES = 5
+MAX_MEASURED_FACTOR = 5
+"""A plan that rarely fails is measured until it has failed ``ENOUGH_FAILURES`` times, or for this many times as long."""
+FIRST_MEASURED = 1_000_000
+"""The number of the first measured variation. The search has not seen these, so its luck does not inflate the rate."""
 SEEDS_TO_REPRODUCE = 8
 """A failure from another backend depends on timing, so it is looked for under this many seeds."""
 MAX_CONSECUTIVE_ERRORS = 3
@@ -74,6 +74,10 @@ class ShrinkResult(msgspec.Struct, frozen=True):
     """The run directory of the plan, with its report."""
     summary: str = ""
     """What the remaining faults did, and where in the program, in one sentence."""
+    variations: int = 0
+    """How many variations of the plan were run under other seeds."""
+    variations_failed: int = 0
+    """How many of them failed in the same way."""
 
     @property
     def exit_code(self) -> int:
@@ -84,11 +88,16 @@ class _Stop(Exception):
     """Shrinking ends early; the text says why."""
 
 
+class _Enough(Exception):
+    """The caller needs no smaller plan."""
+
+
 class Shrinker:
     """Shrinks one plan. ``plan`` and ``last`` are always the best plan so far and its run, even after an interrupt.
 
     ``budget`` and ``seconds`` bound the search. ``progress`` is called with each smaller plan. Runs are recorded below
     ``scratch``, and only the record of ``last`` is kept there. ``as_recorded``: count only violations that a record shows.
+    ``measure``: store the failure rate in the plan. ``enough`` ends the search when it accepts a plan and its run.
     """
 
     def __init__(
@@ -103,6 +112,8 @@ class Shrinker:
         seconds: float | None = None,
         jobs: int = 1,
         scratch: Path | None = None,
+        measure: bool = False,
+        enough: Callable[[Plan, Attempt], bool] | None = None,
     ) -> None:
         self.plan = plan
         self.budget = budget
@@ -112,8 +123,12 @@ class Shrinker:
         self.last = Attempt("", "")
         self.runner = runner or runner_for(search_backend(plan))
         self._tactics = tactics or self.runner.tactics(as_recorded=as_recorded)
-        self._jobs = 1 if self.runner.in_memory else jobs
-        self._pool: Pool[int] = Pool(lambda: local_executor(self._jobs, None))
+        self._jobs = jobs
+        self._trials: Trials
+        self._symptom = Symptom("", "")
+        self._measures = measure
+        self._enough = enough
+        self._measured: Reproducer | None = None
         self._scratch = scratch
         self._seconds = seconds
         self._began_s = time.monotonic()
@@ -124,25 +139,36 @@ class Shrinker:
     def shrink(self, recorded: Attempt | None = None, *, other_seeds: bool = False) -> ShrinkResult:
         """``recorded``: a failed run of the plan on this backend, so the first run can be skipped. ``other_seeds``: if the plan
         passes, try it under other seeds. Raises UserError if the plan cannot be run to its end."""
-        with tempfile.TemporaryDirectory(prefix="torture-shrink-") as temporary, self._pool:
-            self._scratch = self._scratch or Path(temporary)
+        with (
+            tempfile.TemporaryDirectory(prefix="torture-shrink-") as temporary,
+            Trials(self.runner, self._tactics, self._jobs, self._scratch or Path(temporary)) as self._trials,
+        ):
             stopped = ""
             try:
                 self._begin(recorded, other_seeds)
                 if self.rule:
-                    self._search_all()
+                    self._tactics.reduce(self)
+            except _Enough:
+                return self.result("the failure was recognized")
             except _Stop as stop:
                 stopped = str(stop)
             if not self.rule:
                 return self.result(stopped)
             shown = self._repeat()
+            if self._measures:
+                self._measure()
             return replace(self.result(stopped), shown=shown, share_runs=self._tactics.final_runs)
+
+    def _reproducer(self) -> Reproducer:
+        symptoms = tuple(one.symptom for one in self.last.failures[:1])
+        return self._measured or Reproducer(symptoms, self.runner.backend, lines=self.last.lines)
 
     def result(self, stopped: str) -> ShrinkResult:
         begun, faults = self.last.begun, self.plan.faults
         targets = [begun[index].targets if index in begun else () for index in range(len(faults))]
+        reproducer = self._reproducer()
         return ShrinkResult(
-            self.plan,
+            replace(self.plan, reproducer=reproducer) if self._measures and self.rule else self.plan,
             self.last.rule or None,
             self.last.sentence if self.rule else "",
             self._faults_before,
@@ -154,20 +180,25 @@ class Shrinker:
             self.runner.backend,
             stopped=stopped,
             summary=narrative((faults[index], targets[index]) for index in in_order(self)) if self.rule else "",
+            variations=reproducer.variations,
+            variations_failed=reproducer.failed,
         )
 
     def count_replay(self) -> None:
         if self.replays >= self.budget:
             raise _Stop(f"the budget of {self.budget} runs was used up (--budget)")
-        if self.rule and self._seconds is not None and time.monotonic() - self._began_s > self._seconds:
+        if self.rule and self._has_used(SEARCH_SHARE):
             raise _Stop(f"the time limit of {self._seconds:g} s was reached (--for)")
         self.replays += 1
+
+    def _has_used(self, share: float) -> bool:
+        return self._seconds is not None and time.monotonic() - self._began_s > share * self._seconds
 
     # -- steps --------------------------------------------------------------------------------------------------------
 
     def _begin(self, recorded: Attempt | None, other_seeds: bool) -> None:
         if recorded is not None and recorded.rule:
-            self.last, self.rule = recorded, recorded.rule
+            self._start_from(self.plan, recorded)
             return
         seeds = range(SEEDS_TO_REPRODUCE if other_seeds else 1)
         plans = [replace(self.plan, seed=self.plan.seed + step) for step in seeds] * self._tactics.tries
@@ -176,96 +207,43 @@ class Shrinker:
             (attempt,) = self._run([plan])
             must_be_runnable(attempt.rule, attempt.sentence)
             if attempt.rule:
-                self.plan, self.last, self.rule = plan, attempt, attempt.rule
+                self._start_from(attempt.plan if plan.storm and attempt.plan else plan, attempt)
                 return
             if attempt.verdict is Verdict.ERROR:
                 raise HarnessFault(attempt.sentence)
             discard_record(attempt.directory)
 
-    def _search_all(self) -> None:
-        tactics = self._tactics
-        draw = stream(f"{self.plan.seed}/shrink")
-        self._sweep(tactics.cut)
-        self._drop_early_faults()
-        self._search(draw, tactics.search_replays[0])
-        self._leave_out_faults()
-        self._search(draw, tactics.search_replays[1])
-        self._sweep(tactics.cut)
-        for _ in range(ROUNDS):
-            helped = [self._sweep(moves) for moves in tactics.simplifications()]
-            self._sweep(tactics.cut)
-            if not any(helped):
+    def _start_from(self, plan: Plan, attempt: Attempt) -> None:
+        self._symptom = attempt.failures[0].symptom
+        self.plan = plan
+        self.last = attempt.showing(self._symptom) or attempt
+        self.rule = self.last.rule
+
+    def _measure(self) -> None:
+        """Run variations of the result. They are not charged to the budget."""
+        least = self._tactics.measured_runs
+        numbers = iter(range(FIRST_MEASURED, FIRST_MEASURED + least * MAX_MEASURED_FACTOR))
+        while batch := [
+            self._tactics.variation(self.plan, one) for one in itertools.islice(numbers, self._trials.jobs)
+        ]:
+            so_far = self._reproducer()
+            if so_far.variations >= least and (so_far.failed >= ENOUGH_FAILURES or self._has_used(1)):
                 return
-            if len(self.plan.faults) > FEW_FAULTS:
-                break
-        self._sweep(without_one_fault)
-
-    def _sweep(self, moves: Moves) -> bool:
-        """Try every move once. After one succeeds, the rest are generated again from the smaller plan."""
-        failed: set[str] = set()
-        helped = False
-        while True:
-            names: list[str] = []
-
-            def untried(names: list[str] = names) -> Iterator[Plan]:
-                for name, candidate in moves(self):
-                    if name not in failed and name not in names:
-                        names.append(name)
-                        yield candidate
-
-            taken = self._take_first(untried())
-            if taken is None:
-                return helped
-            failed.update(names[:taken])
-            helped = True
-
-    def _drop_early_faults(self) -> None:
-        """Try to keep only the latest few faults, or else the later half, three quarters or seven eighths."""
-        if self._keep_latest(range(FEW_FAULTS + 1), persist=False):
-            return
-        while (count := len(self.plan.faults)) > FEW_FAULTS:
-            if not self._keep_latest(sorted({count // 2, count - count // 4, count - count // 8}), persist=True):
+            if self._has_used(1 + OVERTIME_SHARE):
                 return
-
-    def _keep_latest(self, counts: Iterable[int], *, persist: bool) -> bool:
-        latest = self._tactics.suspects(self)
-        subsets = (sorted(latest[max(0, len(latest) - keep) :]) for keep in counts if keep < len(self.plan.faults))
-        return self._take_subset(subsets, persist)
-
-    def _leave_out_faults(self) -> None:
-        """Delta debugging: leave out ever smaller groups, the earliest first."""
-        pieces = 2
-        last_replay = self.replays + self._tactics.leave_out_replays
-        while (count := len(self.plan.faults)) > 1 and self.replays < last_replay:
-            size = -(-count // pieces)
-            starts = itertools.takewhile(lambda _: self.replays < last_replay, range(0, count, size))
-            subsets = ([*range(start), *range(start + size, count)] for start in starts)
-            if self._take_subset(subsets, size == 1 and count > FEW_FAULTS):
-                pieces = max(2, pieces - 1)
-            elif size == 1:
-                return
-            else:
-                pieces = min(count, pieces * 2)
-
-    def _search(self, draw: Draw, replays: int) -> None:
-        last_replay = self.replays + replays
-
-        def candidates() -> Iterator[Plan]:
-            while self.replays < last_replay and (plan := self._tactics.random_candidate(self, draw)) is not None:
-                yield plan
-
-        while len(self.plan.faults) > self._tactics.many_faults and self._take_first(candidates()) is not None:
-            pass
+            for attempt in self._run(batch):
+                discard_record(attempt.directory)
+                self._measured = _counted(self._reproducer(), self.plan, attempt)
 
     def _repeat(self) -> int:
         """How many further runs of the result fail as well. They are not charged to the budget."""
         shown = 0
         plans = iter([self.plan] * self._tactics.final_runs)
-        while batch := list(itertools.islice(plans, self._jobs)):
+        while batch := list(itertools.islice(plans, self._trials.jobs)):
             self.replays += len(batch)
             for attempt in self._run(batch):
-                failure = self._failure(attempt)
-                if failure is not None and not self.last.directory:  # the plan is still the recorded one
+                failure = attempt.showing(self._symptom)
+                if failure is not None and not self.last.directory:  # the result has no record yet
                     self.last = failure
                 else:
                     discard_record(attempt.directory)
@@ -274,31 +252,46 @@ class Shrinker:
 
     # -- running candidates -------------------------------------------------------------------------------------------
 
-    def _take_subset(self, subsets: Iterable[Sequence[int]], persist: bool) -> bool:
-        candidates = (plan for kept in subsets for plan in self._tactics.with_only(self, kept, persist=persist))
-        return self._take_first(candidates) is not None
-
-    def _take_first(self, candidates: Iterable[Plan]) -> int | None:
+    def take_first(self, candidates: Iterable[Plan]) -> int | None:
         """Make the first candidate that still fails the best plan. Returns its position, or None if all pass."""
         runs = self._runs_of(candidates)
-        while batch := list(itertools.islice(runs, self._jobs)):
+        while batch := list(itertools.islice(runs, self._trials.jobs)):
             attempts = self._run([plan for _, plan in batch])
             taken = None
             for (position, plan), attempt in zip(batch, attempts, strict=True):
-                failure = self._failure(attempt) if taken is None else None
+                failure = attempt.showing(self._symptom) if taken is None else None
                 if failure is not None and self._tactics.confirms(self, plan):
-                    taken, attempt = position, self.last
-                    self.plan, self.last = plan, failure
-                elif taken is not None:
+                    taken = position
+                    self.adopt(plan, failure)
+                    continue
+                if taken is not None:
                     self._tried.discard(encode_plan(plan))
                 discard_record(attempt.directory)
             if taken is not None:
-                if self.progress is not None:
-                    self.progress(self.plan, self.replays)
                 return taken
             if self._errors >= MAX_CONSECUTIVE_ERRORS:
                 raise _Stop(f"{self._errors} runs in a row ended in an error: {attempts[-1].sentence}")
         return None
+
+    def failing(self, plans: Sequence[Plan]) -> list[tuple[Plan, Attempt]]:
+        valid = list(filter(_is_valid, plans))
+        for _ in valid:
+            self.count_replay()
+        failures = []
+        for plan, attempt in zip(valid, self._run(valid), strict=True):
+            discard_record(attempt.directory)
+            if failure := attempt.showing(self._symptom):
+                failures.append((plan, replace(failure, directory="")))
+        return failures
+
+    def adopt(self, plan: Plan, attempt: Attempt) -> None:
+        discard_record(self.last.directory)
+        self.plan = plan
+        self.last = attempt
+        if self.progress is not None:
+            self.progress(plan, self.replays)
+        if self._enough is not None and self._enough(plan, attempt):
+            raise _Enough
 
     def _runs_of(self, candidates: Iterable[Plan]) -> Iterator[tuple[int, Plan]]:
         """Yield (position, plan) for each new and valid candidate, once per try."""
@@ -312,35 +305,27 @@ class Shrinker:
                 yield position, candidate
 
     def _run(self, plans: Sequence[Plan]) -> list[Attempt]:
-        assert self._scratch is not None
-        results: dict[int, Callable[[], Attempt]] = {}
-        for index, plan in enumerate(plans):
-            call = functools.partial(self._tactics.attempt, self.runner, plan, self._scratch)
-            if self._jobs == 1:
-                results[index] = call
-            else:
-                self._pool.submit(index, call)
-        while len(self._pool):
-            results.update(self._pool.collect())
-        return [self._outcome(results[index]) for index in range(len(plans))]
+        """Once the plan is known to fail, an error rejects one candidate and shrinking continues."""
+        attempts = self._trials.run(plans, forgiving=bool(self.rule))
+        for attempt in attempts:
+            self._errors = self._errors + 1 if attempt.verdict is Verdict.ERROR else 0
+        return attempts
 
-    def _outcome(self, result: Callable[[], Attempt]) -> Attempt:
-        """Return a run's attempt. Once the plan is known to fail, an error rejects one candidate and shrinking continues."""
-        try:
-            attempt = result()
-        except (WorkerDied, UserError) as error:
-            if not self.rule:
-                raise
-            attempt = Attempt("", str(error) or "a worker process died", verdict=Verdict.ERROR)
-        self._errors = self._errors + 1 if attempt.verdict is Verdict.ERROR else 0
-        return attempt
 
-    def _failure(self, attempt: Attempt) -> Attempt | None:
-        """Return the attempt with its rule, sentence and time set to the failure being shrunk; None if that did not recur."""
-        for one in attempt.violations:
-            if self.runner.same_failure(self.rule, one.rule):
-                return replace(attempt, rule=one.rule, sentence=one.sentence, time_ns=one.time_ns)
-        return None
+def _counted(so_far: Reproducer, plan: Plan, attempt: Attempt) -> Reproducer:
+    """Add one variation's outcome."""
+    failure = attempt.showing(so_far.symptoms[0])
+    symptoms = so_far.symptoms
+    if failure and not any(is_same(one, failure.failures[0].symptom) for one in symptoms):
+        symptoms += (failure.failures[0].symptom,)
+    has_failed = failure is not None
+    return replace(
+        so_far,
+        symptoms=symptoms,
+        variations=so_far.variations + 1,
+        reached=so_far.reached + (has_failed or not missed_faults(plan, attempt)),
+        failed=so_far.failed + has_failed,
+    )
 
 
 def _is_valid(plan: Plan) -> bool:

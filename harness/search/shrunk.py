@@ -11,12 +11,12 @@ from harness.search.runner import Attempt, runner_for
 from harness.search.shrink import ShrinkResult
 from nemesis.plan import Plan, encode_plan
 
-REAL_TIME_TRIES = 5
+SHRUNK_PLAN = "shrunk.json"
 
 
 def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
     """Write the plan atomically, since it is rewritten after every improvement."""
-    write_atomically(path := directory / "shrunk.json", encode_plan(plan))
+    write_atomically(path := directory / SHRUNK_PLAN, encode_plan(plan))
     return path
 
 
@@ -56,25 +56,24 @@ def write_shrink_facts(result: ShrinkResult, run: Path) -> None:
 
 def regression_test(result: ShrinkResult, plan_name: str) -> str:
     faults = "\n".join(f"    * {sentence}" for sentence in result.sentences) or "    * no fault is needed"
-    tries = "" if runner_for(result.backend).deterministic else f", tries={REAL_TIME_TRIES}"
     used = result.plan.system
     copy = '\n    # The plan holds a copy of the system file. To test the current file, pass system="FILE".'
-    return f'''"""Fails as long as this plan breaks {_in_docstring(result.rule or "")}.
+    return f'''"""Fails as long as a variation of this plan breaks {_in_docstring(result.rule or "")}.
 
 {_in_docstring(result.sentence)}
 """
 
 from pathlib import Path
 
-from harness import replay
+from harness import retest
 
 
 def test_plan_breaks_no_rule() -> None:
     """
 {_in_docstring(faults)}
     """{copy if used and used.text else ""}
-    result = replay(Path(__file__).with_name("{plan_name}"), backend="{result.backend}"{tries})
-    assert [violation.sentence for violation in result.violations] == []
+    result = retest(Path(__file__).with_name("{plan_name}"), backend="{result.backend}")
+    assert result.verdict == "PASS", result.sentence
 '''
 
 

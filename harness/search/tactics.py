@@ -1,16 +1,19 @@
-"""The shrinking moves that the tactics of all backends share."""
+"""Shrinking moves that know nothing about the system: delta debugging, and simpler faults."""
 
-from collections.abc import Iterator
+import itertools
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from harness.search.runner import Best, Move
+from harness.search.runner import Best, Move, Moves
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, Plan
 
 FEW_FAULTS = 3
 """The shrinker aims for at most this many faults."""
+SEEDS = 3
+"""Seeds tried per candidate, for bugs that depend on timing."""
 SHORT_NS = 2 * MILLISECOND
 
 
@@ -52,3 +55,65 @@ def _simpler(fault: Fault, hit: tuple[str, ...]) -> Iterator[tuple[str, Fault]]:
     for length_ns in (SHORT_NS, fault.duration_ns // 4, fault.duration_ns // 2):
         if SHORT_NS <= length_ns < fault.duration_ns:
             yield f"length {length_ns}", replace(fault, duration_ns=length_ns // MILLISECOND * MILLISECOND)
+
+
+def sweep(best: Best, moves: Moves) -> bool:
+    """Try every move once. After one succeeds, the rest are generated again from the smaller plan."""
+    failed: set[str] = set()
+    helped = False
+    while True:
+        names: list[str] = []
+
+        def untried(names: list[str] = names) -> Iterator[Plan]:
+            for name, candidate in moves(best):
+                if name not in failed and name not in names:
+                    names.append(name)
+                    yield candidate
+
+        taken = best.take_first(untried())
+        if taken is None:
+            return helped
+        failed.update(names[:taken])
+        helped = True
+
+
+def drop_early_faults(best: Best) -> None:
+    """Try to keep only the latest few faults, or else the later half, three quarters or seven eighths."""
+    if _keep_latest(best, range(FEW_FAULTS + 1), persist=False):
+        return
+    while (count := len(best.plan.faults)) > FEW_FAULTS:
+        if not _keep_latest(best, sorted({count // 2, count - count // 4, count - count // 8}), persist=True):
+            return
+
+
+def _keep_latest(best: Best, counts: Iterable[int], *, persist: bool) -> bool:
+    latest = in_order(best)
+    subsets = (sorted(latest[max(0, len(latest) - keep) :]) for keep in counts if keep < len(best.plan.faults))
+    return _take_subset(best, subsets, persist)
+
+
+def leave_out_faults(best: Best, replays: int) -> None:
+    """Delta debugging: leave out ever smaller groups, the earliest first."""
+    pieces = 2
+    last_replay = best.replays + replays
+    while (count := len(best.plan.faults)) > 1 and best.replays < last_replay:
+        size = -(-count // pieces)
+        starts = itertools.takewhile(lambda _: best.replays < last_replay, range(0, count, size))
+        subsets = ([*range(start), *range(start + size, count)] for start in starts)
+        if _take_subset(best, subsets, size == 1 and count > FEW_FAULTS):
+            pieces = max(2, pieces - 1)
+        elif size == 1:
+            return
+        else:
+            pieces = min(count, pieces * 2)
+
+
+def _take_subset(best: Best, subsets: Iterable[Sequence[int]], persist: bool) -> bool:
+    """``persist``: try each subset under several seeds."""
+    plan = best.plan
+    candidates = (
+        replace(plan, faults=tuple(plan.faults[index] for index in kept), seed=plan.seed + step)
+        for kept in subsets
+        for step in range(SEEDS if persist else 1)
+    )
+    return best.take_first(candidates) is not None

@@ -8,7 +8,9 @@ from pathlib import Path
 
 import msgspec
 
+from harness.findings.finding import Finding
 from harness.record.campaign_verdict import campaign_sentence, campaign_verdict
+from harness.record.log_warnings import LogWarnings
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
 from harness.runs.result import RunResult
 from harness.search.tasks import RunRow, Task
@@ -61,11 +63,17 @@ class CampaignResult(msgspec.Struct):
     """What the backend could not test."""
     coverage_points: dict[str, str] = {}
     processor_s: float = 0.0
-    """The processor time of all runs, including the repeated ones."""
+    """The processor time of all runs, including the repeated ones but not those of shrinking."""
+    findings: list[Finding] = []
+    """The failures by symptom and cause, the new ones first."""
+    absent: list[str] = []
+    """The names of the known findings that did not occur."""
+    log_warnings: LogWarnings = msgspec.field(default_factory=LogWarnings)
+    """The errors that nodes logged only under faults. They do not change the verdict."""
 
     @property
     def verdict(self) -> Verdict:
-        """FAIL if any run failed. PASS only if the campaign was complete, no run ended in ERROR, and most runs passed."""
+        """FAIL if a finding is new. PASS only if the campaign was complete, had no ERROR, and most runs were conclusive."""
         return Verdict(campaign_verdict(self))
 
     @property
@@ -91,7 +99,9 @@ class CampaignResult(msgspec.Struct):
 
     @property
     def exit_code(self) -> int:
-        return EXIT_INTERRUPTED if self.interrupted and not self.failures else EXIT_CODES[self.verdict]
+        if self.interrupted and self.verdict is not Verdict.FAIL:
+            return EXIT_INTERRUPTED
+        return EXIT_CODES[self.verdict]
 
 
 class CampaignState:
@@ -101,6 +111,9 @@ class CampaignState:
         self.runs = self.events = self.commands = self.failures = self.reruns = 0
         self.repeating = 0
         """The number of runs that are being repeated to compare their digests."""
+        self.shrinking = 0
+        """The number of failures that are being shrunk."""
+        self.log_warnings = LogWarnings()
         self.processor_s = 0.0
         self.by_rule: Counter[str] = Counter()
         self.undecided: Counter[str] = Counter()
@@ -130,6 +143,8 @@ class CampaignState:
         self.cells.update(row.cells)
         self.situations.update(dict.fromkeys(row.missed, 0) | dict.fromkeys(row.situations, 1))
         self.untested.update(row.untested)
+        if row.warnings is not None:
+            self.log_warnings = self.log_warnings.merge(row.warnings)
         one = f"{row.strategy}/{row.seed}/{row.digest}".encode()
         self._digests += int.from_bytes(hashlib.blake2b(one, digest_size=DIGEST_BYTES).digest())
         if row.rule:

@@ -26,6 +26,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
+from harness.record.log_warnings import LogWarnings
 from harness.record.results import Verdict
 from harness.search.backend_choice import search_backend
 from harness.search.memory import learned_in, remembering
@@ -88,10 +89,23 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     learned: bytes = b""
     """What the run adds to the campaign's memory."""
     processor_s: float = 0.0
+    attempt: Attempt | None = None
+    """What the faults of a failed, recorded run did, and its symptoms."""
+    warnings: LogWarnings | None = None
 
     def stored(self) -> RunRow:
         return replace(
-            self, cells={}, situations=(), missed=(), untested=(), plan=None, directory="", archive=b"", learned=b""
+            self,
+            cells={},
+            situations=(),
+            missed=(),
+            untested=(),
+            plan=None,
+            directory="",
+            archive=b"",
+            learned=b"",
+            attempt=None,
+            warnings=None,
         )
 
 
@@ -110,7 +124,7 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
             return row
         with tempfile.TemporaryDirectory(prefix="torture-") as temporary:
             row = run_task(task, hang_s, runner, Path(temporary))
-            return replace(row, directory="", archive=_archive(Path(row.directory))) if row.directory else row
+            return replace(row, directory="", archive=archived(Path(row.directory))) if row.directory else row
     began_s = _processor_s()
     with nullcontext() if runner.in_memory else remembering(task.memory):
         attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
@@ -151,10 +165,12 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         untested=attempt.untested,
         plan=attempt.plan,
         directory=attempt.directory,
+        attempt=replace(attempt, plan=None, directory="") if attempt.rule and attempt.directory else None,
+        warnings=attempt.warnings,
     )
 
 
-def _archive(directory: Path) -> bytes:
+def archived(directory: Path) -> bytes:
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=1) as archive:
         for path in directory.iterdir():
@@ -167,26 +183,35 @@ def unpack(row: RunRow, scratch: Path) -> RunRow:
     """The row with its archive extracted below ``scratch``."""
     if not row.archive:
         return row
+    return replace(row, directory=extracted(row.archive, scratch), archive=b"")
+
+
+def extracted(packed: bytes, scratch: Path) -> str:
+    """Extract a result of ``archived`` into a new directory below ``scratch``, and return that."""
     directory = Path(tempfile.mkdtemp(prefix="run-", dir=scratch))
-    with tarfile.open(fileobj=io.BytesIO(row.archive)) as archive:
+    with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
         for member in archive:
             path, content = directory / member.name, archive.extractfile(member) if member.isfile() else None
             if content is not None and path.resolve().is_relative_to(directory.resolve()):
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(content.read())
-    return replace(row, directory=str(directory), archive=b"")
+    return str(directory)
 
 
 def run_batch(
     tasks: list[Task], hang_s: float = HANG_S, code: str = "", runner: Runner | None = None, scratch: Path | None = None
 ) -> list[RunRow]:
     """Raises HarnessFault if ``code`` is given and is not this worker's ``code_hash``."""
+    must_have_code(code)
+    return [run_task(task, hang_s, runner, scratch) for task in tasks]
+
+
+def must_have_code(code: str) -> None:
     if code and code != code_hash():
         raise HarnessFault(
             f"a worker in {Path(__file__).parents[2]} runs other code than this machine (hash {code_hash()[:12]}, not "
             f"{code[:12]}); install the same version there"
         )
-    return [run_task(task, hang_s, runner, scratch) for task in tasks]
 
 
 def run_alone(

@@ -33,6 +33,7 @@ LAYERS = (
     {"harness.clients"},
     {"harness.histories"},
     {"harness.checkers"},
+    {"harness.findings"},
     {"harness.record"},
     {"harness.examples"},
     {"harness.workloads", "harness.systems"},

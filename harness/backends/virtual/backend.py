@@ -73,6 +73,7 @@ class VirtualBackend:
         self._facts: dict[str, Any] = {}
         self._inspection = INSPECTION.get()
         self._code = CodeSites(OwnCode(self.system.include_code, self.system.exclude_code), simulation.breakpoints)
+        self._code.follow(plan.reproducer.lines if plan.reproducer else ())
 
         self._traced = TracedClients(plan, self.system, self.cluster, self.directory, simulation, self._wait)
         self.clients = self._traced.processes
@@ -178,6 +179,7 @@ class VirtualBackend:
             if self._tracer is not None:
                 self._code.write_coverage(self.directory)
                 self._facts = self._simulation.finish(str(self.directory / "data"))
+                self._facts["source_lines"] = msgspec.to_builtins(self._code.source_lines(self.plan))
         finally:
             self._close_tracer()
             sanitize(self.directory / assertions.FOLDER)

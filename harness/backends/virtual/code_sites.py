@@ -20,13 +20,14 @@ import msgspec
 
 from harness.backends.virtual.messages import Binary, BreakpointOffsets, ClassProbes, JavaClass
 from harness.errors import UserError
-from harness.lines import coverage
+from harness.lines import coverage, moved
 from harness.lines.coverage import Coverage, ProgramCoverage, from_bits, to_bits
 from harness.lines.java.libraries import LibraryFinder, fingerprint
 from harness.lines.own_code import OwnCode
 from harness.lines.table import EMPTY, LineTable, site_error
 from nemesis.plan import Plan
-from nemesis.sites import CODE
+from nemesis.reproducer import SourceLine
+from nemesis.sites import CODE, LINE
 from nemesis.triggers import event_of
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ class CodeSites:
         self.reading = False
         """Whether a line table is being read, which can take a long time."""
         self._tables: dict[str, LineTable] = {}
+        self._followed: dict[str, SourceLine] = {}
         self._watched: frozenset[str] = frozenset()
         self._skip: frozenset[str] | None = None
         self._before_faults: list[tuple[str, int]] | None = None
@@ -101,9 +103,24 @@ class CodeSites:
     def _to_watch(self, table: LineTable) -> dict[int, tuple[str, ...]]:
         kinds: dict[int, tuple[str, ...]] = {}
         for kind in sorted(self._watched):
-            for offset in _offsets(table, kind):
+            site = moved.follow(table, self._followed[kind]) if kind in self._followed else kind
+            for offset in _offsets(table, site) if site else ():
                 kinds[offset] = (*kinds.get(offset, ()), kind)
         return kinds
+
+    def follow(self, lines: Iterable[SourceLine]) -> None:
+        """Let these sites stand for their lines wherever an edit has moved them."""
+        self._followed = {line.site: line for line in lines}
+
+    def source_lines(self, plan: Plan) -> list[SourceLine]:
+        """The positions of the lines that the plan waits for, for ``follow`` in a later build."""
+        events = {event_of(text) for fault in plan.faults for text in (fault.trigger, fault.until)}
+        lines = []
+        for site in sorted(event for event in events if event.startswith(LINE)):
+            located = (moved.locate(table, site) for table in self._tables.values())
+            if line := self._followed.get(site) or next(filter(None, located), None):
+                lines.append(line)
+        return lines
 
     def validate_sites(self, plan: Plan) -> None:
         """Raises UserError if a user-written fault is triggered by a source line that none of the running programs contains."""
@@ -113,6 +130,8 @@ class CodeSites:
         hint = "" if plan.virtual.java_lines else ". For a JVM, set virtual.java_lines to true in the plan"
         for index, fault in enumerate(plan.faults):
             for field, kind in (("trigger", event_of(fault.trigger)), ("until", event_of(fault.until))):
+                if kind in self._followed:
+                    continue
                 if not fault.scenario and kind.startswith(CODE) and (why := site_error(kind, tables)):
                     raise UserError(f"faults[{index}].{field}: {why}{hint}")
 

@@ -11,6 +11,7 @@ import os
 import resource
 import shutil
 import stat
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import reduce
@@ -30,6 +31,7 @@ from harness.backends.virtual.space import Space
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.waiting import end_short_sleeps
 from harness.images.root import Root
+from harness.record.file_operations import MAX_OPERATIONS, FileOperation
 from nemesis.draws import stream
 from nemesis.port import Evidence
 
@@ -56,6 +58,7 @@ class Disk:
         self.device = home.stat().st_dev
         (home / "store").mkdir()
         self.volume = Volume(home / "store", 0, 0, now_ns=lambda: machine.scheduler.now)
+        self.operations: deque[FileOperation] = deque(maxlen=MAX_OPERATIONS)
         self.volume.observer = self._report_sites
         self.counts = dict.fromkeys(COUNTS, 0)
         self.slow_sync_ns = 0
@@ -75,6 +78,7 @@ class Disk:
         machine = self.machine
         if not machine.processes:
             return
+        self.operations.append(FileOperation(machine.scheduler.now, machine.name, operation, paths))
         for site in machine.scheduler.sites.file_operation(machine.number, operation, *paths):
             machine.scheduler.report(machine.number, site)
 

@@ -33,6 +33,7 @@ from harness.backends.virtual.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracee import Process
 from harness.masking import Mask
 from harness.record import assertions
+from harness.record.file_operations import write_file_operations
 from nemesis.draws import stream
 from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
@@ -351,6 +352,8 @@ class Simulation:
         self.ended.clear()  # these exits are not the programs' fault
         for node, machine in enumerate(self.nodes):
             self.disk(node).copy_to(Path(data, machine.name))
+        operations = (one for node in range(len(self.nodes)) for one in self.disk(node).operations)
+        write_file_operations(self.directory, operations)
         return {
             "digest": digest,
             "calls": calls,

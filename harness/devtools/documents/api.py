@@ -12,9 +12,11 @@ from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.compose.variables import Variables
 from harness.devtools.documents.docstrings import field_descriptions
 from harness.devtools.markdown import markdown_table
+from harness.findings.finding import Finding
 from harness.record.log_lines import LogLine
 from harness.runs.result import RunResult
 from harness.search.replay import ReplayResult
+from harness.search.retest import PlanRetest, RetestResult
 from harness.search.shrink import ShrinkResult
 from harness.search.tally import CampaignResult
 from harness.systems.image import Image
@@ -38,7 +40,7 @@ CLASSES = {
     "HarnessFault": "Raised if the harness itself fails before there is a verdict.",
     "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C. Its `result` is what was done and saved by then.",
 }
-FUNCTIONS = ("run", "simulate", "replay", "shrink", "check", "bundle")
+FUNCTIONS = ("run", "simulate", "replay", "shrink", "retest", "add_known", "check", "bundle")
 RECORDS = (
     Node,
     Image,
@@ -49,6 +51,9 @@ RECORDS = (
     CampaignResult,
     ReplayResult,
     ShrinkResult,
+    Finding,
+    RetestResult,
+    PlanRetest,
     Recording,
     Op,
     InjectedFault,

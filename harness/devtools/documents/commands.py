@@ -18,7 +18,7 @@ EXIT_CODES = """\
 | 0 | PASS. `replay`: the result was reproduced. `shrink`: the smaller plan still fails. `matrix`: all bugs were found. |
 | 1 | FAIL, even if the run was interrupted. `matrix`: a planted bug was not found, or the correct code failed. |
 | 2 | A usage error, an unreadable file or a full disk. |
-| 3 | INCONCLUSIVE. `replay`: not reproduced. `shrink`: the plan does not fail. |
+| 3 | INCONCLUSIVE. `replay`: not reproduced. `shrink`: the plan does not fail. `retest`: the sites were not reached. |
 | 4 | `gate`, `compare`: a metric is worse than the baseline. |
 | 70 | ERROR: the harness failed, or two simulated runs of one plan differed. |
 | 130 | Interrupted by Ctrl-C or SIGTERM. |

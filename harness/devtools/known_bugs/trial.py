@@ -20,11 +20,11 @@ from harness.errors import UserError
 from harness.record.results import Results, Violation, read_results, times_ns
 from harness.runs.execute import execute
 from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
-from harness.search.blackbox_tactics import BlackBoxTactics
 from harness.search.memory import CampaignMemory, learned_in, remembering
 from harness.search.recorded_runner import RecordedRunner
 from harness.search.shrink import BUDGET as VIRTUAL_BUDGET
 from harness.search.shrink import Shrinker
+from harness.search.shrinking.tactics import BlackBoxTactics
 from harness.systems.find import load, must_have_packages, named
 from nemesis.plan import load_plan
 from reports.wording import count

@@ -82,10 +82,10 @@ def folders(result: CampaignResult) -> set[str]:
 
 
 @pytest.mark.parametrize("remote", [False, True])
-def test_every_failing_run_is_rerun_and_only_the_first_is_saved(tmp_path: Path, remote: bool) -> None:
+def test_only_the_first_run_of_a_finding_is_repeated_and_saved(tmp_path: Path, remote: bool) -> None:
     executor = (lambda: local_executor(1)) if remote else None
     result = campaign(tmp_path, StandIn(every_third_fails), 9, make_executor=executor)
-    assert (result.verdict, result.failures, result.reruns, result.mismatches) == ("FAIL", 3, 3, ())
+    assert (result.verdict, result.failures, result.reruns, result.mismatches) == ("FAIL", 3, 1, ())
     assert folders(result) == {"failure-durability-lost-write-0"}
     assert load_plan(Path(result.clusters[0].directory, "plan.json")) == BASE
     assert result.situations == {"failover": 4, "never": 0}

@@ -1,0 +1,169 @@
+"""The public functions ``retest`` and ``add_known``."""
+
+import os
+import tempfile
+import time
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.api.listener import Listener
+from harness.api.options import PathLike, SystemLike, check_positive, normalized
+from harness.api.planning import given_plan
+from harness.api.reproducing import shrink
+from harness.api.running import default_jobs
+from harness.errors import UserError
+from harness.findings import known as known_file
+from harness.findings.finding import kept_for
+from harness.findings.symptoms import title
+from harness.record.store import ensure_writable, new_run_directory
+from harness.runs.bundle_file import SUFFIX
+from harness.runs.checking import render
+from harness.runs.plan_file import plan_path
+from harness.search.backend_choice import deterministic_backend, named_backend
+from harness.search.causes import SHORT_PLAN, signature_of
+from harness.search.interrupt import interruptible
+from harness.search.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest, RetestResult
+from harness.search.runner import Attempt, Runner, runner_for
+from harness.search.shrink import must_be_runnable
+from harness.search.shrunk import SHRUNK_PLAN
+from harness.search.trials import Trials
+from nemesis.plan import Plan, load_plan
+
+NO_MUTANT = "none"
+PROGRESS_S = 5.0
+
+
+def retest(
+    *targets: PathLike,
+    system: SystemLike = None,
+    settings: Mapping[str, Any] | Sequence[str] | None = None,
+    mutant: str | None = None,
+    backend: str | None = None,
+    runs: int | None = None,
+    jobs: int | None = None,
+    cluster: str | None = None,
+    known: PathLike | None = None,
+    store: PathLike = "store",
+    listener: Listener | None = None,
+) -> RetestResult:
+    """Run variations of shrunk plans against today's build, to see whether their bugs are fixed. A target is a plan file, a
+    bundle, a run, or a directory of these.
+
+    ``system``, ``settings`` and ``mutant`` replace the recorded ones; the mutant "none" is the correct Paxos. Each plan gets at
+    most ``runs`` variations (default 100; built-in Paxos: 2000). Failures of another bug that is listed in the file ``known``
+    are skipped. A failed variation is kept below ``store``.
+    """
+    listener = listener or Listener()
+    check_positive(runs=runs, jobs=jobs)
+    signatures = [] if known is None else [one.signature for one in known_file.read_known(Path(known))]
+    changes = normalized({"settings": settings, "mutant": None if mutant == NO_MUTANT else mutant})
+    plans = {path: given_plan(system, changes | {"plan": path}, listener) for path in _plan_files(targets)}
+    ensure_writable(Path(store), "--store")
+    results = []
+    with interruptible(), tempfile.TemporaryDirectory(prefix=".retest-", dir=store) as scratch:
+        for path, stored in plans.items():
+            plan = replace(stored, mutant=None) if mutant == NO_MUTANT else stored
+            runner = runner_for(_backend(plan, backend))
+            if (tried := runner.guarded_attempt(plan, None)) is not None:
+                must_be_runnable(tried.rule, tried.sentence)
+            tactics = runner.tactics()
+            most = runs or (MAX_IN_MEMORY_RUNS if runner.in_memory else MAX_RUNS)
+            keep = partial(_keep, runner, Path(store), listener)
+            one = Retest(str(path), _measured_on(runner.backend, plan), signatures, keep)
+            with Trials(runner, tactics, jobs or default_jobs(runner, cluster), Path(scratch), cluster) as trials:
+                results.append(one.run(trials, tactics, most, _Progress(listener)))
+    return RetestResult(tuple(results))
+
+
+def add_known(
+    file: PathLike, target: PathLike, *, name: str | None = None, note: str = "", listener: Listener | None = None
+) -> str:
+    """Add a finding to a file of known findings, and return its name. ``target`` is the finding's run or its shrunk plan; a run
+    is shrunk first if necessary. Entries with the same ``name`` count as one finding."""
+    path = Path(target)
+    shrunk = path / SHRUNK_PLAN if path.is_dir() else plan_path(path)
+    plan = load_plan(shrunk) if shrunk.is_file() else None
+    if plan is None or plan.reproducer is None:
+        plan = shrink(path, confirm=0, listener=listener).plan
+    if plan.reproducer is None:
+        raise UserError(f"{path} does not fail, so there is no finding to add")
+    if len(plan.faults) > SHORT_PLAN:
+        raise UserError(
+            f"{shrunk} still has {len(plan.faults)} faults, so its cause is not known; continue with `torture shrink` on "
+            f"that file until at most {SHORT_PLAN} remain"
+        )
+    signature = signature_of(plan)
+    first = kept_for(shrunk.parent) or signature.symptoms[0]
+    faults = ", ".join(dict.fromkeys(step.action or step.fault for step in signature.cause))
+    name = name or (f"{title(first)} after {faults}" if faults else title(first))
+    symptoms = tuple(dict.fromkeys((first, *signature.symptoms)))
+    if not known_file.add_known(Path(file), known_file.Known(name, symptoms, signature.cause, note)):
+        (listener or Listener()).note(f"{os.fspath(file)} has this finding already, and is unchanged")
+    return name
+
+
+def _plan_files(targets: Sequence[PathLike]) -> list[Path]:
+    if not targets:
+        raise UserError("name at least one plan to retest")
+    files = []
+    for path in map(Path, targets):
+        if not path.exists():
+            raise UserError(f"no such plan file or directory: {path}")
+        found = _plans_in(path) if path.is_dir() else [path]
+        if not found:
+            raise UserError(f"{path} contains no plan; copy a finding's {SHRUNK_PLAN} into it, as NAME.json")
+        files += found
+    return files
+
+
+def _plans_in(directory: Path) -> list[Path]:
+    """A run stands for its shrunk plan, and a campaign for those of its failures."""
+    if (directory / "env.json").is_file():
+        own = [directory / name for name in (SHRUNK_PLAN, "plan.json") if (directory / name).is_file()]
+        return own[:1] or [plan for run in sorted(directory.glob("failure-*")) for plan in _plans_in(run)]
+    plans = []
+    for path in sorted(directory.glob("[!.]*")):
+        is_run_of_shrunk_plan = path.with_suffix(".json").is_file() and (path / "env.json").is_file()
+        if path.is_dir() and not path.is_symlink() and not is_run_of_shrunk_plan:
+            plans += _plans_in(path)
+        elif path.name.lower().endswith((".json", SUFFIX)):
+            plans.append(path)
+    return plans
+
+
+def _backend(plan: Plan, asked: str | None) -> str:
+    if asked is None and plan.reproducer is None:
+        return deterministic_backend(plan)
+    shrunk_on = plan.reproducer.backend if plan.reproducer else None
+    return named_backend(plan, asked or shrunk_on)
+
+
+def _measured_on(backend: str, plan: Plan) -> Plan:
+    """A failure rate holds only for the backend on which it was measured."""
+    if plan.reproducer is None or plan.reproducer.backend == backend:
+        return plan
+    return replace(plan, reproducer=replace(plan.reproducer, variations=0, reached=0, failed=0))
+
+
+def _keep(runner: Runner, store: Path, listener: Listener, plan: Plan, attempt: Attempt) -> str:
+    directory = new_run_directory(store, "retest", plan.seed)
+    directory.rmdir()
+    runner.keep(plan, attempt, directory)
+    for warning in render(directory) if (directory / "results.json").is_file() else ():
+        listener.warning(warning)
+    return str(directory)
+
+
+class _Progress:
+    def __init__(self, listener: Listener) -> None:
+        self._listener = listener
+        self._next_s = time.monotonic() + PROGRESS_S
+
+    def __call__(self, so_far: PlanRetest) -> None:
+        if time.monotonic() >= self._next_s:
+            self._next_s = time.monotonic() + PROGRESS_S
+            self._listener.step(f"{so_far.plan}: {so_far.reached} of {so_far.variations} variations reached the sites")

@@ -1,0 +1,37 @@
+"""`torture known`: add findings to the file that `--known` reads."""
+
+from pathlib import Path
+
+import click
+
+from harness.commands.options import PATH, json_option
+from harness.commands.output import MAX_SENTENCE, emit_result
+from harness.commands.progress import Terminal
+from reports.wording import count, shown
+
+
+@click.command()
+@click.argument("file", type=PATH)
+@click.argument("paths", type=PATH, nargs=-1, metavar="[RUN|PLAN]...")
+@click.option("--name", help="What to call the finding. Entries with the same name count as one.")
+@click.option("--note", default="", help="A remark for readers, such as a link to the bug report.")
+@json_option
+def command(file: Path, paths: tuple[Path, ...], name: str | None, note: str, as_json: bool) -> int:
+    """Add findings to FILE, so that they no longer fail a campaign with `--known FILE`, and list its entries.
+
+    Name a finding by its run directory or its shrunk plan. A run that has not been shrunk yet is shrunk first.
+    """
+    from harness.api.retesting import add_known
+    from harness.findings.known import read_known
+
+    with Terminal(quiet=as_json) as terminal:
+        for path in paths:
+            add_known(file, path, name=name, note=note, listener=terminal)
+    entries = read_known(file)
+    if as_json:
+        return emit_result(0, findings=entries)
+    names = dict.fromkeys(entry.name for entry in entries)
+    click.echo(f"{file} lists {count(len(names), 'known finding')}")
+    for one in names:
+        click.echo(f"  {shown(one, MAX_SENTENCE)}")
+    return 0

@@ -1,0 +1,70 @@
+"""`torture retest`: is the bug fixed?"""
+
+from pathlib import Path
+from typing import Any
+
+import click
+
+from harness.commands.options import (
+    PATH,
+    api_options,
+    backend_option,
+    jobs_option,
+    json_option,
+    settings_option,
+    store_option,
+)
+from harness.commands.output import MAX_SENTENCE, emit_result, print_headline, print_warnings
+from harness.commands.progress import Terminal
+from harness.commands.replay import other_system_option
+from harness.errors import HarnessFault, UserError, is_users_mistake
+from reports.wording import shown
+
+EXIT_SKIP = 125
+"""`git bisect run` skips a commit after this exit code. It takes most others to mean that the commit is bad."""
+
+
+@click.command()
+@click.argument("paths", type=PATH, nargs=-1, required=True, metavar="PLAN|DIRECTORY...")
+@other_system_option
+@settings_option
+@click.option(
+    "--mutant", metavar="ID|none", help="Built-in Paxos: use this planted bug instead of the plan's, or none."
+)
+@backend_option("the one on which the plan was shrunk")
+@click.option("--runs", type=click.IntRange(1), help="The most variations of each plan.  [default: 100; Paxos: 2000]")
+@jobs_option(None, "one for each core; real time: 1")
+@click.option("--cluster", metavar="ADDRESS", help="Run the variations on this Dask scheduler's workers.")
+@click.option("--known", type=PATH, metavar="FILE", help="Skip the failures of other bugs that this file lists.")
+@click.option("--bisect", is_flag=True, help="For `git bisect run`: exit with 125 unless the verdict is PASS or FAIL.")
+@store_option
+@json_option
+def command(paths: tuple[Path, ...], bisect: bool, as_json: bool, **options: Any) -> int:
+    """Run variations of shrunk plans against today's build, to see whether their bugs are fixed.
+
+    Exit code 1: a variation failed in the same way. 0: enough of them reached the plan's sites, and none failed. 3: the sites
+    were not reached, or a variation failed in another way.
+    """
+    from harness.api.retesting import retest
+
+    try:
+        with Terminal(quiet=as_json) as terminal:
+            result = retest(*paths, listener=terminal, **api_options(options))
+    except Exception as error:
+        if not bisect or not (isinstance(error, UserError | HarnessFault) or is_users_mistake(error)):
+            raise
+        click.echo(f"this commit cannot be tested: {error}", err=True)
+        return emit_result(EXIT_SKIP) if as_json else EXIT_SKIP
+    exit_code = EXIT_SKIP if bisect and result.exit_code > 1 else result.exit_code
+    if as_json:
+        return emit_result(
+            exit_code, result, verdict=result.verdict, sentence=result.sentence, warnings=terminal.warnings
+        )
+    print_warnings(terminal.warnings)
+    print_headline(result.verdict, shown(result.sentence, MAX_SENTENCE))
+    for one in result.plans:
+        if len(result.plans) > 1:
+            click.echo(f"  {one.verdict}  {shown(f'{one.plan}: {one.sentence}', MAX_SENTENCE)}")
+        if one.run:
+            click.echo(f"        report  {Path(one.run, 'report.html')}")
+    return exit_code

@@ -1,0 +1,66 @@
+"""A finding as a campaign reports and stores it."""
+
+import shlex
+from pathlib import Path
+
+import msgspec
+
+from harness.findings.signature import Cause
+from nemesis.reproducer import Symptom
+
+NEW = "new"
+KNOWN = "known"
+SYMPTOM_FILE = "symptom.json"
+"""In a kept run that has several symptoms: the one that it was kept for."""
+
+
+class Finding(msgspec.Struct):
+    """The failed runs of a campaign that have one symptom and one cause."""
+
+    status: str
+    """`new`, or `known` if the file of known findings lists it."""
+    title: str
+    """The symptom in a few words, or the name in the file of known findings."""
+    symptoms: tuple[Symptom, ...]
+    count: int = 0
+    """How many runs failed in this way."""
+    sentence: str = ""
+    """The violation of the kept run."""
+    directory: str = ""
+    """The kept run."""
+    cause: Cause = ()
+    """The faults that the failure needs, each with its `fault` kind, `action` and `site`. Empty until it is shrunk."""
+    plan: str = ""
+    """The file of the shrunk plan, if there is one."""
+    faults: int = 0
+    """How many faults that plan has."""
+    summary: str = ""
+    """What they do, in one sentence."""
+    variations: int = 0
+    """How many variations of that plan were run."""
+    variations_failed: int = 0
+    """How many of them failed in the same way."""
+    unsorted: int = 0
+    """How many of the runs are counted here for their symptom alone, because their cause was not found in time."""
+    resembles: str = ""
+    """A known finding that has the same symptom, but was not shown to have the same cause."""
+
+    @property
+    def rule(self) -> str:
+        """The rule that the kept run broke."""
+        return self.symptoms[0].rule
+
+    @property
+    def command(self) -> str:
+        """What to run next."""
+        if self.plan:
+            return f"torture retest {shlex.quote(self.plan)}"
+        verb = "replay" if self.rule.startswith("harness/") else "shrink"
+        return f"torture {verb} {shlex.quote(self.directory)}"
+
+
+def kept_for(run: Path) -> Symptom | None:
+    try:
+        return msgspec.json.decode((run / SYMPTOM_FILE).read_bytes(), type=Symptom)
+    except (OSError, msgspec.DecodeError):
+        return None

@@ -1,0 +1,127 @@
+"""Sorts the failures of a campaign into findings. It runs nothing and writes nothing.
+
+A failure that no signature explains joins the *open* group for its symptom. When its first member has been shrunk,
+it either turns out to belong to an older group, or gives its group a signature. The other members are then sorted again.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Generic, TypeVar
+
+from msgspec.structs import replace
+
+from harness.findings.finding import KNOWN, NEW, Finding
+from harness.findings.known import Known
+from harness.findings.signature import Cause, Signature
+from harness.findings.symptoms import Failure, is_same, title
+
+MAX_WAITING = 200
+"""Further failures of an open group are only counted."""
+Run = TypeVar("Run")
+
+
+@dataclass
+class Member(Generic[Run]):
+    failure: Failure
+    before: Cause
+    """The faults that may have caused the failure."""
+    run: Run
+    count: int = 1
+
+
+@dataclass(eq=False)
+class Group(Generic[Run]):
+    finding: Finding
+    signatures: list[Signature] = field(default_factory=list)
+    first: Member[Run] | None = None
+    waiting: list[Member[Run]] = field(default_factory=list)
+    is_open: bool = False
+
+
+class Grouping(Generic[Run]):
+    def __init__(self, known: Sequence[Known] = ()) -> None:
+        self._known = known
+        self.groups: list[Group[Run]] = []
+        for name in dict.fromkeys(one.name for one in known):
+            entries = [one for one in known if one.name == name]
+            finding = Finding(KNOWN, name, entries[0].symptoms, cause=entries[0].cause, summary=entries[0].note)
+            self.groups.append(Group(finding, [one.signature for one in entries]))
+
+    def explanation(self, member: Member[Run]) -> Group[Run] | None:
+        """The group that the failure belongs to. A new finding comes before a known one, which must not hide anything."""
+        for group in sorted(self.groups, key=lambda group: group.finding.status == KNOWN):
+            if any(one.explains(member.failure.symptom, member.before) for one in group.signatures):
+                return group
+        return None
+
+    def add(self, member: Member[Run]) -> Group[Run]:
+        group = self.explanation(member) or self._open_group(member)
+        group.finding.count += member.count
+        if group.first is None:
+            group.first = member
+            group.finding.sentence = member.failure.sentence
+        elif len(group.waiting) >= MAX_WAITING:
+            group.waiting[-1].count += member.count
+        elif group.is_open:
+            group.waiting.append(member)
+        return group
+
+    def _open_group(self, member: Member[Run]) -> Group[Run]:
+        symptom = member.failure.symptom
+        for group in self.groups:
+            if group.is_open and is_same(group.finding.symptoms[0], symptom):
+                return group
+        similar = (one.name for one in self._known if one.signature.has_symptom(symptom))
+        group = Group(Finding(NEW, title(symptom), (symptom,), resembles=next(similar, "")), is_open=True)
+        self.groups.append(group)
+        return group
+
+    def close(self, group: Group[Run], signature: Signature, *, is_minimal: bool) -> None:
+        """Record what shrinking the group's first member has left. Only a small cause explains other failures."""
+        assert group.first is not None
+        members = group.waiting
+        group.waiting = []
+        group.is_open = False
+        group.first.before = signature.cause
+        group.finding.count = group.first.count
+        if self.explanation(group.first):
+            self.groups.remove(group)
+            members.insert(0, group.first)
+        elif is_minimal:
+            group.signatures.append(signature)
+            group.finding.symptoms = signature.symptoms
+            group.finding.cause = signature.cause
+            self._absorb_explained(group, signature)
+        for member in members:
+            self.add(member)
+
+    def _absorb_explained(self, group: Group[Run], signature: Signature) -> None:
+        """An older finding may be the same bug with a fault too many."""
+        for other in list(self.groups):
+            if other is group or other.is_open or other.first is None or other.finding.status == KNOWN:
+                continue
+            if signature.explains(other.first.failure.symptom, other.first.before):
+                self.groups.remove(other)
+                group.finding.count += other.finding.count
+                group.signatures += other.signatures
+
+    def findings(self) -> list[Finding]:
+        """New findings first. Failures without a cause are listed with a new finding of their symptom, never a known one."""
+        new: list[Finding] = []
+        for group in sorted(self.groups, key=lambda group: not group.signatures):
+            finding = replace(group.finding)
+            if finding.status == KNOWN:
+                continue
+            symptom = finding.symptoms[0]
+            same = [one for one in new if Signature(one.symptoms, one.cause).has_symptom(symptom)]
+            if group.signatures or not same:
+                new.append(finding)
+            else:
+                same[0].count += finding.count
+                same[0].unsorted += finding.count
+        known = [group.finding for group in self.groups if group.finding.status == KNOWN and group.finding.count]
+        return sorted([*new, *known], key=lambda one: (one.status == KNOWN, -one.count))
+
+    def absent(self) -> list[str]:
+        """The names of the known findings that no run has shown."""
+        return [group.finding.title for group in self.groups if not group.finding.count]

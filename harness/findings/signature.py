@@ -1,0 +1,108 @@
+"""The signature of a finding, and the rule that decides whether a failure belongs to it.
+
+A signature is a symptom and a *cause*: the kinds of fault in the shrunk plan, with their sites. Causes are compared by their
+effects, because a partition, a delay and a drop can all take a node away.
+
+* A failure belongs to a finding only if it has the symptom, and the faults before it had the effects of the cause.
+* If many bugs could have that symptom, those faults must also offer no other explanation. A stale read after a clock jump is
+  not attributed to a finding that needs no clock jump, until shrinking has removed the jump.
+"""
+
+import re
+from collections.abc import Iterable
+
+import msgspec
+
+from harness.findings.symptoms import is_same, is_similar, is_specific
+from nemesis.faults import Fault
+from nemesis.faults.verify import VERIFY
+from nemesis.reproducer import Symptom
+from nemesis.sites import LINE, PREFIXES
+from nemesis.triggers import event_of
+
+DISRUPTION = "disruption"
+PAUSE = "pause"
+RESTART = "restart"
+POWER_LOSS = "power loss"
+_EFFECTS = {
+    "power": {POWER_LOSS, RESTART, DISRUPTION},
+    **{kind: {RESTART, DISRUPTION} for kind in ("kill", "terminate")},
+    **{kind: {kind, RESTART, DISRUPTION} for kind in ("upgrade", "wipe", "corrupt")},
+    **{kind: {PAUSE, DISRUPTION} for kind in ("pause", "stall", "stutter")},
+    **{kind: {"disk error"} for kind in ("sync_error", "io_error", "disk_full")},
+    **{kind: {"wrong clock"} for kind in ("clock_jump", "clock_drift")},
+    **{kind: {kind} for kind in ("members", "rot")},
+}
+"""Fault kind -> what it does to a node. Any other kind is only a disruption."""
+_TIMING = {DISRUPTION, PAUSE}
+_LOAD = (VERIFY, "surge")
+
+
+class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """One fault of a cause."""
+
+    fault: str
+    action: str = ""
+    site: str = ""
+
+
+Cause = tuple[Step, ...]
+
+
+def cause_of(faults: Iterable[Fault]) -> Cause:
+    steps = []
+    for fault in faults:
+        if fault.kind not in _LOAD:
+            event = event_of(fault.trigger)
+            site = event if event.startswith(PREFIXES) else ""
+            steps.append(Step(fault.kind, str(fault.params.get("name", "")), site))
+    return tuple(dict.fromkeys(steps))
+
+
+class Signature(msgspec.Struct, frozen=True):
+    symptoms: tuple[Symptom, ...]
+    cause: Cause
+
+    def has_symptom(self, symptom: Symptom) -> bool:
+        """A cause that is out of the ordinary identifies a bug well enough to accept any anomaly of the same kind."""
+        compare = is_similar if _unusual(_effects(self.cause)) else is_same
+        return any(compare(own, symptom) for own in self.symptoms)
+
+    def explains(self, symptom: Symptom, before: Cause) -> bool:
+        """Whether a failure belongs to this finding. ``before``: the faults that may have caused it."""
+        if not self.has_symptom(symptom):
+            return False
+        needed = _effects(self.cause)
+        present = _effects(before)
+        if is_specific(symptom):
+            return (_unusual(needed) or needed & {POWER_LOSS}) <= present
+        if _unusual(needed):
+            return _unusual(needed) == _unusual(present) and (POWER_LOSS in needed or POWER_LOSS not in present)
+        if not needed <= present or present - needed - _TIMING:
+            return False
+        return _crash_sites(self.cause) == _crash_sites(before)
+
+
+def _effects(cause: Cause) -> set[str]:
+    effects = set()
+    for step in cause:
+        if step.action:
+            effects.add(f"action {step.action}")
+        else:
+            effects |= _EFFECTS.get(step.fault, {DISRUPTION})
+    return effects
+
+
+def _unusual(effects: set[str]) -> set[str]:
+    return effects - _TIMING - {RESTART, POWER_LOSS}
+
+
+def _crash_sites(cause: Cause) -> set[str]:
+    """Where nodes crash or stall. A line counts as its file, because an edit moves it."""
+    sites = set()
+    for step in cause:
+        if step.site.startswith(LINE):
+            sites.add(re.sub(r":\d+$", "", step.site))
+        elif step.site and RESTART in _EFFECTS.get(step.fault, ()):
+            sites.add(step.site)
+    return sites

@@ -1,0 +1,155 @@
+"""Extracts the symptoms of a failed run, and compares them."""
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from harness.record.log_lines import Logs
+from harness.record.results import Violation, times_ns
+from nemesis.reproducer import Symptom
+
+CRASH = "crash"
+OUTAGE = "outage"
+WRONG_DATA = "wrong data"
+DISAGREEMENT = "disagreement"
+_KIND_OF_FAMILY = {
+    "crash": CRASH,
+    "recovery": OUTAGE,
+    "durability": WRONG_DATA,
+    "linearizability": WRONG_DATA,
+    "consistency": WRONG_DATA,
+    "agreement": DISAGREEMENT,
+}
+LATE_EXIT = "recovery/node-ended"
+TRACE_LINES = 40
+"""A stack trace is looked for within this many lines of a crash's message."""
+
+_VARIABLE = re.compile(r"\w*\d\w*|\b(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b")
+_CUT_WORDS = re.compile(r"(?<=^.{100}).*…$")
+_WILDCARDS = re.compile(r"-?\*(?:\W*\*)*")
+_PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
+_EXIT = re.compile(r"died of \w+|exited with code -?\d+")
+_ERROR_WORD = re.compile(r"(?i)error|fatal|panic|assert|exception")
+_COMMON_ERROR = re.compile(r"(?i)time.?out|timed out|deadline|connection|closed|unavailable|\bleader\b|EOF|pipe")
+"""Errors that clients see in any outage, whatever its cause."""
+_FRAME = re.compile(r"^(\S+\.\S+?)\([^()]*\)$|^\s+at ([\w.$/<>]+) ?\(|^\s+#\d+ 0x\w+ in (\w+)")
+"""A frame as Go, the JVM or Node.js, and the sanitizers print it."""
+_RUNTIME_FRAME = re.compile(r"^(runtime|log|java|jdk|net/http)[./]|^__|/zap|[pP]anic|Fatal")
+_PYTHON_FRAME = re.compile(r'^\s+File ".*", line \d+, in (\S+)')
+
+
+class Failure(msgspec.Struct, frozen=True):
+    """A symptom as one run showed it. Times count from the start of the load."""
+
+    symptom: Symptom
+    sentence: str
+    time_ns: int = 0
+    """When it became detectable; 0 if unknown."""
+    since_ns: int = 0
+    """The time of its earliest evidence, such as the write that was lost. The cause usually lies between the two times."""
+
+
+def failures_in(violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
+    """Return the first failure for each symptom, the earliest first. Consequences of a crash are left out."""
+    has_crashed = any(one.rule.startswith("crash/") for one in violations)
+    logs = Logs(directory) if has_crashed else None
+    found = []
+    for violation in violations:
+        if has_crashed and violation.rule == LATE_EXIT:
+            continue
+        evidence_ns = [times_ns(operation, started_ns)[1] for operation in violation.operations]
+        evidence_ns += [event["time_ns"] for event in violation.events if event["kind"] == "log"]
+        known_ns = [time_ns for time_ns in (violation.time_ns, *evidence_ns) if time_ns] or [0]
+        found.append(Failure(_symptom(violation, logs), violation.sentence, max(known_ns), min(known_ns)))
+    distinct: list[Failure] = []
+    for failure in sorted(found, key=lambda one: one.time_ns):
+        if not any(_follows_from(earlier.symptom, failure.symptom) for earlier in distinct):
+            distinct.append(failure)
+    return tuple(distinct)
+
+
+def _follows_from(earlier: Symptom, later: Symptom) -> bool:
+    if later.kind == OUTAGE:
+        return earlier.kind in (CRASH, OUTAGE)
+    return is_same(earlier, later)
+
+
+def is_similar(one: Symptom, other: Symptom) -> bool:
+    """Whether two runs failed in the same way. One bug can lose a write in one run, and serve a stale read in the next."""
+    same_place = one.place == other.place or not one.place or not other.place
+    return one.kind == other.kind and one.message == other.message and same_place
+
+
+def is_same(one: Symptom, other: Symptom) -> bool:
+    return is_similar(one, other) and (one.kind == CRASH or one.anomaly == other.anomaly)
+
+
+def is_specific(symptom: Symptom) -> bool:
+    """Whether the symptom points to one place in the program. Many different bugs can lose a write."""
+    return bool(symptom.message) or (symptom.kind == symptom.rule and not symptom.anomaly)
+
+
+def title(symptom: Symptom) -> str:
+    """Name the symptom, such as "Panic `log not found` in raft.NewRaft"."""
+    words = [symptom.anomaly or symptom.rule]
+    if symptom.message:
+        words.append(f"`{symptom.message}`")
+    if symptom.place:
+        is_frame = symptom.kind == CRASH and symptom.message
+        words.append(f"in {symptom.place}" if is_frame else f"({symptom.place})")
+    return " ".join(words)
+
+
+def masked(text: str) -> str:
+    """Replace the numbers, ids and dates in a message with ``*``."""
+    starred = _WILDCARDS.sub("*", _VARIABLE.sub("*", " ".join(text.split())))
+    # Where a long message was cut depends on the length of its numbers.
+    return _CUT_WORDS.sub("…", starred).removeprefix("* ").removeprefix("panic: ")
+
+
+def _symptom(violation: Violation, logs: Logs | None) -> Symptom:
+    rule = violation.rule
+    kind = _KIND_OF_FAMILY.get(rule.partition("/")[0], rule)
+    if kind == CRASH or rule == LATE_EXIT:
+        return _crash(violation, logs)
+    if kind == WRONG_DATA and not violation.anomaly:
+        return Symptom(rule, kind, anomaly=rule)
+    message = str(violation.details.get("assertion", ""))
+    error = str(violation.details.get("error") or "")
+    if kind == OUTAGE and not _COMMON_ERROR.search(error):
+        message = masked(error)
+    return Symptom(rule, kind, violation.anomaly, message, str(violation.details.get("pattern", "")))
+
+
+def _crash(violation: Violation, logs: Logs | None) -> Symptom:
+    printed = _PRINTED.search(violation.sentence)
+    message = printed[1] if printed else ""
+    ended = _EXIT.search(violation.sentence)
+    how = ended[0] if ended else ""
+    if how.startswith("died") and not _ERROR_WORD.search(message):
+        message = ""  # the last line before a signal is usually unrelated to it
+    if not message:
+        return Symptom(violation.rule, CRASH, violation.anomaly, place=how)
+    frame = _top_frame(logs, violation.agents, message) if logs else ""
+    return Symptom(violation.rule, CRASH, violation.anomaly, masked(message), frame)
+
+
+def _top_frame(logs: Logs, nodes: Sequence[str], message: str) -> str:
+    """The innermost function of the program in the stack trace around the message; "" if there is none."""
+    wanted = message.removesuffix("…")
+    for file in logs.files:
+        if file.node not in nodes or wanted not in file.text:
+            continue
+        lines = [line.text for line in file.lines]
+        position = next((place for place, text in enumerate(lines) if wanted in text), len(lines))
+        for text in reversed(lines[max(0, position - 3) : position]):
+            if match := _PYTHON_FRAME.match(text):
+                return match[1]
+        for text in lines[position + 1 : position + TRACE_LINES]:
+            match = _FRAME.match(text)
+            function = "".join(match.groups("")) if match else ""
+            if function and not _RUNTIME_FRAME.search(function):
+                return function.rpartition("/")[2]
+    return ""

@@ -1,0 +1,32 @@
+"""The file operations of a virtual-time run. The shrinker uses them to anchor a timed fault to the step before it."""
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+FILE = Path("trace", "files.msgpack")
+MAX_OPERATIONS = 30_000
+"""Only this many of a node's last operations are kept."""
+
+
+class FileOperation(NamedTuple):
+    time_ns: int
+    """On the record's clock."""
+    node: str
+    operation: str
+    paths: tuple[str, ...]
+
+
+def write_file_operations(directory: Path, operations: Iterable[FileOperation]) -> None:
+    printable = [one for one in operations if all(map(str.isprintable, one.paths))]
+    (directory / FILE).write_bytes(msgspec.msgpack.encode(printable))
+
+
+def read_file_operations(directory: Path) -> list[FileOperation]:
+    """Empty if the run has recorded none."""
+    try:
+        return msgspec.msgpack.decode((directory / FILE).read_bytes(), type=list[FileOperation])
+    except (OSError, msgspec.DecodeError):
+        return []

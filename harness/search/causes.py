@@ -1,0 +1,38 @@
+"""Which faults may have caused a failure, before and after shrinking."""
+
+from harness.findings.signature import Cause, Signature, Step, cause_of
+from harness.findings.symptoms import is_specific
+from harness.search.runner import Attempt
+from harness.search.shrinking.excerpt import FailedRun
+from nemesis.plan import Plan
+
+FINAL_CUT = Step("power")
+SHORT_PLAN = 6
+"""A plan of at most this many faults counts as a cause as a whole."""
+
+
+def suspected_cause(plan: Plan, attempt: Attempt) -> Cause:
+    """The faults that took effect from the episode of the failure's earliest evidence onwards."""
+    if not attempt.begun and not attempt.symptoms:  # the runner does not say what happened
+        return planned_cause(plan)
+    run = FailedRun(plan, attempt)
+    episodes = run.episodes()
+    is_generated = all(fault.scenario for fault in plan.faults)
+    if len(run.suspects) <= SHORT_PLAN or not is_generated:
+        suspects = run.suspects
+    else:
+        # A crash leaves no earlier evidence, although the damage may have been done an episode before.
+        first = run.first_suspect_episode() - is_specific(attempt.failures[0].symptom)
+        suspects = [index for episode in episodes[max(0, first) :] for index in episode if run.begun[index].landed]
+    cause = cause_of(plan.faults[index] for index in suspects)
+    return (*cause, FINAL_CUT) if run.needs_final_cut else cause
+
+
+def planned_cause(plan: Plan) -> Cause:
+    cause = cause_of(plan.faults)
+    return (*cause, FINAL_CUT) if plan.final_power_cut else cause
+
+
+def signature_of(shrunk: Plan) -> Signature:
+    assert shrunk.reproducer is not None
+    return Signature(shrunk.reproducer.symptoms, planned_cause(shrunk))

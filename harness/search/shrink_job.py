@@ -1,0 +1,57 @@
+"""Shrinks one failure in a campaign's worker, which may be on another machine."""
+
+import sys
+import tempfile
+import threading
+from pathlib import Path
+
+import msgspec
+
+from harness.findings.signature import Cause, Signature
+from harness.search.causes import suspected_cause
+from harness.search.own_process import call_in_own_process
+from harness.search.runner import Attempt, Runner
+from harness.search.shrink import BUDGET, Shrinker, ShrinkResult
+from harness.search.tasks import archived
+from nemesis.plan import Plan
+from nemesis.reproducer import Symptom
+
+
+class ShrinkJob(msgspec.Struct, frozen=True):
+    plan: Plan
+    recorded: Attempt | None
+    symptom: Symptom
+    seconds: float
+    signatures: tuple[Signature, ...]
+    """Shrinking ends as soon as one of these explains the failure."""
+
+    def is_explained(self, plan: Plan, attempt: Attempt) -> bool:
+        before = suspected_cause(plan, attempt)
+        return any(one.explains(self.symptom, before) for one in self.signatures)
+
+
+class Shrunk(msgspec.Struct, frozen=True):
+    result: ShrinkResult
+    cause: Cause
+    archive: bytes
+    """The record of the result's run; empty if there is none."""
+
+
+def run_shrink_job(job: ShrinkJob, runner: Runner) -> Shrunk:
+    if not runner.in_memory and threading.current_thread() is not threading.main_thread():
+        shrunk: Shrunk = call_in_own_process(run_shrink_job, job, runner)  # backends fork and handle signals
+        return shrunk
+    with tempfile.TemporaryDirectory(prefix="torture-shrink-") as scratch:
+        shrinker = Shrinker(
+            job.plan,
+            BUDGET if runner.in_memory else sys.maxsize,
+            runner=runner,
+            seconds=job.seconds,
+            scratch=Path(scratch),
+            measure=True,
+            enough=job.is_explained,
+        )
+        result = shrinker.shrink(job.recorded)
+        last = shrinker.last
+        archive = archived(Path(last.directory)) if last.directory else b""
+        return Shrunk(result, suspected_cause(result.plan, last), archive)

@@ -1,0 +1,147 @@
+"""Rewrites of a short failing plan that make it simpler, or that may make it fail more often."""
+
+from collections.abc import Iterator
+from itertools import zip_longest
+
+from msgspec.structs import replace
+
+from harness.search.runner import Anchor, Move
+from harness.search.shrinking.excerpt import GAP_NS, FailedRun
+from harness.search.tactics import with_fault
+from nemesis.faults import KINDS, Fault, fault_params
+from nemesis.plan import SECOND, Plan
+from nemesis.sites import CODE, PREFIXES
+from nemesis.triggers import FAULT, event_of
+
+SURGE = "surge"
+BUSY_RATE = 60.0
+BUSY_CLIENTS = 8
+MILDER_KINDS = {
+    "power": ("partition", "kill"),
+    "terminate": ("partition", "kill"),
+    "kill": ("partition",),
+    "pause": ("partition",),
+    "stall": ("pause",),
+    "starve": ("pause",),
+    "hold": ("partition",),
+    "reset": ("partition",),
+}
+"""Kinds that do less to a node, or that boxes can inject too. If none will do, the kind is part of the cause."""
+
+
+def busier(plan: Plan) -> Plan:
+    """The plan under a steady load that is high enough to replace surges, and to build up state quickly."""
+    load = plan.workload
+    if load.rate == 0:
+        return plan
+    return replace(
+        plan, workload=replace(load, rate=max(load.rate, BUSY_RATE), clients=max(load.clients, BUSY_CLIENTS))
+    )
+
+
+def on_plain_machines(plan: Plan) -> Plan:
+    """The plan with one processor for each node, and whole messages. It is simpler, and runs about a third faster."""
+    return replace(plan, virtual=replace(plan.virtual, processors=1, split_share=0.0, socket_buffer_bytes=0))
+
+
+def simpler_plans(run: FailedRun) -> Iterator[Move]:
+    """Yield plans with a milder fault, without a site that may not matter, or without the final power cut."""
+    plan = run.plan
+    if plan.final_power_cut:
+        yield "final cut", replace(plan, final_power_cut=False)
+    for index in run.suspects:
+        fault = plan.faults[index]
+        for kind in MILDER_KINDS.get(fault.kind, ()):
+            yield f"{index} {kind}", with_fault(plan, index, _as_kind(kind, fault))
+        if event_of(fault.trigger).startswith(PREFIXES) and fault.kind != "stall":
+            yield f"{index} timed", with_fault(plan, index, run.timed(index))
+        if event_of(fault.trigger).startswith(CODE) and fault.kind != "stall":  # boxes cannot wait for a source line
+            for anchor in run.begun[index].anchors[:1]:
+                yield f"{index} anchored", anchored(run, index, anchor)
+
+
+def _as_kind(kind: str, fault: Fault) -> Fault:
+    duration_ns = SECOND if KINDS[kind].lasts and not fault.duration_ns else fault.duration_ns
+    return replace(fault, kind=kind, params={}, duration_ns=duration_ns, process="")
+
+
+def without_surges(run: FailedRun) -> Plan | None:
+    """The plan with a higher steady load instead of its surges; None if it has none."""
+    surges = [index for index in run.suspects if run.plan.faults[index].kind == SURGE]
+    if not surges:
+        return None
+    plan = busier(run.excerpt([index for index in run.suspects if index not in surges]))
+    peak = max(float(fault_params(run.plan.faults[index])["per_second"]) for index in surges)
+    return replace(plan, workload=replace(plan.workload, rate=plan.workload.rate and max(plan.workload.rate, peak)))
+
+
+def anchored_plans(run: FailedRun) -> Iterator[Plan]:
+    """Yield plans in which one fault waits for a site: the best anchor of each fault, the latest fault first, then the rest."""
+    choices = []
+    for index in sorted(run.suspects, key=lambda index: -run.begun[index].time_ns):
+        fault = run.plan.faults[index]
+        if fault.kind != SURGE and (fault.trigger is None or fault.after_ns):
+            choices.append([anchored(run, index, anchor) for anchor in run.begun[index].anchors])
+    for plans in zip_longest(*choices):
+        yield from filter(None, plans)
+
+
+def anchored(run: FailedRun, index: int, anchor: Anchor) -> Plan:
+    """The plan in which the fault waits for the anchor. The later timed faults of its episode keep their distance from it."""
+    begun = run.begun[index]
+    fault = run.with_named_targets(index)
+    visited_ns = begun.time_ns - anchor.delay_ns
+    earlier_ns = [other.time_ns for other in run.begun.values() if other.time_ns < visited_ns]
+    armed_ns = max([(anchor.previous_ns + visited_ns) // 2, *earlier_ns])
+    from_ns = armed_ns if fault.from_ns is None else fault.from_ns
+    name = fault.name if _is_awaited(run.plan, fault) else f"anchor-{index}"
+    trigger = f"agent {run.aliases([anchor.node], fault.from_ns)} {anchor.site}"
+    faults = list(run.plan.faults)
+    faults[index] = replace(
+        fault,
+        target="it" if begun.targets == (anchor.node,) else fault.target,
+        at_ns=None,
+        trigger=trigger,
+        after_ns=anchor.delay_ns,
+        from_ns=from_ns,
+        wait_ns=max(0, armed_ns - from_ns),
+        within_ns=0,
+        name=name,
+    )
+    for other in run.suspects:
+        later = faults[other]
+        if later.at_ns is not None and later.at_ns >= begun.time_ns and later.from_ns == fault.from_ns:
+            after_ns = later.at_ns - begun.time_ns
+            named = run.with_named_targets(other)
+            faults[other] = replace(named, at_ns=None, trigger=FAULT + name, after_ns=after_ns, from_ns=from_ns)
+    return replace(run.plan, faults=tuple(faults), duration_ns=run.plan.duration_ns + GAP_NS)
+
+
+def _is_awaited(plan: Plan, fault: Fault) -> bool:
+    return any(FAULT + fault.name in (event_of(other.trigger), event_of(other.until)) for other in plan.faults)
+
+
+def steadier_plans(run: FailedRun) -> Iterator[Plan]:
+    """Yield plans that leave less to chance: which node is hit, whether a client notices, how long a fault lasts."""
+    plan = run.plan
+    if len(run.episodes()) > 1:
+        yield run.excerpt(run.suspects, same_nodes=True)
+    yield replace(plan, faults=tuple(_aimed(run, index) for index in range(len(plan.faults))))
+    yield busier(plan)
+    longer = tuple(
+        replace(fault, duration_ns=max(fault.duration_ns, 2 * fault.duration_ns), linger_ns=2 * fault.linger_ns)
+        for fault in plan.faults
+    )
+    yield replace(plan, faults=longer, duration_ns=plan.duration_ns + GAP_NS)
+    for index in run.suspects:
+        fault = plan.faults[index]
+        if fault.target.startswith("agent:") and KINDS[fault.kind].device != "link" and fault.kind != "action":
+            yield with_fault(plan, index, replace(fault, target="all"))
+
+
+def _aimed(run: FailedRun, index: int) -> Fault:
+    """The fault with its random choice of nodes replaced by the nodes that it hit."""
+    fault = run.plan.faults[index]
+    if fault.target in ("one", "minority", "majority") and index in run.begun and run.begun[index].targets:
+        return replace(fault, target=f"agent:{run.aliases(run.begun[index].targets, fault.from_ns)}")
+    return fault

@@ -1,0 +1,196 @@
+"""What a campaign does with its failed runs: it groups them, keeps a run of each finding, and decides what to shrink next."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from harness.findings.finding import NEW
+from harness.findings.grouping import Group, Grouping, Member
+from harness.findings.known import Known
+from harness.findings.signature import Signature
+from harness.findings.symptoms import is_same
+from harness.search.campaign_store import CampaignStore
+from harness.search.causes import SHORT_PLAN, suspected_cause
+from harness.search.memory import CampaignMemory
+from harness.search.runner import Attempt, Runner, discard_record
+from harness.search.shrink_job import ShrinkJob, Shrunk
+from harness.search.shrinking.excerpt import FailedRun
+from harness.search.tasks import RunRow, Task
+from nemesis.plan import Plan
+
+SHRINK_S = 240.0
+"""The time of one worker for one finding. It equals two minutes of `torture shrink` on two cores."""
+SHORTEST_SHRINK_S = 20.0
+SHARE = 0.5
+"""The share of the workers' time that shrinking may take."""
+REPEATED_SYMPTOM_SHARE = 0.25
+"""A symptom that a new finding has already is shrunk again only while shrinking has taken less than this share."""
+SPARE_RECORDS = 10
+"""How many records of an open group wait on the disk. The other runs are repeated if they turn out to be needed."""
+
+
+class FailedTask(NamedTuple):
+    task: Task
+    row: RunRow
+
+    def plan(self) -> Plan:
+        return self.row.plan or self.task.make_plan()
+
+
+@dataclass
+class ShrinkBudget:
+    """All times are those of one worker, except the campaign's ``limit_s`` and ``elapsed_s``."""
+
+    jobs: int
+    limit_s: float | None
+    each_s: float = SHRINK_S
+    spent_s: float = 0.0
+    """Shrinks in progress count with their whole allowance."""
+
+    def allowance_s(self, elapsed_s: float, *, is_over: bool, is_repeat: bool, decides_verdict: bool) -> float:
+        """How long a shrink that starts now may take; 0 if it must wait."""
+        if is_repeat and self.spent_s > REPEATED_SYMPTOM_SHARE * elapsed_s * self.jobs:
+            return 0
+        left_s = SHARE * (self.limit_s or elapsed_s) * self.jobs - self.spent_s
+        if decides_verdict:
+            left_s += self.each_s
+        elif self.limit_s is not None:
+            left_s = min(left_s, self.limit_s - elapsed_s)
+        can_grow = self.limit_s is None and not is_over
+        least_s = self.each_s if can_grow else min(self.each_s, SHORTEST_SHRINK_S)
+        return min(left_s, self.each_s) if left_s >= least_s else 0
+
+
+class Triage:
+    def __init__(
+        self, known: Sequence[Known], runner: Runner, store: CampaignStore, memory: CampaignMemory, budget: ShrinkBudget
+    ) -> None:
+        self.grouping: Grouping[FailedTask] = Grouping(known)
+        self.shrinking: dict[Group[FailedTask], float] = {}
+        """The groups that are being shrunk, with their allowances."""
+        self._runner = runner
+        self._store = store
+        self._memory = memory
+        self._budget = budget
+        self._steer()
+
+    @property
+    def has_new_finding(self) -> bool:
+        """Whether there is one that shrinking cannot turn into a known one."""
+        new = (group for group in self.grouping.groups if group.finding.status == NEW)
+        return any(not group.is_open or not group.finding.resembles for group in new)
+
+    def add(self, task: Task, row: RunRow) -> bool:
+        """Sort a failed run by each of its symptoms, up to the first unexplained one. Returns whether that is new."""
+        run = FailedTask(replace(task, memory=b""), replace(row, learned=b""))
+        plan = run.plan()
+        attempt = row.attempt or Attempt(row.rule, row.sentence)
+        is_spare = False
+        counted: list[Group[FailedTask] | None] = []
+        for failure in attempt.symptoms or attempt.failures[:1]:
+            shown = attempt.showing(failure.symptom) or attempt
+            member = Member(failure, suspected_cause(plan, shown), run)
+            if self.grouping.explanation(member) in counted:
+                continue
+            group = self.grouping.add(member)
+            counted.append(group)
+            if group.first is member:
+                self._keep(group)
+                if group.is_open:
+                    return not self._is_repeat(group) and not group.finding.resembles
+            self._discourage(plan, shown)
+            if group.is_open:
+                is_spare = self._runner.deterministic and len(group.waiting) <= SPARE_RECORDS
+                break
+        if not is_spare:
+            discard_record(row.directory)
+        return False
+
+    def next_job(
+        self, elapsed_s: float, *, is_over: bool, only_for_verdict: bool
+    ) -> tuple[Group[FailedTask], ShrinkJob] | None:
+        """The next failure to shrink, if there is one and the budget allows it."""
+        if not self._runner.deterministic:
+            return None
+        waiting = [group for group in self.grouping.groups if group.is_open and group not in self.shrinking]
+        for group in sorted(waiting, key=self._is_repeat):
+            is_repeat = self._is_repeat(group)
+            decides_verdict = bool(group.finding.resembles) and not is_repeat
+            if group.finding.rule.startswith("harness/") or (only_for_verdict and not decides_verdict):
+                continue
+            seconds = self._budget.allowance_s(
+                elapsed_s, is_over=is_over, is_repeat=is_repeat, decides_verdict=decides_verdict
+            )
+            if seconds:
+                self._budget.spent_s += seconds
+                self.shrinking[group] = seconds
+                return group, self._job(group, seconds)
+        return None
+
+    def finish(self, group: Group[FailedTask], shrunk: Shrunk | None) -> None:
+        """Take the outcome of a job; None if it failed."""
+        assert group.first is not None
+        allowed_s = self.shrinking.pop(group)
+        before = list(self.grouping.groups)
+        spare = list(group.waiting)
+        if shrunk is None or shrunk.result.plan.reproducer is None:
+            self.grouping.close(group, Signature(group.finding.symptoms, group.first.before), is_minimal=False)
+        else:
+            result = shrunk.result
+            self._budget.spent_s += result.wall_s - allowed_s
+            symptoms = tuple(dict.fromkeys((*group.finding.symptoms, *shrunk.result.plan.reproducer.symptoms)))
+            self.grouping.close(group, Signature(symptoms, shrunk.cause), is_minimal=result.faults_after <= SHORT_PLAN)
+            if group in self.grouping.groups and result.faults_after <= max(SHORT_PLAN, result.faults_before // 4):
+                self._store_shrunk(group, shrunk)
+        self._update_store(before, spare)
+        self._steer()
+
+    def _update_store(self, groups_before: list[Group[FailedTask]], spare: list[Member[FailedTask]]) -> None:
+        """Keep a run of each group that has appeared, and delete the runs that no group needs any more."""
+        groups = self.grouping.groups
+        for group in groups:
+            if group.first is not None and not group.finding.directory:
+                self._keep(group)
+        needed = {group.finding.directory for group in groups}
+        needed.update(member.run.row.directory for group in groups for member in group.waiting)
+        held = [group.finding.directory for group in groups_before] + [member.run.row.directory for member in spare]
+        for directory in set(held) - needed:
+            self._store.release(directory)
+
+    def _is_repeat(self, group: Group[FailedTask]) -> bool:
+        closed = (other.finding for other in self.grouping.groups if not other.is_open)
+        return any(one.status == NEW and is_same(one.symptoms[0], group.finding.symptoms[0]) for one in closed)
+
+    def _job(self, group: Group[FailedTask], seconds: float) -> ShrinkJob:
+        assert group.first is not None
+        run = group.first.run
+        symptom = group.first.failure.symptom
+        recorded = run.row.attempt.showing(symptom) if run.row.attempt else None
+        signatures = tuple(one for other in self.grouping.groups for one in other.signatures)
+        return ShrinkJob(run.plan(), recorded, symptom, seconds, signatures)
+
+    def _keep(self, group: Group[FailedTask]) -> None:
+        assert group.first is not None
+        task, row = group.first.run
+        group.finding.directory = str(self._store.keep(task, row, group.first.failure.symptom))
+
+    def _store_shrunk(self, group: Group[FailedTask], shrunk: Shrunk) -> None:
+        finding = group.finding
+        finding.plan = self._store.keep_shrunk(Path(finding.directory), shrunk.result, shrunk.archive)
+        finding.faults = shrunk.result.faults_after
+        finding.summary = shrunk.result.summary
+        finding.variations = shrunk.result.variations
+        finding.variations_failed = shrunk.result.variations_failed
+
+    def _steer(self) -> None:
+        causes = [one.cause for group in self.grouping.groups for one in group.signatures if one.cause]
+        self._memory.avoid([[(step.fault, step.site) for step in cause] for cause in causes])
+
+    def _discourage(self, plan: Plan, attempt: Attempt) -> None:
+        """Tell the search that an episode has only found an old failure again."""
+        run = FailedRun(plan, attempt)
+        if episodes := run.episodes():
+            self._memory.repeated(plan.seed, plan.faults[episodes[run.first_suspect_episode()][0]].scenario)

@@ -1,0 +1,98 @@
+"""Runs candidates and variations of a plan side by side, for shrinking and retesting."""
+
+import functools
+import tempfile
+import threading
+from collections.abc import Callable, Sequence
+from concurrent.futures import Executor
+from pathlib import Path
+from typing import Self
+
+from msgspec.structs import replace
+
+from harness.errors import UserError
+from harness.record.results import Verdict
+from harness.search.dask_cluster import DaskExecutor
+from harness.search.own_process import call_in_own_process
+from harness.search.pool import Pool, WorkerDied, local_executor
+from harness.search.runner import Attempt, Runner, Tactics
+from harness.search.tasks import archived, code_hash, extracted, must_have_code
+from nemesis.faults import KINDS, Fault
+from nemesis.faults.verify import VERIFY
+from nemesis.plan import Plan
+
+
+class Trials:
+    """Use it as a context manager. Runs are recorded below ``scratch``. ``cluster``: a Dask scheduler's address."""
+
+    def __init__(self, runner: Runner, tactics: Tactics, jobs: int, scratch: Path, cluster: str | None = None) -> None:
+        self.jobs = 1 if runner.in_memory and cluster is None else jobs
+        self._cluster = cluster
+        self._runner = runner
+        self._tactics = tactics
+        self._scratch = scratch
+        self._pool: Pool[int] = Pool(self._executor)
+
+    def _executor(self) -> Executor:
+        return local_executor(self.jobs, None) if self._cluster is None else DaskExecutor(self._cluster)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._pool.__exit__(kind)
+
+    def run(self, plans: Sequence[Plan], *, forgiving: bool = False) -> list[Attempt]:
+        """Return the attempts in order. If ``forgiving``, a plan that cannot be run gets the verdict ERROR."""
+        results: dict[int, Callable[[], Attempt]] = {}
+        for index, plan in enumerate(plans):
+            call = functools.partial(self._tactics.attempt, self._runner, plan, self._scratch)
+            if self._cluster is not None:
+                self._pool.submit(index, _remote_attempt, self._runner, self._tactics, plan, code_hash())
+            elif self.jobs == 1:
+                results[index] = call
+            else:
+                self._pool.submit(index, call)
+        while len(self._pool):
+            for index, result in self._pool.collect():
+                results[index] = result if self._cluster is None else functools.partial(self._fetched, result)
+        return [_outcome(results[index], forgiving) for index in range(len(plans))]
+
+    def _fetched(self, result: Callable[[], tuple[Attempt, bytes]]) -> Attempt:
+        attempt, archive = result()
+        return replace(attempt, directory=extracted(archive, self._scratch) if archive else "")
+
+
+def _remote_attempt(runner: Runner, tactics: Tactics, plan: Plan, code: str) -> tuple[Attempt, bytes]:
+    """Run a plan on a Dask worker. Returns the record too, if the run failed."""
+    must_have_code(code)
+    if not runner.in_memory and threading.current_thread() is not threading.main_thread():
+        outcome: tuple[Attempt, bytes] = call_in_own_process(_remote_attempt, runner, tactics, plan, code)
+        return outcome
+    with tempfile.TemporaryDirectory(prefix="torture-") as scratch:
+        attempt = tactics.attempt(runner, plan, Path(scratch))
+        return attempt, archived(Path(attempt.directory)) if attempt.rule and attempt.directory else b""
+
+
+def _outcome(result: Callable[[], Attempt], forgiving: bool) -> Attempt:
+    try:
+        return result()
+    except (WorkerDied, UserError) as error:
+        if isinstance(error, UserError) and not forgiving:
+            raise
+        return Attempt("", str(error) or "a worker process died", verdict=Verdict.ERROR)
+
+
+def missed_faults(plan: Plan, attempt: Attempt) -> list[int]:
+    """The indexes of the faults whose sites the run did not reach."""
+    return [index for index, fault in enumerate(plan.faults) if not _was_reached(fault, index, attempt)]
+
+
+def _was_reached(fault: Fault, index: int, attempt: Attempt) -> bool:
+    if fault.kind == VERIFY:
+        return True
+    if index not in attempt.begun:
+        return False
+    # A failing disk tests nothing until the node uses it, and neither does an action that the system refuses.
+    needs_effect = KINDS[fault.kind].device == "disk" or fault.kind == "action"
+    return attempt.begun[index].landed or not needs_effect

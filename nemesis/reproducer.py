@@ -1,0 +1,48 @@
+"""What a shrunk plan records about the failure that it reproduces, so that the plan file alone is enough for a retest."""
+
+from typing import Annotated
+
+import msgspec
+
+
+class Symptom(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The part of a violation that stays the same from run to run."""
+
+    rule: str
+    """The rule that was broken."""
+    kind: str
+    """`crash`, `outage`, `wrong data`, `disagreement`, or else the rule."""
+    anomaly: str = ""
+    """The usual name of what went wrong, such as `Lost write`."""
+    message: str = ""
+    """What the program said about it, with `*` for numbers and ids."""
+    place: str = ""
+    """The top frame of a crash, or the invariant on which the nodes disagreed."""
+
+
+class SourceLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The position of a `line:` site within its function, by which it is found again after an edit."""
+
+    site: str
+    """The site, as the plan's triggers write it."""
+    function: str
+    """The function that contained the line."""
+    layout: Annotated[str, msgspec.Meta(pattern=r"^[0-9]{1,9}:[0-9]{1,9}( [0-9]{1,9}:[0-9]{1,9})*$")]
+    """`NUMBER:SIZE` for each line of that function, where the size is that of its compiled code."""
+
+
+class Reproducer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """How a shrunk plan fails, and how often. `torture shrink` writes it, and `torture retest` reads it."""
+
+    symptoms: tuple[Symptom, ...]
+    """The plan's symptom, followed by those of the same kind that its variations showed."""
+    backend: str
+    """The backend on which the plan was shrunk."""
+    variations: int = 0
+    """How many variations were run after the plan was final."""
+    reached: int = 0
+    """How many of them reached the plan's sites."""
+    failed: int = 0
+    """How many of those failed in the same way."""
+    lines: tuple[SourceLine, ...] = ()
+    """The source lines that the plan's triggers name."""

@@ -1,0 +1,104 @@
+"""A campaign's findings in words, and as summary.md, junit.xml and GitHub annotations."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Protocol
+from xml.etree import ElementTree as ET
+
+from harness.files import write_atomically
+from harness.findings.finding import NEW, Finding
+from harness.record.log_warnings import LogWarnings
+from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
+from reports.summary import MAX_ANNOTATIONS, code, text, warning_blocks, within_limit, workflow_command
+from reports.wording import count, shown
+
+
+class Outcome(Protocol):
+    """The part of a campaign that these files show."""
+
+    @property
+    def verdict(self) -> str: ...
+    @property
+    def sentence(self) -> str: ...
+    @property
+    def system(self) -> str: ...
+    @property
+    def findings(self) -> Sequence[Finding]: ...
+    @property
+    def absent(self) -> Sequence[str]: ...
+    @property
+    def log_warnings(self) -> LogWarnings: ...
+
+
+def headline(finding: Finding) -> str:
+    return f"{finding.title} ({count(finding.count, 'run')})"
+
+
+def explanation(finding: Finding) -> str:
+    """The cause and the failure rate if they are known, and otherwise the violation."""
+    if finding.status != NEW:
+        return finding.summary
+    sentences = [(finding.summary or "No fault is needed during the load") if finding.plan else finding.sentence]
+    if finding.variations:
+        rate = f"{finding.variations_failed} of {count(finding.variations, 'variation')}"
+        sentences.append(f"A plan of {count(finding.faults, 'fault')} fails {rate}")
+    if finding.unsorted:
+        sentences.append(f"{count(finding.unsorted, 'run')} with this symptom may have another cause")
+    if finding.resembles:
+        sentences.append(f'It resembles the known "{finding.resembles}", but was not shown to have the same cause')
+    return " ".join(f"{sentence.rstrip('.')}." for sentence in sentences)
+
+
+def write_summaries(directory: Path, campaign: Outcome) -> None:
+    write_atomically(directory / "summary.md", within_limit(_markdown_blocks(campaign)).encode())
+    write_atomically(directory / "junit.xml", _junit_xml(campaign))
+    write_atomically(directory / "annotations.txt", _annotations(campaign).encode())
+
+
+def _markdown_blocks(campaign: Outcome) -> Iterator[str]:
+    yield f"## {VERDICT_SIGNS[campaign.verdict]} {VERDICT_WORDS[campaign.verdict]}: {text(campaign.system, 120)}"
+    yield text(campaign.sentence, 600)
+    for finding in campaign.findings:
+        yield f"- **{finding.status}** {text(headline(finding), 300)} {text(explanation(finding), 900)}"
+        yield f"  {code(finding.command, 900)}"
+    for name in campaign.absent:
+        yield f"- **known, but not seen** {text(name, 300)}"
+    yield from warning_blocks(campaign.log_warnings)
+
+
+def _annotations(campaign: Outcome) -> str:
+    lines = []
+    if campaign.verdict not in ("PASS", "FAIL"):
+        lines.append(workflow_command("warning", campaign.verdict, campaign.sentence))
+    for finding in campaign.findings[:MAX_ANNOTATIONS]:
+        level = "error" if finding.status == NEW else "notice"
+        message = f"{shown(explanation(finding), 330)} Next: {finding.command}"
+        lines.append(workflow_command(level, f"{finding.status} {headline(finding)}", message.strip()))
+    lines += [workflow_command("notice", "known, but not seen", name) for name in campaign.absent[:MAX_ANNOTATIONS]]
+    return "".join(lines)
+
+
+def _junit_xml(campaign: Outcome) -> bytes:
+    """A new finding is a failure, and a known one is skipped. One more test case stands for the campaign itself."""
+    name = shown(campaign.system or "campaign", 120)
+    root = ET.Element("testsuites")
+    suite = ET.SubElement(root, "testsuite", name=name)
+    titles: Counter[str] = Counter()
+    for finding in campaign.findings:
+        title = shown(finding.title, 200)
+        titles[title] += 1
+        unique = title if titles[title] == 1 else f"{title} #{titles[title]}"
+        case = ET.SubElement(suite, "testcase", name=unique, classname=name)
+        tag = "failure" if finding.status == NEW else "skipped"
+        outcome = ET.SubElement(case, tag, message=shown(f"{finding.status} {headline(finding)}", 500))
+        outcome.text = f"{shown(explanation(finding), 2000)}\n{shown(finding.command, 2000)}"
+    whole = ET.SubElement(suite, "testcase", name="campaign", classname=name)
+    if campaign.verdict != "PASS" and suite.find("testcase/failure") is None:
+        tag = "failure" if campaign.verdict == "FAIL" else "error"
+        ET.SubElement(whole, tag, type=campaign.verdict, message=shown(campaign.sentence, 500))
+    for total, path in {"tests": "*", "failures": "*/failure", "errors": "*/error", "skipped": "*/skipped"}.items():
+        for element in (root, suite):
+            element.set(total, str(len(suite.findall(path))))
+    ET.indent(root)
+    return bytes(ET.tostring(root, encoding="UTF-8", xml_declaration=True)) + b"\n"
