@@ -66,10 +66,17 @@ class Grouping(Generic[Run]):
             group.waiting.append(member)
         return group
 
+    def is_likely_duplicate(self, member: Member[Run]) -> bool:
+        signatures = (one for group in self.groups for one in group.signatures)
+        return any(one.may_explain(member.failure.symptom, member.before) for one in signatures)
+
     def _open_group(self, member: Member[Run]) -> Group[Run]:
+        """Likely duplicates have a group of their own, so that a different bug does not wait behind them."""
         symptom = member.failure.symptom
         for group in self.groups:
-            if group.is_open and is_same(group.finding.symptoms[0], symptom):
+            if not group.is_open or group.first is None or not is_same(group.finding.symptoms[0], symptom):
+                continue
+            if self.is_likely_duplicate(group.first) == self.is_likely_duplicate(member):
                 return group
         similar = (one.name for one in self._known if one.signature.has_symptom(symptom))
         group = Group(Finding(NEW, title(symptom), (symptom,), resembles=next(similar, "")), is_open=True)

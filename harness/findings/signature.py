@@ -68,6 +68,10 @@ class Signature(msgspec.Struct, frozen=True):
         compare = is_similar if _unusual(_effects(self.cause)) else is_same
         return any(compare(own, symptom) for own in self.symptoms)
 
+    def may_explain(self, symptom: Symptom, before: Cause) -> bool:
+        """Whether the failure could turn out to belong to this finding once it is shrunk."""
+        return self.has_symptom(symptom) and _effects(self.cause) - _TIMING <= _effects(before)
+
     def explains(self, symptom: Symptom, before: Cause) -> bool:
         """Whether a failure belongs to this finding. ``before``: the faults that may have caused it."""
         if not self.has_symptom(symptom):

@@ -26,8 +26,8 @@ SHRINK_S = 240.0
 SHORTEST_SHRINK_S = 20.0
 SHARE = 0.5
 """The share of the workers' time that shrinking may take."""
-REPEATED_SYMPTOM_SHARE = 0.25
-"""A symptom that a new finding has already is shrunk again only while shrinking has taken less than this share."""
+DUPLICATE_SHARE = 0.25
+"""A likely duplicate of a new finding is shrunk only while shrinking has taken less than this share of the time so far."""
 SPARE_RECORDS = 10
 """How many records of an open group wait on the disk. The other runs are repeated if they turn out to be needed."""
 
@@ -52,7 +52,7 @@ class ShrinkBudget:
 
     def allowance_s(self, elapsed_s: float, *, is_over: bool, is_repeat: bool, decides_verdict: bool) -> float:
         """How long a shrink that starts now may take; 0 if it must wait."""
-        if is_repeat and self.spent_s > REPEATED_SYMPTOM_SHARE * elapsed_s * self.jobs:
+        if is_repeat and self.spent_s > DUPLICATE_SHARE * elapsed_s * self.jobs + self.each_s:
             return 0
         left_s = SHARE * (self.limit_s or elapsed_s) * self.jobs - self.spent_s
         if decides_verdict:
@@ -161,8 +161,17 @@ class Triage:
             self._store.release(directory)
 
     def _is_repeat(self, group: Group[FailedTask]) -> bool:
-        closed = (other.finding for other in self.grouping.groups if not other.is_open)
-        return any(one.status == NEW and is_same(one.symptoms[0], group.finding.symptoms[0]) for one in closed)
+        """Whether the group probably duplicates a new finding, or has a symptom that could not be shrunk before."""
+        assert group.first is not None
+        symptom = group.first.failure.symptom
+        for other in self.grouping.groups:
+            if other.is_open or other.finding.status != NEW:
+                continue
+            if any(one.may_explain(symptom, group.first.before) for one in other.signatures):
+                return True
+            if not other.signatures and is_same(other.finding.symptoms[0], symptom):
+                return True
+        return False
 
     def _job(self, group: Group[FailedTask], seconds: float) -> ShrinkJob:
         assert group.first is not None

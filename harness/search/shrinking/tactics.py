@@ -9,7 +9,6 @@ Steps 2 to 4 repeat while the plan has many faults or rarely fails.
 """
 
 import itertools
-import random
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
@@ -26,7 +25,7 @@ from nemesis.variations import variation
 TRIES = 5
 FEW_FAULTS = 4
 ROUNDS = 6
-ISOLATION_RUNS = 80
+ISOLATION_RUNS = 48
 LIKELY_EXCERPTS = 24
 LONG_WARM_UP_NS = 3 * SECOND
 GOOD_RATE = 0.6
@@ -91,7 +90,7 @@ class _Reduction:
                 self._remove(certainty=0.6)
             if self._rate < WORKABLE_RATE:
                 continue
-            has_changed = self._simplify()
+            has_changed = self._simplify(is_patient=number > 0 and self._rate < 1)
             if not has_changed and (self._rate == 1 or (number and self._rate >= GOOD_RATE)):
                 return
 
@@ -173,7 +172,8 @@ class _Reduction:
 
     def _challengers(self) -> Iterator[Plan]:
         run = self._run
-        rivals = (reversed(self._earlier), rewrites.anchored_plans(run), rewrites.steadier_plans(run))
+        earlier = self._earlier if self._rate < WORKABLE_RATE else []
+        rivals = (reversed(earlier), rewrites.anchored_plans(run), rewrites.steadier_plans(run))
         for plans in itertools.zip_longest(*rivals):
             yield from filter(None, plans)
         for seed in self._seeds():
@@ -187,9 +187,9 @@ class _Reduction:
         self._challenged.append(unseeded)
         return True
 
-    def _challenge(self, plan: Plan, goal: float) -> bool:
+    def _challenge(self, plan: Plan, goal: float, *, is_patient: bool = False) -> bool:
         """Make the plan the best one if it seems to fail at least at that rate."""
-        rate, failures = self._sample(plan, goal)
+        rate, failures = self._sample(plan, goal, is_patient=is_patient)
         if rate < goal:
             return False
         self._rate = rate
@@ -197,7 +197,7 @@ class _Reduction:
         return True
 
     def _sample(self, plan: Plan, goal: float, *, is_patient: bool = False) -> tuple[float, list[tuple[Plan, Attempt]]]:
-        """Estimate the plan's failure rate under fresh seeds. Stop as soon as it is clearly above or below the goal."""
+        """Estimate the plan's failure rate under fresh seeds. Stop when it is above the goal or, unless patient, below it."""
         seeds = self._seeds()
         failures: list[tuple[Plan, Attempt]] = []
         for done in range(2, SAMPLE + 1, 2):
@@ -210,7 +210,7 @@ class _Reduction:
 
     # -- simplifying
 
-    def _simplify(self) -> bool:
+    def _simplify(self, *, is_patient: bool) -> bool:
         """Accept simpler plans that fail about as often. Returns whether there was one."""
         tried: set[str] = set()
         goal = max(WORKABLE_RATE, self._rate / 2)
@@ -221,7 +221,7 @@ class _Reduction:
             if plan is None:
                 return has_changed
             tried.add(name)
-            has_changed |= self._challenge(plan, goal)
+            has_changed |= self._challenge(plan, goal, is_patient=is_patient)
 
     def _single_removals(self) -> Iterable[tuple[str, Plan]]:
         run = self._run
@@ -257,14 +257,13 @@ def _episode_groups(run: FailedRun) -> Iterator[list[int]]:
         return
     last = len(episodes) - 1
     first = run.first_suspect_episode()
-    draw = random.Random(run.plan.seed).random
     for turn in itertools.count():
         other = last - 1 - turn % max(1, last)
         groups = [{first}, {last}, {other, last}, {first - 1, first, first + 1} if turn % 2 else {other}]
         if turn == 0:
             groups.insert(2, {first})
         if turn % 3 == 2:
-            groups.append({last, *(place for place in range(last) if draw() < 0.5 or last < FEW_FAULTS)})
+            groups.append(set(range(first - turn - 1, last + 1)))
         for places in groups:
             faults = [index for place in sorted(places) if 0 <= place <= last for index in episodes[place]]
             if faults:

@@ -1,0 +1,94 @@
+"""Symptoms, causes, and the file of known findings."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from harness import UserError
+from harness.findings.known import Known, add_known, read_known
+from harness.findings.signature import Signature, Step
+from harness.findings.symptoms import failures_in, is_same
+from harness.record.results import Violation
+from nemesis.reproducer import Symptom
+from tests.harness.search.bug_model import LOST, PANIC
+
+ENTRY = Known("läuft", (PANIC,), (Step("kill", site="file:sync *.db"),))
+
+
+def crash(directory, message, function):
+    lines = [message, "", "goroutine 1 [running]:", "runtime.throw({0x1})", f"example.org/{function}(0xc01, {{0x2}})"]
+    (directory / "logs").mkdir(exist_ok=True)
+    (directory / "logs" / "n1.1.log").write_text("".join(f"  1.000 {line}\n" for line in lines))
+    violations = [
+        Violation("crash/panic", f"Panic: n1 printed `{message}` at 1.000 s. The fault `stall` hit", 1, agents=("n1",)),
+        Violation("recovery/no-progress", "a consequence", 2),
+    ]
+    (failure,) = failures_in(violations, directory, 0)
+    return failure.symptom
+
+
+def test_crashes_differ_by_message_and_top_frame_but_not_by_numbers(tmp_path):
+    first = crash(tmp_path, "panic: index 12 out of range", "db.(*Log).Get")
+    assert (first.message, first.place) == ("index * out of range", "db.(*Log).Get")
+    assert is_same(first, crash(tmp_path, "panic: index -7 out of range", "db.(*Log).Get"))
+    assert not is_same(first, crash(tmp_path, "panic: index 12 out of range", "db.restore"))
+    assert not is_same(first, crash(tmp_path, "panic: term 12 out of range", "db.(*Log).Get"))
+
+
+def cause(text):
+    return tuple(Step(word.partition("@")[0], site=word.partition("@")[2]) for word in text.split())
+
+
+@pytest.mark.parametrize(
+    ("symptom", "known", "seen", "explained"),
+    [
+        (LOST, "partition", "delay drop", True),
+        (LOST, "partition", "partition clock_jump", False),
+        (LOST, "pause", "partition", False),
+        (LOST, "kill", "power", False),
+        (LOST, "power", "kill", False),
+        (LOST, "kill@log:compacting", "kill@log:compacting delay", True),
+        (LOST, "kill@log:compacting", "kill@log:voting", False),
+        (LOST, "stall@line:a.go:5 kill", "stall@line:a.go:9 kill", True),
+        (PANIC, "sync_error kill", "io_error clock_jump power", True),
+        (PANIC, "sync_error kill", "kill power", False),
+    ],
+)
+def test_signature_explains_only_failures_with_its_cause(symptom, known, seen, explained):
+    assert Signature((symptom,), cause(known)).explains(symptom, cause(seen)) is explained
+
+
+@settings(max_examples=30)
+@given(st.text())
+def test_any_text_survives_the_known_file(tmp_path_factory, text):
+    path = tmp_path_factory.mktemp("known") / "known.toml"
+    entry = Known(text, (Symptom("r", "k", message=text),), (Step("action", text),), text)
+    assert add_known(path, entry)
+    assert not add_known(path, entry)
+    assert read_known(path) == [entry]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_adding_keeps_comments_in_any_unicode_encoding(tmp_path, encoding):
+    path = tmp_path / "known.toml"
+    path.write_bytes("# für später\r\n".encode(encoding))
+    add_known(path, ENTRY)
+    assert read_known(path) == [ENTRY]
+    assert path.read_text("utf-8").startswith("# für später")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "named"),
+    [
+        (b"cause =", b"Cause =", "Cause"),
+        (b'"kill"', b'"kil"', "kil"),
+        (b"]]", b"]", "line"),
+        (b"\xc3\xa4", b"\xe4", "UTF-8"),
+    ],
+)
+def test_mistake_in_the_known_file_is_named(tmp_path, old, new, named):
+    path = tmp_path / "known.toml"
+    add_known(path, ENTRY)
+    path.write_bytes(path.read_bytes().replace(old, new))
+    with pytest.raises(UserError, match=named):
+        read_known(path)

@@ -1,0 +1,154 @@
+"""From a campaign's failures to findings, shrunk plans and retests."""
+
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+from msgspec.structs import replace
+
+import harness
+from harness.commands.campaign_output import campaign_summary
+from harness.findings.known import read_known
+from harness.findings.signature import Signature, Step
+from harness.search.campaign import run_campaign
+from harness.search.pool import local_executor
+from harness.search.retest import Retest, chance_of_passing
+from harness.search.shrink import Shrinker
+from harness.search.tasks import Task
+from harness.search.triage import ShrinkBudget
+from harness.search.trials import Trials
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND, Plan, load_plan
+from nemesis.reproducer import Reproducer
+from reports.campaign import write_campaign_page
+from tests.harness.search.bug_model import LOST, LUCKY_SEED, PANIC, SITE, BugModel, plan_of
+
+NOISE = ("pause delay drop", "power delay", "drop pause")
+EPISODES = (
+    "clock_jump power partition",
+    "sync_error clock_drift kill partition",
+    "delay",
+    "disk_full pause",
+    "partition sync_error clock_jump",
+    "drop sync_error kill",
+)
+
+
+@pytest.fixture(autouse=True)
+def _model_stores_the_shrunk_runs(monkeypatch, request):
+    if "paxos" not in request.node.name:
+        monkeypatch.setattr("harness.search.shrunk.runner_for", lambda _: BugModel())
+
+
+def campaign(store, *bugs, episodes=EPISODES, **options):
+    tasks = (Task("given", seed, plan=plan_of(*NOISE, kinds, seed=seed)) for seed, kinds in enumerate(episodes))
+    return run_campaign(tasks, store=store, runner=BugModel(*bugs), **{"jobs": 1, "seconds": 3600} | options)
+
+
+def known_after(store, *bugs):
+    for finding in campaign(store, *bugs).findings:
+        harness.add_known(store / "known.toml", finding.directory, name=finding.sentence)
+    return read_known(store / "known.toml")
+
+
+@pytest.mark.parametrize("options", [{}, {"jobs": 3}, {"make_executor": lambda: local_executor(1)}])
+def test_three_bugs_give_three_findings_although_two_share_a_symptom(tmp_path, options):
+    result = campaign(tmp_path, "clock", "disk", "full", **options)
+    assert {one.sentence: one.count for one in result.findings} == {"clock": 2, "disk": 2, "full": 1}
+    assert [len(load_plan(Path(one.plan)).faults) for one in result.findings] == [2, 2, 1]
+    assert all(one.command.startswith("torture retest") for one in result.findings)
+    kept = {str(path) for path in Path(result.directory).iterdir() if path.is_dir()}
+    assert kept == {one.directory for one in (*result.findings, *result.clusters)}
+
+
+def test_with_two_bugs_known_exactly_the_third_is_new(tmp_path):
+    result = campaign(tmp_path, "clock", "disk", "full", known=known_after(tmp_path, "clock", "full"))
+    listed = [(one["status"], one["sentence"]) for one in campaign_summary(result)["findings"]]
+    assert listed == [("new", "disk"), ("known", "clock"), ("known", "full")]
+    assert result.exit_code == 1
+    directory = write_campaign_page(Path(result.directory)).parent
+    for name in ("report.html", "summary.md", "junit.xml", "annotations.txt"):
+        assert result.findings[0].command in (directory / name).read_text()
+    totals = ET.parse(directory / "junit.xml").getroot().attrib
+    assert (totals["failures"], totals["skipped"]) == ("1", "2")
+
+
+def test_known_findings_pass_and_those_that_are_gone_are_named(tmp_path):
+    result = campaign(tmp_path, "clock", known=known_after(tmp_path, "clock", "full"), fail_fast=True)
+    assert (result.exit_code, result.runs, result.failures, result.absent) == (0, len(EPISODES), 2, ["full"])
+
+
+def test_failure_whose_cause_is_unclear_is_new(tmp_path):
+    (finding,) = campaign(tmp_path, "clock", known=known_after(tmp_path, "clock"), shrink_s=0).findings
+    assert (finding.status, finding.resembles) == ("new", "clock")
+
+
+def test_known_failure_does_not_hide_a_later_one_in_the_same_run(tmp_path):
+    episodes = ["disk_full sync_error kill"]
+    result = campaign(tmp_path, "full", "disk", episodes=episodes, known=known_after(tmp_path, "full"))
+    assert [(one.status, one.sentence) for one in result.findings] == [("new", "disk"), ("known", "full")]
+
+
+def test_shrinking_takes_at_most_half_of_a_campaign():
+    budget = ShrinkBudget(jobs=2, limit_s=900)
+    while seconds := budget.allowance_s(10, is_over=False, is_repeat=False, decides_verdict=False):
+        budget.spent_s += seconds
+    assert budget.spent_s == 900
+
+
+@pytest.fixture(scope="module")
+def anchored():
+    plan = plan_of(*NOISE, "delay kill drop", *NOISE, seed=LUCKY_SEED)
+    return Shrinker(plan, 400, runner=BugModel("window"), measure=True).shrink().plan
+
+
+def test_fault_that_hit_its_window_by_luck_is_anchored_to_the_site(anchored):
+    assert [(fault.kind, fault.trigger) for fault in anchored.faults] == [("kill", f"agent @leader {SITE}")]
+    assert anchored.reproducer.failed == anchored.reproducer.variations > 0
+
+
+def retest(plan, runner, scratch, most=100, known=()):
+    with Trials(runner, runner.tactics(), 1, scratch) as trials:
+        return Retest("plan", plan, known, lambda *_: "kept").run(trials, runner.tactics(), most, lambda _: None)
+
+
+def test_retest_fails_if_a_fix_has_only_made_the_bug_rarer(anchored, tmp_path):
+    result = retest(anchored, BugModel("window", rate=0.4), tmp_path)
+    assert (result.verdict, result.run) == ("FAIL", "kept")
+
+
+def test_retest_needs_more_variations_for_a_rarer_bug(anchored, tmp_path):
+    rare = replace(anchored, reproducer=replace(anchored.reproducer, failed=3))
+    results = [retest(plan, BugModel(), tmp_path) for plan in (anchored, rare)]
+    assert [one.verdict for one in results] == ["PASS", "PASS"]
+    assert results[0].variations < results[1].variations
+    assert retest(rare, BugModel(), tmp_path, most=12).verdict == "INCONCLUSIVE"
+
+
+def test_retest_names_the_site_that_was_not_reached(anchored, tmp_path):
+    result = retest(anchored, BugModel(has_site=False), tmp_path)
+    assert (result.verdict, list(result.not_reached)) == ("INCONCLUSIVE", [f"`{SITE}`"])
+
+
+def test_retest_does_not_pass_over_another_failure_unless_it_is_known(anchored, tmp_path):
+    plan = replace(anchored, reproducer=replace(anchored.reproducer, symptoms=(LOST,)))
+    runner = BugModel("window", rate=0.3)
+    assert retest(plan, runner, tmp_path).verdict == "INCONCLUSIVE"
+    assert retest(plan, runner, tmp_path, known=[Signature((PANIC,), (Step("kill"),))]).verdict == "PASS"
+
+
+def test_chance_of_a_lucky_pass_is_the_average_over_plausible_failure_rates():
+    weights = {rate / 1000: rate**6 * (1000 - rate) ** 4 for rate in range(1001)}
+    expected = sum(weight * (1 - rate) ** 22 for rate, weight in weights.items()) / sum(weights.values())
+    assert chance_of_passing(Reproducer((), "", 10, 10, 6), 22) == pytest.approx(expected, rel=1e-3)
+
+
+def test_paxos_bug_is_shrunk_known_and_retested(tmp_path, torture):
+    plan = Plan(duration_ns=500 * MILLISECOND, faults=(Fault("kill", "all", at_ns=400 * MILLISECOND),))
+    shrunk = harness.shrink(plan, mutant="A02", out=tmp_path / "plans")
+    assert shrunk.variations_failed > 0
+    harness.add_known(tmp_path / "known.toml", shrunk.plan_file)
+    options = {"runs": 2, "seed": 500, "jobs": 1, "store": tmp_path, "known": tmp_path / "known.toml"}
+    assert [one.status for one in torture.simulate(plan=plan, mutant="A02", **options).findings] == ["known"]
+    assert harness.retest(tmp_path / "plans", store=tmp_path).exit_code == 1
+    assert len(torture.retest(tmp_path / "plans", mutant="none", store=tmp_path).plans) == 1
