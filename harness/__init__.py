@@ -1,4 +1,5 @@
-"""A fault-injection harness for distributed systems. ``docs/reference/api.md`` describes the names that this module exports.
+"""A fault-injection harness for distributed systems.
+``docs/reference/api.md`` describes the names that this module exports.
 
 They are imported on first use, so that ``import harness`` stays fast.
 """
@@ -59,7 +60,8 @@ __all__ = sorted(name for names in _EXPORTS.values() for name in names)
 
 
 class _Package(ModuleType):
-    """``run``, ``replay`` and ``shrink`` were modules in earlier releases, so each name acts as both function and module."""
+    """``run``, ``replay`` and ``shrink`` were modules in earlier releases,
+    so each name acts as both function and module."""
 
     def __getattr__(self, name: str) -> object:
         module = next((module for module, names in _EXPORTS.items() if name in names), None)

@@ -105,8 +105,8 @@ class LazyGroup(click.Group):
 def torture() -> None:
     """Find bugs in distributed systems: inject faults, then check what the clients saw.
 
-    Start with `torture init my_store.py`, then `torture run --system my_store.py`. Without --system, commands test the built-in
-    Paxos.
+    Start with `torture init my_store.py`, then `torture run --system my_store.py`.
+    Without --system, commands test the built-in Paxos.
     """
 
 
@@ -152,7 +152,8 @@ def _sigterm_as_interrupt() -> Iterator[None]:
 
 
 def _discard_output() -> None:
-    """Redirect output to /dev/null. Otherwise flushing the buffers at exit would fail again and change the exit code."""
+    """Redirect output to /dev/null.
+    Otherwise flushing the buffers at exit would fail again and change the exit code."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
     for stream in (sys.stdout, sys.stderr):
         if stream is not None:

@@ -17,7 +17,11 @@ from typing import NamedTuple, Protocol, runtime_checkable
 from nemesis.disk_risks import RISKS
 from nemesis.suggest import did_you_mean
 
-FILE, LOG, LINE, FUNCTION = "file:", "log:", "line:", "function:"
+FILE = "file:"
+LOG = "log:"
+LINE = "line:"
+FUNCTION = "function:"
+
 CODE = (LINE, FUNCTION)
 PREFIXES = (FILE, LOG, *CODE)
 OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove", *RISKS)
@@ -26,7 +30,8 @@ SIGHTINGS_MAX = 2000
 """Limit on distinct (node, site) pairs between two calls of ``sites_seen``, in case masking fails."""
 SIGHTINGS_PER_MESSAGE = 280
 """This many sightings always fit into one message between the sandbox's processes, even with the longest sites."""
-LONGEST_TEMPLATE, SITE_BYTES_MAX = 100, 200
+LONGEST_TEMPLATE = 100
+SITE_BYTES_MAX = 200
 SCANNED_CHARACTERS = 1000
 """Only this much of a log line is used to learn its template."""
 
@@ -93,7 +98,8 @@ def matches(pattern: str, text: str) -> bool:
         return text == pattern
     position = len(first)
     for piece in rest[:-1]:
-        if (position := text.find(piece, position)) < 0:
+        position = text.find(piece, position)
+        if position < 0:
             return False
         position += len(piece)
     return text.endswith(rest[-1]) and len(text) - len(rest[-1]) >= position
@@ -113,7 +119,8 @@ class SiteWatcher:
         return self._seen is None and not self._logs and not self._files
 
     def watch(self, kinds: Iterable[str]) -> None:
-        if (watched := frozenset(kinds)) == self._watched:
+        watched = frozenset(kinds)
+        if watched == self._watched:
             return
         self._watched = watched
         self._logs = [(site, f"*{site.removeprefix(LOG)}*") for site in sorted(watched) if site.startswith(LOG)]

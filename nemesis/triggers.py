@@ -14,11 +14,11 @@ Grammar (words are separated by spaces; parts in brackets are optional)::
     3rd agent r0 appended in a life  the same, counted from r0's latest start
     2nd agent n1 file:sync wal/*     a site may contain spaces, so nothing follows it
 
-A replica plays every role. ``which`` counts the events that match the rest of the trigger, from the start of the run, or
-per incarnation with "in a life". Each trigger fires once.
+A replica plays every role. ``which`` counts the events that match the rest of the trigger, from the start of the run,
+or per incarnation with "in a life". Each trigger fires once.
 
-An event is observed at the moment it happens: before any resulting message leaves the host, and before the node's next side
-effect. So a fault with ``limit: 1`` that is triggered by ``sent_accept`` affects exactly that Accept.
+An event is observed at the moment it happens: before any resulting message leaves the host, and before the node's next
+side effect. So a fault with ``limit: 1`` that is triggered by ``sent_accept`` affects exactly that Accept.
 """
 
 import re
@@ -75,11 +75,12 @@ WATCHABLE: dict[str, str] = {
     "sent_accept": "a node sends an Accept (one event per receiver)",
     "sent_accepted": "a node sends a vote (Accepted; one event per receiver)",
 }
-"""Events that a trigger may name: a node's protocol steps, and the moments when it writes its log or sends a message."""
+"""Events that a trigger may name: a node's protocol steps,
+and the moments when it writes its log or sends a message."""
 
 SIMULATOR_ONLY = frozenset({"would_forget"})
-"""Events that only the simulator and the lockstep backend report, because they require simulating a power cut. In real time
-they never happen, and the run's record notes that for each fault that waited for one."""
+"""Events that only the simulator and the lockstep backend report, because they require simulating a power cut. In real
+time they never happen, and the run's record notes that for each fault that waited for one."""
 
 SAID = "said:"
 """``said:NAME``: a node of a black-box system printed a line that matches ``log_events[NAME]``."""
@@ -90,7 +91,8 @@ FAILOVER, SERVED = "failover", "served"
 BLACK_BOX_ONLY = frozenset({"created", "renamed", "sent"})
 """Events that only the nodes of a system file report."""
 BLACK_BOX_EVENTS = frozenset({"started", "leader", "appended", "synced"}) | BLACK_BOX_ONLY
-"""The events above that black-box systems report too. For them, ``appended`` is a write to the disk, and ``synced`` a sync."""
+"""The events above that black-box systems report too.
+For them, ``appended`` is a write to the disk, and ``synced`` a sync."""
 
 _IN_A_LIFE = ["in", "a", "life"]
 _ORDINAL = re.compile(r"(\d+)(st|nd|rd|th)")

@@ -300,7 +300,9 @@ def _steps(steps: list[Any]) -> str:
     """Count a plan's steps as the header does: a ``verify`` step is not a fault."""
     verifications = sum(isinstance(step, dict) and step.get("kind") == VERIFY for step in steps)
     faults = wording.count(len(steps) - verifications, "fault")
-    return f"{faults} and {wording.count(verifications, 'verify step')}" if verifications else faults
+    if verifications:
+        return f"{faults} and {wording.count(verifications, 'verify step')}"
+    return faults
 
 
 def reproduce(model: RunModel) -> dict[str, str]:

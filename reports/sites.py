@@ -18,7 +18,9 @@ CURVES = {
     "lines_stalled": "lines stalled",
     "lines_covered": "lines covered",
 }
-WIDTH, HEIGHT, MAX_POINTS = 200, 60, 200
+WIDTH = 200
+HEIGHT = 60
+MAX_POINTS = 200
 
 
 @dataclass(frozen=True)
@@ -103,17 +105,19 @@ def reached(directory: Path) -> SearchSummary | None:
     lines = {site for site in memory.all_sites() if site.startswith(CODE)}
     chosen = {key.removeprefix(PLAYED): count for key, count in memory.tried.items() if key.startswith(PLAYED)}
     return SearchSummary(
-        memory.episodes,
-        columns,
-        rows,
-        len(lines),
-        len(lines & memory.strikes.keys()),
-        tuple(Counter(chosen).most_common()),
-        len(progress),
-        tuple(_curve(progress, field) for field in CURVES if len(progress) >= 4 and getattr(progress[-1], field)),
-        _risks(memory),
-        _parts(memory),
-        len(memory.corpus),
+        episodes=memory.episodes,
+        columns=columns,
+        rows=rows,
+        lines_known=len(lines),
+        lines_stalled=len(lines & memory.strikes.keys()),
+        stimuli=tuple(Counter(chosen).most_common()),
+        runs=len(progress),
+        curves=tuple(
+            _curve(progress, field) for field in CURVES if len(progress) >= 4 and getattr(progress[-1], field)
+        ),
+        risks=_risks(memory),
+        parts=_parts(memory),
+        corpus_size=len(memory.corpus),
     )
 
 

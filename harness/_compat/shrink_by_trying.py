@@ -20,7 +20,8 @@ from nemesis.plan import Plan
 
 
 class Shrunk(msgspec.Struct, frozen=True):
-    """A ``ShrinkResult`` under its old field names. ``kind`` is empty if no checker reports a violation for the plan."""
+    """A ``ShrinkResult`` under its old field names.
+    ``kind`` is empty if no checker reports a violation for the plan."""
 
     plan: Plan
     kind: str
@@ -36,8 +37,9 @@ class Shrunk(msgspec.Struct, frozen=True):
 
 
 class TryingShrinker:
-    """``budget``: the maximum number of runs. ``keep``: where to save the smallest plan's failing run. ``tries``: runs per
-    candidate plan. ``wanted``: the failure to preserve, so that a program with two bugs is not shrunk to the easier one."""
+    """``budget``: the maximum number of runs. ``keep``: where to save the smallest plan's failing run. ``tries``: runs
+    per candidate plan. ``wanted``: the failure to preserve, so that a program with two bugs is not shrunk to the easier
+    one."""
 
     def __init__(
         self,

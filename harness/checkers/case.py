@@ -24,10 +24,12 @@ from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
 NOT_APPLIED = "past it"
-"""The skip reason in a slot that no learner applied: the client's session has already executed this command or a later one."""
+"""The skip reason in a slot that no learner applied: the client's session has already executed this command or a later
+one."""
 _LAST_NOTES = ("network", "simulated")
 SEEN = "violation"
-"""The kind of the note that records a violation which the simulator detected, but which the recorded rows do not show."""
+"""The kind of the note that records a violation which the simulator detected,
+but which the recorded rows do not show."""
 Value = tuple[Command, ...]
 Rows = TypeVar("Rows")
 Learner = tuple[str, int]
@@ -105,7 +107,8 @@ class Replay(msgspec.Struct, frozen=True):
     outcomes: list[Outcome | None]
     """The result that each of ``Case.executions`` must give; None for a command that is not a client's operation."""
     local: dict[int, Any]
-    """The expected result of each local read, by call index: the key's value after the slot that the read's reply names."""
+    """The expected result of each local read,
+    by call index: the key's value after the slot that the read's reply names."""
     again: dict[int, list[Outcome]] = {}
     """For each retried read, by call index: its results at the other log positions where it was chosen."""
 
@@ -139,7 +142,8 @@ class Case:
 
     @cached_property
     def deterministic(self) -> bool:
-        """Whether the record comes intact from the simulator, so that any inconsistency is a bug in the tested system."""
+        """Whether the record comes intact from the simulator,
+        so that any inconsistency is a bug in the tested system."""
         if not self.notes("simulated"):
             return False
         assert self.operations is not None  # reading them reveals whether their files are intact
@@ -178,7 +182,8 @@ class Case:
 
     @cached_property
     def acknowledged(self) -> dict[int, Call]:
-        """The acknowledged operations that changed the store, by index. This excludes a compare-and-set that did not match."""
+        """The acknowledged operations that changed the store, by index.
+        This excludes a compare-and-set that did not match."""
         return {
             call.index: call
             for call in self.calls
@@ -196,7 +201,9 @@ class Case:
     @cached_property
     def decided(self) -> dict[Learner, list[AgentEvent]]:
         rows = self._read("decided", lambda: self.run.agent_events("decided"))
-        problems, learners, logged = self.problems["decided"], self.roster.learner_names, {name for name, _ in rows}
+        problems = self.problems["decided"]
+        learners = self.roster.learner_names
+        logged = {name for name, _ in rows}
         problems += [f"decided/: there is no log of learner {name}" for name in learners if name not in logged]
         for (name, incarnation), events in rows.items():
             if name in learners and not any(row.kind == "started" or _refused_to_start(row) for row in events):
@@ -206,7 +213,8 @@ class Case:
     @cached_property
     def trace(self) -> dict[Learner, list[AgentEvent]]:
         rows = self._read("trace", lambda: self.run.agent_events("trace"))
-        problems, traced = self.problems["trace"], {name for name, _ in rows}
+        problems = self.problems["trace"]
+        traced = {name for name, _ in rows}
         for (name, incarnation), events in rows.items():
             if events and events[-1].kind == "bounded":
                 problems.append(f"trace/{name}.{incarnation}.rows: truncated at the limit of {events[-1].extra} rows")
@@ -266,8 +274,8 @@ class Case:
     def entries(self) -> list[Entry]:
         """The agreed log as a list of commands, in order.
 
-        The first learner that applied a slot reports which commands it skipped. If no learner applied it (at the very end),
-        a command counts as skipped if its session has already executed that command or a later one.
+        The first learner that applied a slot reports which commands it skipped. If no learner applied it (at the very
+        end), a command counts as skipped if its session has already executed that command or a later one.
         """
         found: list[Entry] = []
         # Client -> the highest number of its executed commands. Rarely needed.
@@ -333,7 +341,8 @@ class Case:
 
     @cached_property
     def started_ns(self) -> int:
-        """Time 0 of the run on the record's clock: the start of the load if recorded, or else the earliest timestamp."""
+        """Time 0 of the run on the record's clock: the start of the load if recorded,
+        or else the earliest timestamp."""
         if self._load_began_ns is None:
             return min(self._times(0), default=0)
         return min([self._load_began_ns, *(row.time_ns for row in self.operations[:1])])
@@ -363,7 +372,8 @@ class Case:
 
     @cached_property
     def positions_before_cut(self) -> dict[str, int]:
-        """The last slot that each learner had applied when the final power cut began. Empty if there was no such cut."""
+        """The last slot that each learner had applied when the final power cut began.
+        Empty if there was no such cut."""
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut
@@ -382,7 +392,8 @@ class Case:
 
     @cached_property
     def compacted_before_cut(self) -> dict[str, int]:
-        """Agent -> the slot up to which it had compacted its log when the final power cut began; empty if there was none."""
+        """Agent -> the slot up to which it had compacted its log when the final power cut began;
+        empty if there was none."""
         if self.final_cut is None:
             return {}
         begin_ns, _ = self.final_cut
@@ -403,7 +414,8 @@ class Case:
 
 
 def skipped(row: AgentEvent) -> Mapping[int, str]:
-    """The reason for each command that an ``applied`` row reports as skipped, keyed by its position in the slot's value."""
+    """The reason for each command that an ``applied`` row reports as skipped,
+    keyed by its position in the slot's value."""
     if not row.extra or not row.extra[1]:
         return _NOTHING_SKIPPED
     return {int(position): str(reason) for position, reason in row.extra[1]}

@@ -7,7 +7,8 @@ from harness.record.results import Violation
 
 
 class Inconclusive(Exception):
-    """Raise this in a checker if the run contains nothing for it to check. The run is then INCONCLUSIVE instead of PASS."""
+    """Raise this in a checker if the run contains nothing for it to check.
+    The run is then INCONCLUSIVE instead of PASS."""
 
 
 class Checker:
@@ -26,13 +27,14 @@ class Checker:
         class MyStore(System):
             checkers = [NoTruncation]
 
-    ``System.checkers`` takes such classes, their instances, and plain functions of ``run``. The first line of the docstring
-    describes the check in reports.
+    ``System.checkers`` takes such classes, their instances, and plain functions of ``run``. The first line of the
+    docstring describes the check in reports.
     """
 
     name: str = ""
     """The name in verdicts and rule ids. By default it comes from the class: ``no-truncation``."""
 
     def check(self, run: Recording) -> Iterable[Violation | str] | None:
-        """Yield or return a ``run.violation(...)`` or a message for each violation. A failed ``assert`` is a violation too."""
+        """Yield or return a ``run.violation(...)`` or a message for each violation.
+        A failed ``assert`` is a violation too."""
         raise NotImplementedError(f"{type(self).__name__} needs a method check(self, run)")

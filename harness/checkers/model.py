@@ -44,7 +44,8 @@ _DONE = Outcome()
 
 
 class KeyValueModel:
-    """One copy of the store. ``step`` executes a command; the caller omits those that client sessions skip as duplicates."""
+    """One copy of the store. ``step`` executes a command;
+    the caller omits those that client sessions skip as duplicates."""
 
     def __init__(self) -> None:
         self.state: dict[str, Any] = {}
@@ -97,7 +98,8 @@ class KeyValueModel:
         return [held, answers]
 
 
-MAX_TEXT_SHOWN, MAX_ITEMS_SHOWN = 24, 12
+MAX_TEXT_SHOWN = 24
+MAX_ITEMS_SHOWN = 12
 
 
 def shown(value: Any) -> str:

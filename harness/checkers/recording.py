@@ -35,7 +35,9 @@ def seconds(time_ns: int) -> str:
 
 def listed(names: Sequence[str], conjunction: str = "and") -> str:
     """``n1``, ``n1 and n2``, ``n1, n2 and n3``."""
-    return "".join(names) if len(names) < 2 else f"{', '.join(names[:-1])} {conjunction} {names[-1]}"
+    if len(names) < 2:
+        return "".join(names)
+    return f"{', '.join(names[:-1])} {conjunction} {names[-1]}"
 
 
 def shortened(text: str, limit: int = MAX_QUOTED_CHARACTERS) -> str:
@@ -75,7 +77,8 @@ class Op(msgspec.Struct, frozen=True, gc=False):
     def __str__(self) -> str:
         """``write k = v``, ``read k → v``, ``cas k: a → b``."""
         call = f"{self.f} {self.key}".rstrip()
-        value, result = show_value(freeze(self.value)), show_value(freeze(self.result))
+        value = show_value(freeze(self.value))
+        result = show_value(freeze(self.result))
         if self.f == "cas" and isinstance(self.value, list | tuple) and len(self.value) == 2:
             applied, *found = self.result if isinstance(self.result, list | tuple) and self.result else [self.result]
             instead = f", found {show_value(freeze(found[0]))}" if found else ""
@@ -120,7 +123,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
         return self.start_ns
 
     def hit(self, node: str | None) -> bool:
-        """Whether the fault targeted the node or one of its processes, or left it outside the largest side of a partition."""
+        """Whether the fault targeted the node or one of its processes,
+        or left it outside the largest side of a partition."""
         if len(self.groups) > 1:
             sizes = sorted(map(len, self.groups))
             return any(node in group and len(group) <= sizes[-2] for group in self.groups)
@@ -170,7 +174,8 @@ class Recording:
         """What the checker has reported with ``covered``."""
 
     def covered(self, checked: int, total: int, unit: str) -> None:
-        """Report how much your checker examined, as in ``covered(3, 4, "snapshots")``. With 0 checked, it does not pass."""
+        """Report how much your checker examined, as in ``covered(3, 4, "snapshots")``.
+        With 0 checked, it does not pass."""
         self.coverage = Coverage(int(checked), int(total), str(unit))
 
     @cached_property
@@ -216,7 +221,8 @@ class Recording:
         return found
 
     def _sides(self, groups: Sequence[Sequence[str]]) -> tuple[tuple[str, ...], ...]:
-        """Turn a partition's recorded groups into disjoint sides: unlisted nodes form a side, and bridge nodes are dropped."""
+        """Turn a partition's recorded groups into disjoint sides: unlisted nodes form a side,
+        and bridge nodes are dropped."""
         members = Counter(node for group in groups for node in group)
         sides = [tuple(node for node in group if members[node] == 1) for group in groups]
         sides.append(tuple(node for node in self.nodes if members and node not in members))
@@ -255,9 +261,9 @@ class Recording:
     def violation(self, message: str, *evidence: Evidence, rule: str = "", anomaly: str = "") -> Violation:
         """A violation for a checker to yield.
 
-        ``evidence``: the operations, log lines and faults that show it. The report lists them in order, with the faults between
-        them. ``rule``: campaigns and the shrinker group failures by it; by default the checker's name. ``anomaly``: a short
-        name such as "Split brain" to put in front of the message.
+        ``evidence``: the operations, log lines and faults that show it. The report lists them in order, with the faults
+        between them. ``rule``: campaigns and the shrinker group failures by it; by default the checker's name.
+        ``anomaly``: a short name such as "Split brain" to put in front of the message.
         """
         for item in evidence:
             if not isinstance(item, Evidence):

@@ -1,7 +1,8 @@
 """The built-in checkers, in the order in which they run. To add one, write a module and add it to a list below.
 
-A checker module has ``NAME``, ``ABOUT`` and ``check(case)``, which returns a ``CheckResult``. One in ``BLACK_BOX`` may return
-None if it does not apply to the run. Checkers for one particular system belong in its system file (``harness.Checker``).
+A checker module has ``NAME``, ``ABOUT`` and ``check(case)``, which returns a ``CheckResult``. One in ``BLACK_BOX`` may
+return None if it does not apply to the run. Checkers for one particular system belong in its system file
+(``harness.Checker``).
 """
 
 import traceback
@@ -36,7 +37,8 @@ Result = TypeVar("Result", bound=CheckResult | None)
 EVERY_SYSTEM: tuple[ModuleType, ...] = (availability,)
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
 BLACK_BOX = (complete_record, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery, failovers)
-"""Checkers of every system but the built-in Paxos. The record check is first because it finds gaps that affect the others."""
+"""Checkers of every system but the built-in Paxos.
+The record check is first because it finds gaps that affect the others."""
 
 
 def entries(modules: Iterable[ModuleType]) -> list[tuple[str, str, Check]]:
@@ -76,4 +78,6 @@ def guarded(name: str, about: str, check: Callable[[Case], Result], case: Case) 
         return check(case)
     except Exception as error:
         summary = f"the checker raised {type(error).__name__}: {error}"
-        return CheckResult(name, Verdict.ERROR, summary, (), {"traceback": traceback.format_exc()}, about)
+        return CheckResult(
+            name, Verdict.ERROR, summary, violations=(), stats={"traceback": traceback.format_exc()}, about=about
+        )

@@ -1,7 +1,7 @@
 """The nodes of a run, derived from its plan: agent ids, names, voters, learners.
 
-An *agent* is a node. Ids run from 0 over the replicas (``r0``, …) or, with separate roles, over the proposers (``p0``, …),
-acceptors (``a0``, …) and learners (``l0``, …). Record files use these names. A ballot's node is its proposer's id.
+An *agent* is a node. Ids run from 0 over the replicas (``r0``, …) or, with separate roles, over the proposers (``p0``,
+…), acceptors (``a0``, …) and learners (``l0``, …). Record files use these names. A ballot's node is its proposer's id.
 """
 
 import msgspec
@@ -33,7 +33,8 @@ def roster_of(cluster: Cluster) -> Roster:
     if cluster.deployment != "classic":
         everyone = frozenset(range(len(names)))
         return Roster(names, frozenset(range(cluster.nodes)), everyone, everyone)
-    first_acceptor, first_learner = cluster.proposers, cluster.proposers + cluster.acceptors
+    first_acceptor = cluster.proposers
+    first_learner = cluster.proposers + cluster.acceptors
     return Roster(
         names,
         voters=frozenset(range(first_acceptor, first_learner)),

@@ -60,7 +60,8 @@ FILES = {
 def assemble(
     directory: Path, plan: Plan, *, world: str, interrupted: bool, reproduce: str, environment: Mapping[str, Any]
 ) -> Results:
-    """Check the run in ``directory``. ``world`` is the backend's name in results.json; ``reproduce`` is the replay command."""
+    """Check the run in ``directory``.
+    ``world`` is the backend's name in results.json; ``reproduce`` is the replay command."""
     case = Case(RecordedRun(directory), plan)
     checks = list(check_case(case))
     steps: list[FaultResult] = []
@@ -115,7 +116,8 @@ def _since(started_ns: int, time_ns: int | None) -> int | None:
 
 
 def _fault_since(started_ns: int, fault: FaultResult) -> FaultResult:
-    begin_ns, end_ns = _since(started_ns, fault.begin_ns), _since(started_ns, fault.end_ns)
+    begin_ns = _since(started_ns, fault.begin_ns)
+    end_ns = _since(started_ns, fault.end_ns)
     return replace(fault, begin_ns=begin_ns, end_ns=end_ns)
 
 

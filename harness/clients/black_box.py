@@ -1,13 +1,14 @@
 """Runs the user's client objects against a black-box system, each in its own thread.
 
-* The load is an open loop: operations are due by the clock. An idle client takes the next due time and sleeps until then. If no
-  client is idle, operations queue up; those that would wait too long are shed and counted.
-* The invocation is recorded before the call, the completion after it. ``Refused`` and a failure to connect are ``fail``. Any
-  other exception is ``info``: the operation may have happened, or may happen later. A timeout is also ``info``.
+* The load is an open loop: operations are due by the clock. An idle client takes the next due time and sleeps until
+  then. If no client is idle, operations queue up; those that would wait too long are shed and counted.
+* The invocation is recorded before the call, the completion after it. ``Refused`` and a failure to connect are
+  ``fail``. Any other exception is ``info``: the operation may have happened, or may happen later. A timeout is also
+  ``info``.
 * A *roaming* client moves to the next node after every operation that did not succeed.
 * With ``workload.pinned`` in the plan, each node also has a *pinned* client and a pinned reader. They never move, so a
-  partitioned node still gets requests. If one blocks for too long, it keeps waiting and a new one takes its place. The load on
-  the healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
+  partitioned node still gets requests. If one blocks for too long, it keeps waiting and a new one takes its place. The
+  load on the healthy side therefore resumes as soon as the system does, even if all roaming clients are still blocked.
 """
 
 import math
@@ -49,7 +50,8 @@ LONGEST_BACKOFF_S = 1.0
 BACKOFF = 0.1
 """A pinned client's pause, as a share of the time for which it has been failing."""
 PATIENCE_NS = 200_000_000
-"""A blocked pinned client is replaced after this time, or ``PATIENCE_LATENCIES`` times the mean latency if that is longer."""
+"""A blocked pinned client is replaced after this time,
+or ``PATIENCE_LATENCIES`` times the mean latency if that is longer."""
 PATIENCE_LATENCIES = 8
 READS_WITHOUT_RATE = 50.0
 """Reads per second of each pinned reader, if the load has no rate."""
@@ -71,7 +73,8 @@ Role = Literal["roaming", "pinned", "reader", "surge", "probe"]
 
 @dataclass
 class Surge:
-    """Extra load on one node. A client is added only when all existing ones are busy, because connections are expensive."""
+    """Extra load on one node. A client is added only when all existing ones are busy,
+    because connections are expensive."""
 
     key: str
     position: int
@@ -82,7 +85,8 @@ class Surge:
     due_ns: int
     """The due time of the latest operation that one of the surge's clients has claimed."""
     reads_first: bool
-    """Whether to start with an immediate read, because the surge's trigger, such as an election, may open a short window."""
+    """Whether to start with an immediate read, because the surge's trigger, such as an election,
+    may open a short window."""
     clients: int = 0
     idle: int = 0
 
@@ -114,7 +118,8 @@ class Client:
         self.declined = False
         """Whether the last operation was declined by a node that seems healthy, such as a follower."""
         self.replaced = False
-        """Whether another client has replaced this one. It then finishes and records its operation in flight, and stops."""
+        """Whether another client has replaced this one.
+        It then finishes and records its operation in flight, and stops."""
         self.timed_out = False
         """Whether the client's operation was recorded as timed out. A late answer is then ignored."""
 
@@ -153,7 +158,8 @@ class BlackBoxClients:
         self._interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
         self._reader_rate = read_share and (rate * read_share / len(self.nodes) or READS_WITHOUT_RATE)
         self._retry_s = min(SLOWEST_RETRY_S, 1.5 / rate) if rate > 0 else 0.0
-        """The shortest pause before a retry, so that retrying pinned clients cannot turn a light load into a heavy one."""
+        """The shortest pause before a retry,
+        so that retrying pinned clients cannot turn a light load into a heavy one."""
         self._next_ns = 0
         """Due time of the next operation that no client has taken."""
         self.running = False
@@ -190,7 +196,8 @@ class BlackBoxClients:
         for index in range(roaming):
             self._add_client(index, index, "roaming")
         for node in range(len(self.nodes)):
-            # If clients connect to the whole cluster, add one pinned client anyway: replacing it early keeps the load going.
+            # If clients connect to the whole cluster,
+            # add one pinned client anyway: replacing it early keeps the load going.
             if self.plan.workload.pinned and self.workload.stateless_clients and (self._pinned or not node):
                 self._add_client(roaming + node, node, "pinned")
             if self._reader_rate:
@@ -210,7 +217,8 @@ class BlackBoxClients:
             self._released.set()
 
     def pause(self, node: int) -> None:
-        """Each client of that node stops after its next successful operation, keeping any lock or lease that it holds."""
+        """Each client of that node stops after its next successful operation,
+        keeping any lock or lease that it holds."""
         self._pauses.setdefault(node, threading.Event())
 
     def resume(self, node: int) -> None:
@@ -222,7 +230,13 @@ class BlackBoxClients:
         self._surges.setdefault(key, 0)
         if self.workload.stateless_clients:
             self._surging[key, position] = surge = Surge(
-                key, position, clients, rate, reads, time.monotonic_ns(), reads > 0
+                key=key,
+                position=position,
+                max_clients=clients,
+                rate=rate,
+                reads=reads,
+                due_ns=time.monotonic_ns(),
+                reads_first=reads > 0,
             )
             self._add_surge_client(surge)
 
@@ -296,7 +310,8 @@ class BlackBoxClients:
         }
 
     def _catch_up_request(self, client: Client) -> Request | None:
-        """After ``mark``, a consumer fetches without pause while that helps, and otherwise between its usual requests."""
+        """After ``mark``, a consumer fetches without pause while that helps,
+        and otherwise between its usual requests."""
         if not (self.workload.has_consumers and self._marked.is_set() and client.role == "roaming"):
             return None
         with self.lock:
@@ -305,7 +320,8 @@ class BlackBoxClients:
         return client.backlog.request if client.backlog else None
 
     def mark(self) -> None:
-        """Reset the baseline for ``progress``. Roaming clients that are in a long wait send their next request at once."""
+        """Reset the baseline for ``progress``.
+        Roaming clients that are in a long wait send their next request at once."""
         self.ok_counts_at_mark = list(self.ok_counts)
         with self.lock:
             self.workload.mark_end()
@@ -407,8 +423,8 @@ class BlackBoxClients:
         return request if key is None else self.workload.with_key(request, key)
 
     def _backoff_s(self, client: Client, failing_s: float) -> float:
-        """Return the pause of a client that has been failing for this long. If pinned clients will notice a recovery, the
-        others can retry slowly."""
+        """Return the pause of a client that has been failing for this long. If pinned clients will notice a recovery,
+        the others can retry slowly."""
         if client.role in ("pinned", "reader"):
             usual_s = max(AFTER_FAILURE_S if client.connection is not None else RECONNECT_S, self._retry_s)
             return usual_s + min(BACKOFF * failing_s, LONGEST_BACKOFF_S)
@@ -464,8 +480,8 @@ class BlackBoxClients:
         return self._new_client(NOT_IN_LOAD, node, "pinned")
 
     def probe_client(self, position: int) -> Client:
-        """Return a client for this node whose operations time out like those of the load. It runs in the caller's thread,
-        which sets ``replaced`` when it is done."""
+        """Return a client for this node whose operations time out like those of the load. It runs in the caller's
+        thread, which sets ``replaced`` when it is done."""
         client = self._new_client(len(self.ok_counts) + position, position, "probe")
         self._clients.append(client)
         return client

@@ -1,4 +1,5 @@
-"""The settings that each client-side process needs besides the plan, and the function that loads the user's system there."""
+"""The settings that each client-side process needs besides the plan,
+and the function that loads the user's system there."""
 
 import importlib
 from collections.abc import Callable
@@ -41,7 +42,8 @@ def open_system(plan_text: bytes) -> tuple[Plan, System, ClientPrograms | None]:
     restore(system, _context.state, classes=True)
     if not has_hook(system, "client_command"):
         return plan, system, None
-    workload, timeout_s = find_workload(system_used(plan).workload), plan.timing.operation_timeout_ns / 1e9
+    workload = find_workload(system_used(plan).workload)
+    timeout_s = plan.timing.operation_timeout_ns / 1e9
     programs = ClientPrograms(system, workload, timeout_s, _context.folder, _context.environment)
     vars(system)["connect"] = programs.connect
     if type(system).ready is System.ready:

@@ -12,7 +12,8 @@ from harness.systems.awaiting import awaited
 from harness.systems.system import Cluster, Node, System
 
 SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.1, 0.5
-"""The pause between polling rounds. Simulating a round costs as much as simulating several hundred idle milliseconds."""
+"""The pause between polling rounds.
+Simulating a round costs as much as simulating several hundred idle milliseconds."""
 ANSWER_S = 5.0
 """How long to wait for one call, and for a node that gives no digest while the others agree."""
 MAX_DIGEST_LENGTH = 80
@@ -21,15 +22,16 @@ MAX_DIGEST_LENGTH = 80
 
 class DigestComparison:
     def __init__(self, system: System, cluster: Cluster) -> None:
-        self._system, self._cluster = system, cluster
+        self._system = system
+        self._cluster = cluster
         self._silent: set[str] = set()
         """The nodes that gave no digest last time, and are not waited for again."""
         self._lags = False
         """Whether an earlier comparison needed more than one round. If so, later comparisons start with a pause."""
 
     def rounds(self, required: Collection[int]) -> Iterator[tuple[bool, dict[str, Any]]]:
-        """Polls the nodes, and yields whether they agree, with the evidence. ``stable``: no digest changed in the second
-        half of the time."""
+        """Polls the nodes, and yields whether they agree, with the evidence.
+        ``stable``: no digest changed in the second half of the time."""
         nodes = [node for node in self._cluster.nodes if node.number in required]
         began_s = changed_s = time.monotonic()
         last: dict[str, str] = {}
@@ -56,7 +58,8 @@ def _ask_all(system: System, cluster: Cluster, nodes: list[Node]) -> tuple[dict[
 
     def ask(node: Node) -> None:
         try:
-            if (digest := awaited(system.digest(node, cluster))) is not None:
+            digest = awaited(system.digest(node, cluster))
+            if digest is not None:
                 digests[node.name] = _as_text(digest)
             del errors[node.name]
         except Exception as error:

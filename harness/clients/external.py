@@ -1,8 +1,8 @@
 """Clients in any language: processes that answer one JSON object per line. ``docs/clients.md`` defines the protocol.
 
-A process talks to one node and has one operation in flight. It is replaced after an ``info``, an exit, a timeout or output
-that is not an answer. After a ``fail`` it is kept for the next client of its node, unless it may hold state such as a lock:
-starting a runtime for each refused request would slow the load down.
+A process talks to one node and has one operation in flight. It is replaced after an ``info``, an exit, a timeout or
+output that is not an answer. After a ``fail`` it is kept for the next client of its node, unless it may hold state such
+as a lock: starting a runtime for each refused request would slow the load down.
 """
 
 from __future__ import annotations
@@ -32,17 +32,19 @@ from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.workload import Workload
 
 LINE_BYTES_MAX = 16 << 20
-QUOTED_BYTES, LOGGED_BYTES = 600, 8 << 20
+QUOTED_BYTES = 600
+LOGGED_BYTES = 8 << 20
 NEW_PER_NODE = 6
-"""The limit on a node's processes that have not answered yet. Without it, a node that hangs would cause a storm of starts."""
+"""The limit on a node's processes that have not answered yet.
+Without it, a node that hangs would cause a storm of starts."""
 REFUSALS_MAX, CONNECTION_FAILURES_MAX = 32, 4
 """A process is not reused after this many failures in a row, in case the process itself is broken."""
 START_TIMEOUTS = 3
 """A process gets this many operation timeouts to read its first request."""
 EXIT_S = 0.2
 REPEATED, FATAL_COUNT, FATAL_AFTER_S = 3, 10, 3.0
-"""A protocol error is reported once it has happened ``REPEATED`` times. If the program has never answered, ``FATAL_COUNT`` such
-errors over at least ``FATAL_AFTER_S`` seconds abort the run's startup."""
+"""A protocol error is reported once it has happened ``REPEATED`` times. If the program has never answered,
+``FATAL_COUNT`` such errors over at least ``FATAL_AFTER_S`` seconds abort the run's startup."""
 NOT_CONNECTED = re.compile(r"connect|\bECONN|\bdial\b|unreach|no route|timed? ?out", re.IGNORECASE)
 PROBES: dict[str, tuple[Any, ...]] = {
     **dict.fromkeys(("read", "vread", "members", "count", "echo", "dequeue"), ("ready",)),
@@ -51,7 +53,10 @@ PROBES: dict[str, tuple[Any, ...]] = {
     "txn": ([["r", 0, None]],),
 }
 """Operations that show whether a node is ready, and change nothing before the load begins."""
-EXITED, HUNG, BAD_OUTPUT = "exited", "did not answer in time", "printed something other than an answer"
+EXITED = "exited"
+HUNG = "did not answer in time"
+BAD_OUTPUT = "printed something other than an answer"
+
 NO_OUTPUT = ", and printed nothing"
 WITHOUT_VALUE = frozenset({"write", "add", "enqueue", "increment", "transfer", "release"})
 """Functions that need not return a value."""
@@ -79,8 +84,11 @@ class ClientPrograms:
     def __init__(
         self, system: System, workload: type[Workload], timeout_s: float, folder: str, environment: dict[str, str]
     ) -> None:
-        self.workload, self.timeout_s = workload, timeout_s
-        self._system, self._folder, self._environment = system, folder, environment
+        self.workload = workload
+        self.timeout_s = timeout_s
+        self._system = system
+        self._folder = folder
+        self._environment = environment
         self._changed = threading.Condition()
         self._idle: dict[str, list[_Process]] = {}
         self._new: set[_Process] = set()
@@ -174,7 +182,8 @@ class ClientPrograms:
             process.end()
 
     def remarks(self) -> Iterator[str]:
-        """Describe repeated protocol errors. Faults cause timeouts too, so timeouts count only if the program had output."""
+        """Describe repeated protocol errors.
+        Faults cause timeouts too, so timeouts count only if the program had output."""
         for kind, example in self._examples.copy().items():
             if self._counts[kind] >= REPEATED and (kind != HUNG or NO_OUTPUT not in example):
                 yield f"the client program was restarted {self._counts[kind]} times; for example, {example}"
@@ -184,7 +193,8 @@ class _Client:
     """What ``connect`` returns. Any method is sent to the process, so that hooks can use operations of their own."""
 
     def __init__(self, processes: ClientPrograms, process: _Process) -> None:
-        self._processes, self._process = processes, process
+        self._processes = processes
+        self._process = process
         self._closed = False
 
     def __dir__(self) -> tuple[str, ...]:
@@ -204,7 +214,8 @@ class _Client:
 
 class _ProtocolError(Exception):
     def __init__(self, kind: str, detail: str, output: bytes) -> None:
-        self.kind, self.output = kind, output.decode(errors="replace").strip()
+        self.kind = kind
+        self.output = output.decode(errors="replace").strip()
         super().__init__(f"{kind}{detail}" + (f": {self.output!r}" if self.output else NO_OUTPUT))
 
 
@@ -216,8 +227,12 @@ class _Process:
     def __init__(
         self, node: str, command: tuple[str, ...], folder: str, env: dict[str, str], log: Callable[[bytes], None]
     ) -> None:
-        self.node, self.command, self._log = node, command, log
-        self.reusable, self.has_state, self.failures = True, False, 0
+        self.node = node
+        self.command = command
+        self._log = log
+        self.reusable = True
+        self.has_state = False
+        self.failures = 0
         pipe = subprocess.PIPE
         self._popen = subprocess.Popen(
             command, stdin=pipe, stdout=pipe, stderr=pipe, cwd=folder, env=env, bufsize=0, process_group=0
@@ -250,7 +265,8 @@ class _Process:
             raise
 
     def _await_line(self, function: str, timeout_s: float) -> None:
-        until_s, extensions = time.monotonic() + timeout_s, 0 if self._has_answered else START_TIMEOUTS - 1
+        until_s = time.monotonic() + timeout_s
+        extensions = 0 if self._has_answered else START_TIMEOUTS - 1
         while b"\n" not in self._output:
             if len(self._output) > LINE_BYTES_MAX:
                 raise self._bad_output(f" (a line of more than {LINE_BYTES_MAX >> 20} MB)")
@@ -260,7 +276,8 @@ class _Process:
             if time.monotonic() < until_s:
                 self._transfer(until_s - time.monotonic())
             elif extensions and any(fcntl.ioctl(self._stdin, termios.FIONREAD, bytes(4))):
-                until_s, extensions = until_s + timeout_s, extensions - 1
+                until_s = until_s + timeout_s
+                extensions = extensions - 1
             else:
                 raise _ProtocolError(HUNG, f" at {function}", self._quote())
 
@@ -304,7 +321,8 @@ class _Process:
         if self._unsent:
             self._send(self._unsent)
         for fd, _ in self._poll.poll(1 if self._unsent else max(0.0, timeout_s) * 1000):
-            if not (data := os.read(fd, 1 << 16)):
+            data = os.read(fd, 1 << 16)
+            if not data:
                 self._open.remove(fd)
                 self._poll.unregister(fd)
             elif fd == self._stdout:

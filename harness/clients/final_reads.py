@@ -1,8 +1,8 @@
 """The final reads of a run: the workload's last requests, sent to every node.
 
-A lost write may be visible at only one node, so each node has its own client, which retries until it gets an answer. A node
-that declines a request (it is not the leader, or does not own the key) need not answer it if another node does. If an answer
-lacks an acknowledged write, the read is repeated, because the node may just be lagging.
+A lost write may be visible at only one node, so each node has its own client, which retries until it gets an answer. A
+node that declines a request (it is not the leader, or does not own the key) need not answer it if another node does. If
+an answer lacks an acknowledged write, the read is repeated, because the node may just be lagging.
 """
 
 import threading
@@ -23,7 +23,8 @@ from harness.workloads.workload import Request
 
 RETRY_S = 0.1
 CATCH_UP_S = 3.0
-"""How long to wait for a write that no node returns. If another node returns it, wait half the system's recovery time."""
+"""How long to wait for a write that no node returns.
+If another node returns it, wait half the system's recovery time."""
 ANSWERS = "answers"
 """The state of a node that has answered some of the final reads, but has not finished them yet."""
 WHOLE_CLUSTER = "the cluster"
@@ -48,7 +49,8 @@ class FinalReads:
     def __init__(self, clients: BlackBoxClients, keys: Collection[Any] | None = None) -> None:
         """If ``keys`` is given, read only those."""
         self.clients = clients
-        system, workload = clients.system, clients.workload
+        system = clients.system
+        workload = clients.workload
         per_client = [workload.last(index) for index in range(clients.plan.workload.clients)]
         same = all(requests == per_client[0] for requests in per_client)
         requests = per_client[0] if same else [one for requests in per_client for one in requests]
@@ -77,7 +79,8 @@ class FinalReads:
         self._cancelled = True
 
     def states(self) -> dict[str, str]:
-        """Each node's state: "asked" (no reply), "answers" (partly done), "answered" (done), "refuses" or its last error."""
+        """Each node's state: "asked" (no reply), "answers" (partly done), "answered" (done),
+        "refuses" or its last error."""
         return dict(self._states)
 
     def is_complete(self) -> bool:
@@ -132,7 +135,8 @@ class FinalReads:
                     time.sleep(RETRY_S)
 
     def _own_keys_first(self, indexes: Collection[int], position: int) -> deque[int]:
-        node, shards = self.clients.numbers[position], self.clients.shards
+        node = self.clients.numbers[position]
+        shards = self.clients.shards
         return deque(sorted(indexes, key=lambda index: shards.owner(self._reads[index].request.key) != node))
 
     def _perform(self, client: Client, read: _Read, name: str = "") -> Any:
@@ -195,7 +199,8 @@ class FinalReads:
         behind = [index for index, answer in answers.items() if self._is_behind(index, answer)]
         began_s = time.monotonic()
         while behind and not self._cancelled:
-            waited_s, recovery_s = time.monotonic() - began_s, self.clients.system.recovery_s
+            waited_s = time.monotonic() - began_s
+            recovery_s = self.clients.system.recovery_s
             limit_s = recovery_s / 2 if self._current.issuperset(behind) else min(CATCH_UP_S, recovery_s / 2)
             if waited_s >= limit_s:
                 return

@@ -1,7 +1,7 @@
 """Distinguish a healthy follower, which refuses requests because it is not the leader, from a broken node.
 
-This decides only whether the harness waits for a node, at the start and for the final reads. It never changes the history: a
-write counts as failed only if the client raises ``Refused``.
+This decides only whether the harness waits for a node, at the start and for the final reads. It never changes the
+history: a write counts as failed only if the client raises ``Refused``.
 """
 
 import re

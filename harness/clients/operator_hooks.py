@@ -1,4 +1,5 @@
-"""Calls the hooks that do an operator's work while the load goes on: ``actions`` and ``after_restart``, each in a thread."""
+"""Calls the hooks that do an operator's work while the load goes on: ``actions`` and ``after_restart``,
+each in a thread."""
 
 import sys
 import threading
@@ -12,14 +13,17 @@ from harness.systems.find import describe_error
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults.clients import DONE, RUNNING
 
-FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 0.5
+FIRST_RETRY_S = 0.05
+LONGEST_RETRY_S = 0.5
 
 
 class Actions:
     def __init__(self, system: System, cluster: Cluster) -> None:
-        self._system, self._cluster = system, cluster
+        self._system = system
+        self._cluster = cluster
         self.outcomes: dict[str, str] = {}
-        """The state of each action, by the key given to ``begin``: running, done, or the error that the action raised."""
+        """The state of each action, by the key given to ``begin``: running, done,
+        or the error that the action raised."""
 
     def begin(self, key: str, action: str, node: Node) -> None:
         self.outcomes[key] = RUNNING
@@ -35,7 +39,8 @@ class Actions:
 
 class Restarts:
     def __init__(self, system: System, cluster: Cluster) -> None:
-        self._system, self._cluster = system, cluster
+        self._system = system
+        self._cluster = cluster
         self._counts: Counter[str] = Counter()
         self._unfinished: dict[str, str] = {}
         """For each node whose ``after_restart`` has not succeeded since its last restart, the reason."""

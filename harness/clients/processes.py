@@ -1,11 +1,11 @@
 """The processes on the clients' machine: one generates the load, and one polls readiness and leadership.
 
-The load process receives ``[command, sequence number]``. The commands are start, mark, stop, finish, ``read_back [probed]``,
-``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE READS``, ``end_surge ID``, ``act ID ACTION NODE``,
-``restarted NODE``, ``verify JSON`` and ``end_verify``.
+The load process receives ``[command, sequence number]``. The commands are start, mark, stop, finish,
+``read_back [probed]``, ``pause NODE``, ``resume NODE``, ``surge ID NODE CLIENTS RATE READS``, ``end_surge ID``,
+``act ID ACTION NODE``, ``restarted NODE``, ``verify JSON`` and ``end_verify``.
 
-Both processes send a report (a map) when something has changed. Each node is polled by its own thread, so that a node that
-hangs delays no other. ``line`` is the queue to the harness.
+Both processes send a report (a map) when something has changed. Each node is polled by its own thread, so that a node
+that hangs delays no other. ``line`` is the queue to the harness.
 """
 
 import queue
@@ -46,7 +46,8 @@ PRECISION = 0.1
 """While there is no leader, the polling interval grows to this fraction of the time since the last leader change."""
 UNSETTLED_S = 0.5
 LAZY_S = 1.0
-"""The interval if the harness polls the leader on demand. Frequent polls would be a third of a virtual-time run's cost."""
+"""The interval if the harness polls the leader on demand.
+Frequent polls would be a third of a virtual-time run's cost."""
 IDLE_S = 5.0
 """The interval between reports when nothing changes. If sending one fails, the harness has exited."""
 HANGS_S = 5.0
@@ -122,7 +123,8 @@ def _write(writer: RowWriter, rows: list[Operation]) -> None:
 
 
 def _storable(value: Any) -> Any:
-    """The record holds integers of up to 64 bits. Larger ones become decimal strings, which the models read as numbers."""
+    """The record holds integers of up to 64 bits.
+    Larger ones become decimal strings, which the models read as numbers."""
     if isinstance(value, dict):
         return {_storable(key): _storable(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
@@ -138,7 +140,8 @@ class _ReadinessPoller:
         self._file = file_of(system)
         self.error = ""
         self.stopped = False
-        """Set once the cluster serves clients. It ends the polling, which would go on forever for a node that refuses."""
+        """Set once the cluster serves clients.
+        It ends the polling, which would go on forever for a node that refuses."""
         self._since_s = time.monotonic()
         """When the latest poll began."""
         self._thread = threading.Thread(target=self._poll, args=(system, node, cluster), daemon=True)
@@ -163,7 +166,8 @@ class _ReadinessPoller:
 
 
 def _location(thread: threading.Thread, file: str) -> str:
-    """Describe the function and line of ``file`` that the thread is executing; "" if its stack has no frame in ``file``."""
+    """Describe the function and line of ``file`` that the thread is executing;
+    "" if its stack has no frame in ``file``."""
     frame = sys._current_frames().get(thread.ident or 0)
     while frame is not None:
         if frame.f_code.co_filename == file:
@@ -173,8 +177,8 @@ def _location(thread: threading.Thread, file: str) -> str:
 
 
 class _LeaderPoller:
-    """Polls for the leader, and sets ``changed`` when it changes. Each message in ``commands`` causes a poll at once, and
-    says whether to poll lazily from then on."""
+    """Polls for the leader, and sets ``changed`` when it changes. Each message in ``commands`` causes a poll at once,
+    and says whether to poll lazily from then on."""
 
     def __init__(self, system: System, cluster: Cluster, changed: threading.Event, commands: SeqQueue) -> None:
         self.names: list[str] = []
@@ -242,7 +246,8 @@ class _SetupCall:
 
 
 def run_probe(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
-    """Report which nodes are ready, which functions a client supports and which node is leader, until the harness exits."""
+    """Report which nodes are ready, which functions a client supports and which node is leader,
+    until the harness exits."""
     _, system, programs = open_system(plan_text)
     polled, stored = client_nodes(system, cluster), b""
     if has_hook(system, "setup"):

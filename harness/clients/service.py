@@ -1,8 +1,8 @@
 """Learns which node serves which kind of operation, and from that what the system must serve to count as recovered.
 
 * If all nodes have served a kind of operation concurrently, every node must serve that kind again.
-* Otherwise the kind may be tied to a role such as leader, which faults can move. Some node must serve it, and the others must
-  serve or decline it. If followers have never declined it, they may also leave it unanswered.
+* Otherwise the kind may be tied to a role such as leader, which faults can move. Some node must serve it, and the
+  others must serve or decline it. If followers have never declined it, they may also leave it unanswered.
 * Every node that has ever answered must answer at least one operation again.
 """
 
@@ -24,12 +24,14 @@ class Service:
         """When the latest successful operation started."""
         self._declined_ns: dict[Pair, int] = {}
         self._streaks: dict[str, dict[int, tuple[int, int]]] = {}
-        """Each node's current streak of successes, keyed by kind and node: (end of the first success, start of the last)."""
+        """Each node's current streak of successes, keyed by kind and node: (end of the first success,
+        start of the last)."""
         self._max_concurrent: dict[str, int] = {}
         """For each kind of operation, the largest number of nodes that have served it concurrently."""
 
     def observe(self, kind: str, node: int, ok: bool, declined: bool, start_ns: int, end_ns: int) -> None:
-        streaks, pair = self._streaks.setdefault(kind, {}), (kind, node)
+        streaks = self._streaks.setdefault(kind, {})
+        pair = (kind, node)
         if not ok:
             streaks.pop(node, None)
             if declined:
@@ -58,8 +60,9 @@ class Service:
         healthy_until_ns: int,
         may_decline: Collection[int] = (),
     ) -> Iterator[Pair]:
-        """Yield each required (kind, node) without a success since ``since_ns``. ``served_ns`` maps each kind to when any node
-        first served it again. Refusals before that time do not count as answers, because there may have been no leader."""
+        """Yield each required (kind, node) without a success since ``since_ns``. ``served_ns`` maps each kind to when
+        any node first served it again. Refusals before that time do not count as answers, because there may have been
+        no leader."""
         waiting = {node for _, node in (*self._served_ns, *self._declined_ns) if node in nodes}
         for kind, again_ns in served_ns.items():
             if again_ns is None:
@@ -84,7 +87,8 @@ class Service:
         return [node for node in nodes if node not in served]
 
     def lapsed(self, nodes: Collection[int], since_ns: int, healthy_until_ns: int) -> Iterator[Pair]:
-        """Like ``missing``, where refusals are normal: if all nodes served before the first fault, each must serve again."""
+        """Like ``missing``, where refusals are normal: if all nodes served before the first fault,
+        each must serve again."""
         first_kinds: dict[int, str] = {}
         for (kind, node), time_ns in self._first_served_ns.items():
             if time_ns < healthy_until_ns:
@@ -94,7 +98,8 @@ class Service:
             yield from (pair for pair in pairs if self._served_ns[pair] < since_ns)
 
     def _depends_on_role(self, kind: str, healthy_until_ns: int) -> bool:
-        """Whether, before the first fault, some node only ever declined operations of this kind's class (reads or updates)."""
+        """Whether, before the first fault,
+        some node only ever declined operations of this kind's class (reads or updates)."""
 
         def nodes(times_ns: dict[Pair, int]) -> set[int]:
             early = (pair for pair, time_ns in times_ns.items() if time_ns < healthy_until_ns)

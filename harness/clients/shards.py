@@ -33,7 +33,8 @@ class Shards:
         return self._last_keys.get(node)
 
     def handed_over(self, healthy_until_ns: int) -> set[int]:
-        """The nodes that had keys of their own before the first fault, and lost some since. They may own nothing now."""
+        """The nodes that had keys of their own before the first fault, and lost some since.
+        They may own nothing now."""
         return {
             node
             for node, shared_ns in self._shared_ns.items()

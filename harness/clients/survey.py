@@ -1,7 +1,7 @@
 """Sends every kind of operation to every node when the load begins.
 
-A node must serve after the faults what it served before them (``service.py``). A light load may never show that all nodes
-accept writes, and a node that is stuck would then pass for a follower.
+A node must serve after the faults what it served before them (``service.py``). A light load may never show that all
+nodes accept writes, and a node that is stuck would then pass for a follower.
 """
 
 import threading
@@ -12,7 +12,8 @@ from harness.clients.black_box import BlackBoxClients, Client, close
 ROUNDS = 2
 """The second round shows that the nodes serve at the same time, and not one after another as leaders do."""
 REQUESTS_WITHOUT_MIX = 4
-STEERING_S, STEERING_STEPS = 0.02, 15
+STEERING_S = 0.02
+STEERING_STEPS = 15
 
 
 def start_survey(clients: BlackBoxClients) -> None:

@@ -1,7 +1,9 @@
-"""The client side of a verification, which checks that the system has recovered from faults (``nemesis/verification.py``).
+"""The client side of a verification, which checks that the system has recovered from faults
+(``nemesis/verification.py``).
 
-First, probes send each node the kinds of operation that it has not served since the verification began (``service.py``). They
-are ordinary operations of the history. Then the load is paused until the nodes have caught up and their state digests agree.
+First, probes send each node the kinds of operation that it has not served since the verification began
+(``service.py``). They are ordinary operations of the history. Then the load is paused until the nodes have caught up
+and their state digests agree.
 """
 
 import threading
@@ -39,7 +41,8 @@ class Verifier:
         self._lock = threading.Lock()
         self._began_ns = self._invoked_before = 0
         self._served_ns: dict[str, int | None] = {}
-        """For each required kind of operation, when it was first seen to succeed in this verification; None until then."""
+        """For each required kind of operation, when it was first seen to succeed in this verification;
+        None until then."""
         self._probes: dict[int, Client] = {}
         self._attempts: Counter[Pair] = Counter()
 
@@ -80,10 +83,11 @@ class Verifier:
             self.report = Report(number, "digests")
             clients.hold()
             threading.Thread(target=self._compare, args=(self._digests, number), name="digests", daemon=True).start()
-        for index, node in enumerate(clients.numbers) if clients.workload.can_probe() else ():
-            if any(where in (node, ANYWHERE) for _, where in missing) and not self._is_probing(node):
-                self._probes[node] = probe = clients.probe_client(index)
-                threading.Thread(target=self._probe, args=(probe, node), name="probe", daemon=True).start()
+        if clients.workload.can_probe():
+            for index, node in enumerate(clients.numbers):
+                if any(where in (node, ANYWHERE) for _, where in missing) and not self._is_probing(node):
+                    self._probes[node] = probe = clients.probe_client(index)
+                    threading.Thread(target=self._probe, args=(probe, node), name="probe", daemon=True).start()
 
     def _missing(self) -> list[Pair]:
         clients, first_fault_ns = self._clients, self._order.first_fault_ns
@@ -106,7 +110,8 @@ class Verifier:
             return missing
 
     def _is_probing(self, node: int) -> bool:
-        """Whether the node has a live probe. One sent before the node recovered may hang, so it expires, with backoff."""
+        """Whether the node has a live probe.
+        One sent before the node recovered may hang, so it expires, with backoff."""
         probe = self._probes.get(node)
         if probe is not None and (sent_ns := probe.began_ns):
             probe.replaced |= time.monotonic_ns() - sent_ns > max(PATIENCE_NS, sent_ns - self._began_ns)
@@ -114,7 +119,8 @@ class Verifier:
 
     def _probe(self, probe: Client, node: int) -> None:
         while not probe.replaced and self.report.stage == "operations":
-            if not (kinds := self._missing_at(node)):
+            kinds = self._missing_at(node)
+            if not kinds:
                 break
             kind = min(kinds, key=lambda one: self._attempts[one, node])
             self._attempts[kind, node] += 1
@@ -154,11 +160,13 @@ class Verifier:
                 threading.Thread(target=self._send_reads, daemon=True).start()
 
     def _send_reads(self) -> None:
-        """Send a read through each node, because some followers learn that an entry is committed only from the next entry."""
+        """Send a read through each node,
+        because some followers learn that an entry is committed only from the next entry."""
         clients = self._clients
         reads = [kind for kind in self._served_ns if kind in READS and clients.workload.weights]
-        for index in range(len(clients.numbers)) if reads and clients.workload.can_probe() else ():
-            probe = clients.probe_client(index)
-            self._ask(probe, reads[0])
-            probe.replaced = True
-            close(probe.connection)
+        if reads and clients.workload.can_probe():
+            for index in range(len(clients.numbers)):
+                probe = clients.probe_client(index)
+                self._ask(probe, reads[0])
+                probe.replaced = True
+                close(probe.connection)

@@ -62,8 +62,8 @@ class Client:
 )
 @json_option
 def command(file: Path, client: str | None, as_json: bool, **compose_options: Any) -> int:
-    """Write a system file, which says how to start your nodes and connect to them. As written, it runs a small replicated
-    store in Python; put your own program in its place."""
+    """Write a system file, which says how to start your nodes and connect to them. As written, it runs a small
+    replicated store in Python; put your own program in its place."""
     if file.suffix != ".py":
         file = file.with_name(f"{file.name}.py")
     compose = _translate(file.parent, **compose_options)
@@ -143,7 +143,8 @@ def _write(texts: dict[Path, str]) -> None:
 def _build(source: Path) -> str:
     """Compile the Go client if possible. Returns the build command to print, followed by whether it has been run."""
     program = source.with_suffix("")
-    words, built = ["go", "build", "-o", str(program), str(source)], False
+    words = ["go", "build", "-o", str(program), str(source)]
+    built = False
     if shutil.which("go") and not program.exists():
         built = subprocess.run(words, capture_output=True, timeout=BUILD_S).returncode == 0
     return f"{shlex.join(words)}     {'done; repeat it after each change' if built else 'build the client first'}"

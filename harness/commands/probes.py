@@ -1,7 +1,7 @@
 """Probe this machine for everything that the harness needs or can use, by trying it.
 
-Every probe cleans up after itself. Without a required feature, no run on real processes is possible. Without an optional one,
-either some fault is unavailable (the run says so) or part of the report is left out.
+Every probe cleans up after itself. Without a required feature, no run on real processes is possible. Without an
+optional one, either some fault is unavailable (the run says so) or part of the report is left out.
 """
 
 import ctypes
@@ -192,7 +192,8 @@ def _etcd() -> str:
 
 
 def _box_feature(feature: str, present: str, absent: str) -> Callable[[], str]:
-    """Build a probe for a feature of boxes (node sandboxes). If it is missing, its field in ``abilities()`` says why."""
+    """Build a probe for a feature of boxes (node sandboxes).
+    If it is missing, its field in ``abilities()`` says why."""
 
     def probe() -> str:
         found = abilities()

@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 
 class Terminal(Listener, AbstractContextManager["Terminal"]):
-    """Prints progress, or only notes if ``quiet``. ``runs`` and ``seconds`` are the campaign's limits, shown as totals."""
+    """Prints progress, or only notes if ``quiet``.
+    ``runs`` and ``seconds`` are the campaign's limits, shown as totals."""
 
     def __init__(self, *, quiet: bool = False, runs: int | None = None, seconds: float | None = None) -> None:
         self.warnings: list[str] = []

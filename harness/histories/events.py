@@ -26,7 +26,8 @@ class FormatError(ValueError):
         if len(what) > 3000:
             what = f"{what[:1500]} … {what[-1000:]}"
         super().__init__(f"{path}, line {line}: {what}")
-        self.path, self.line = str(path), line
+        self.path = str(path)
+        self.line = line
 
 
 class NeedsGeneralReader(ValueError):

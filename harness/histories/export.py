@@ -44,9 +44,11 @@ def edn_lines(history: Iterable[Operation], *, keyed: bool = True, metadata: Met
     Jepsen's format cannot express goes into fields of the ``torture`` namespace.
     """
     for index, op in enumerate(history):
-        type_, fields = op.type, {} if op.seen is None else {"seen": op.seen}
+        type_ = op.type
+        fields = {} if op.seen is None else {"seen": op.seen}
         if op.f == "cas" and op.type == "ok" and op.applied is False:
-            type_, fields = "fail", {"applied": False, "seen": op.seen}
+            type_ = "fail"
+            fields = {"applied": False, "seen": op.seen}
         value = edn_value(op.value)
         shown = f"[{edn_value(op.key)} {value}]" if keyed else value
         extra = "" if keyed else f", :key {edn_value(op.key)}"
@@ -105,7 +107,8 @@ def export_run(directory: Path, target: Path) -> None:
         for op in case.operations
         if op.f != LOCAL_READ
     ]
-    workload, metadata = note(case, "workload"), dict[str, Any](model=plugin_for(case.plan).history_model)
+    workload = note(case, "workload")
+    metadata = dict[str, Any](model=plugin_for(case.plan).history_model)
     if metadata["model"] is None:
         metadata = {"model": workload.get("model"), "level": workload.get("level")}
         metadata["final_reads_ns"] = final_reads_ns(case)

@@ -77,13 +77,18 @@ def _from_edn(line: bytes) -> _Exported:
 
 
 def _rows(events: list[_Exported]) -> list[Operation]:
-    rows, seq = [], dict[int, int]()
+    rows = []
+    seq: dict[int, int] = {}
     for event in events:
         process, time_ns = event.process, event.time_ns
         if not isinstance(process, int) or process >> CLIENT_SERIAL_BITS < FIRST_CLIENT_ADDRESS or time_ns is None:
             raise ValueError("not an exported event")
-        seq[process] = seq.get(process, 0) + (event.type == "invoke")
-        seen = event.seen if event.seen is not msgspec.UNSET else UNKNOWN if event.applied is False else None
+        seq.setdefault(process, 0)
+        if event.type == "invoke":
+            seq[process] += 1
+        seen = event.seen
+        if seen is msgspec.UNSET:
+            seen = UNKNOWN if event.applied is False else None
         rows.append(
             Operation(
                 event.type, time_ns, process, seq[process], event.f, event.key, event.value, 0, -1, event.applied, seen

@@ -168,16 +168,13 @@ def _check_history(
 ) -> CheckResult:
     """Check a history. ``known``: the model, if the file names it.
     ``whole``: False if this is only part of the file."""
-    model, init, level = options.model, options.init, options.level
-    model = known.name if known else model
+    init, level = options.init, options.level
+    model = known.name if known else options.model
     if all(op.pending for op in history.ops):
         return _nothing_to_check(history, model)
     name = guess_model(history) if model == "auto" else model
     chosen = known or make_model(name, init_of(name, init, history), level)
-    if init is not None and name in _WITHOUT_INITIAL_VALUE:
-        raise ValueError(f"--init does not apply to the model {name}, which has no initial value")
-    if level not in (None, MultiRegister.level, *LEVELS) and type(chosen) is not MultiRegister:
-        raise ValueError(f"--level {level} applies only to the model multi-register, not to {chosen.name}")
+    _expect_options_fit(options, name, chosen)
     _expect_supported(history, name, chosen)
     result = options.check(history, chosen)
     if result.legal is False and options.nothing is None and stream.format.jepsen:
@@ -187,24 +184,38 @@ def _check_history(
     if model == "auto" and chosen.consistency not in WEAK:
         result = compare_other_models(history, name, result)
     if result.legal and stream.task.only_completions and level in (None, MultiRegister.level):
-        ordered = "" if stream.task.clients_unordered else " in the order of each client"
-        result.sentence = (
-            f"{len(history.ops)} transactions are serializable{ordered}; real time is unknown without invocations"
-        )
-        if level or not ordered:
-            result.legal, result.sentence = None, f"{result.sentence}. Record them, or pass --level serializable"
+        _qualify_without_real_time(result, history, stream, level)
     details: dict[str, Any] = {}
     if result.legal is False:
         result = as_lost_write(shrink_result(history, chosen, result), history)
         result.mistake = find_mistake(history, chosen, result)
         if alternatives := legal_interpretations(history, chosen, result, init_given=init is not None):
             details["legal_if"] = alternatives
-        details |= weaker_levels(history, chosen) if whole else {}
+        if whole:
+            details |= weaker_levels(history, chosen)
     if model == "auto":
         result.stats["model_guessed"] = True
     if during := faults.summarize(history.faults, history.ops):
         result.stats["faults"] = during
     return to_check_result(result, history, chosen, details)
+
+
+def _expect_options_fit(options: _Options, name: str, model: Model) -> None:
+    if options.init is not None and name in _WITHOUT_INITIAL_VALUE:
+        raise ValueError(f"--init does not apply to the model {name}, which has no initial value")
+    if options.level not in (None, MultiRegister.level, *LEVELS) and type(model) is not MultiRegister:
+        raise ValueError(f"--level {options.level} applies only to the model multi-register, not to {model.name}")
+
+
+def _qualify_without_real_time(result: Result, history: History, stream: Stream, level: str | None) -> None:
+    """A file without invocations cannot prove strict serializability."""
+    ordered = "" if stream.task.clients_unordered else " in the order of each client"
+    result.sentence = (
+        f"{len(history.ops)} transactions are serializable{ordered}; real time is unknown without invocations"
+    )
+    if level or not ordered:
+        result.legal = None
+        result.sentence += ". Record them, or pass --level serializable"
 
 
 def _expect_supported(history: History, name: str, model: Model) -> None:

@@ -124,12 +124,19 @@ def _expect_regular(events: list[Event], *, errors: bool) -> None:
         raise NeedsGeneralReader
     arguments = None
     for value in {event.value for event in events if event.type == "ok" and type(event.value) is not int}:
-        if value is None or (type(value) is tuple and not (value and type(value[0]) is tuple and len(value[0]) == 2)):
-            continue
-        if type(value) is tuple or is_flag(value) or (type(value) is str and outcome_of(value, {})):
+        if _may_hold_status(value):
             arguments = arguments or {event.value for event in events if event.type == "invoke"}
-            if value not in arguments and (type(value) is not tuple or type(value[0][0]) is str):
+            if value not in arguments:
                 raise NeedsGeneralReader
+
+
+def _may_hold_status(value: Any) -> bool:
+    if value is None:
+        return False
+    if type(value) is tuple:  # a frozen map is a tuple of (name, value) pairs
+        first = value[0] if value else None
+        return type(first) is tuple and len(first) == 2 and type(first[0]) is str
+    return is_flag(value) or (type(value) is str and bool(outcome_of(value, {})))
 
 
 def _decoded(piece: bytes, decoder: msgspec.json.Decoder[Any]) -> list[Event]:
@@ -159,7 +166,8 @@ def _event_fields(head: bytes, task: ReadTask) -> Fields | None:
         if not isinstance(row, dict):
             return None
         rows.append(row)
-    if not rows or not any("type" in row for row in rows) or flatten_records(rows, task.names, lambda _: None) != rows:
+    has_types = any("type" in row for row in rows)
+    if not has_types or flatten_records(rows, task.names, lambda _: None) != rows:
         return None
     try:
         fields = infer_fields(rows, task.given_fields)
@@ -191,8 +199,9 @@ def _struct(fields: Fields, *, plain: bool = False) -> type[msgspec.Struct]:
     kinds |= {"time": int | None, "index": int | None, "applied": bool | None}
     defaults = {"type": "", "f": "", "line": 0, "seen": UNKNOWN}
     names = Event.__struct_fields__
-    columns: list[Any] = [(name, kinds.get(name, Any) if plain else Any, defaults.get(name)) for name in names]
+    columns: list[Any] = [(name, Any, defaults.get(name)) for name in names]
     if plain:
+        columns = [(name, kinds.get(name, Any), default) for name, _, default in columns]
         columns[0] = ("type", Literal["invoke", "ok", "fail", "info"])  # required
     ignored = {f"ignored_{at}": name for at, name in enumerate(fields.more[IGNORE])}
     return msgspec.defstruct(
@@ -214,7 +223,8 @@ class _Normalizer:
 
     def are_plain(self, events: list[Event]) -> bool:
         names = self.task.names
-        return self.scale == 1 and all(f and names[f] == f for f in {event.f for event in events})
+        functions = {event.f for event in events}
+        return self.scale == 1 and all(f and names[f] == f for f in functions)
 
     def clean(self, row: Event, line: int) -> bool:
         """Normalise the event. Returns whether it belongs to a client or the nemesis."""
@@ -222,17 +232,17 @@ class _Normalizer:
         row.type = strip_invisible(row.type).removeprefix(":").lower()
         if process is None and not row.f and row.type == "info":
             return False
-        if isinstance(process, str):
-            row.process = NEMESIS if process in NEMESIS_NAMES else int(process) if process.isdecimal() else process
-        elif isinstance(process, float) and process.is_integer():
-            row.process = int(process)
+        row.process = _normalized_process(process)
         row.line = line
         if row.type not in TYPES:
             raise task.error(line, f"unknown type {row.type!r}; expected one of {', '.join(TYPES)}, as in {EXAMPLE}")
         row.value, row.key = frozen(row.value), frozen(row.key)
         if row.seen is not UNKNOWN:
             row.seen = frozen(row.seen)
-        row.f = task.names[row.f] if row.f else ("txn" if is_transaction(row.value) else "")
+        if row.f:
+            row.f = task.names[row.f]
+        elif is_transaction(row.value):
+            row.f = "txn"
         if not row.f:
             raise task.error(line, f"the event has no f; expected an object such as {EXAMPLE}")
         if type(row.index) is not int:
@@ -243,6 +253,16 @@ class _Normalizer:
                 raise task.error(line, what)
             row.time = task.time_ns(row.time, self.scale, line)
         return True
+
+
+def _normalized_process(process: Any) -> Any:
+    if isinstance(process, str):
+        if process in NEMESIS_NAMES:
+            return NEMESIS
+        return int(process) if process.isdecimal() else process
+    if isinstance(process, float) and process.is_integer():
+        return int(process)
+    return process
 
 
 def _decode_line_by_line(
@@ -272,7 +292,8 @@ _NEXT_VALUE = re.compile(r"(?:[\s,\[\]]|//[^\n]*|#[^\n]*)*+(?=.)")
 def parse_records(pieces: Iterable[bytes], task: ReadTask) -> Iterator[records.Row]:
     """Every record in a JSON text: one per line, in arrays, in a map with an array, or spread over several lines."""
     text = decode_utf8(b"".join(pieces), task.path)
-    for found, line in _python_values(text, task) if PYTHON_LITERAL.match(text) else _json_values(text, task):
+    parse = _python_values if PYTHON_LITERAL.match(text) else _json_values
+    for found, line in parse(text, task):
         if not isinstance(found, dict):
             raise task.error(
                 line, f"expected an object such as {EXAMPLE}, found {json.dumps(found, default=repr)[:60]}"
@@ -305,8 +326,8 @@ PYTHON_LITERAL = re.compile(r"[\s\[]*\{\s*'[^'\n]*'\s*:")
 
 def _python_values(text: str, task: ReadTask) -> Iterator[tuple[Any, int]]:
     """Records as Python prints them, one a line or all in a list."""
-    lines = [(text, 1)] if text.lstrip()[0] == "[" else [(line, at) for at, line in enumerate(text.split("\n"), 1)]
-    for one, line in lines:
+    literals = [text] if text.lstrip().startswith("[") else text.split("\n")
+    for line, one in enumerate(literals, 1):
         if not one.strip():
             continue
         try:
@@ -315,7 +336,8 @@ def _python_values(text: str, task: ReadTask) -> Iterator[tuple[Any, int]]:
             bad = line + (getattr(error, "lineno", None) or 1) - 1
             what = "expected a Python literal with plain values; write the records with json.dumps instead"
             raise task.error(bad, what) from None
-        yield from ((record, line) for record in (found if isinstance(found, list) else [found]))
+        listed = found if isinstance(found, list) else [found]
+        yield from ((record, line) for record in listed)
 
 
 def _nested_records(found: dict[str, Any]) -> list[dict[str, Any]]:
@@ -323,9 +345,9 @@ def _nested_records(found: dict[str, Any]) -> list[dict[str, Any]]:
     if "type" in found:
         return [found]
     lists = {name: value for name, value in found.items() if isinstance(value, list) and _is_record_list(name, value)}
-    if _suggests_role(found, "call", "ret") and not any(
-        _suggests_role(value[0].keys() - {"t"}, "call", "ret", "time") for value in lists.values() if value
-    ):
+    first_records = (value[0] for value in lists.values() if value)
+    have_times = (_suggests_role(record.keys() - {"t"}, "call", "ret", "time") for record in first_records)
+    if _suggests_role(found, "call", "ret") and not any(have_times):
         return [found]  # a transaction, and its steps
     if not lists:
         maps = {name: value for name, value in found.items() if isinstance(value, dict)}
@@ -334,7 +356,11 @@ def _nested_records(found: dict[str, Any]) -> list[dict[str, Any]]:
             return _nested_records(inner)
         if _suggests_role(found, "f"):
             return [found]
-        return next((records for value in maps.values() if (records := _nested_records(value)) != [value]), [found])
+        for value in maps.values():
+            nested = _nested_records(value)
+            if nested != [value]:
+                return nested
+        return [found]
     history_field = next((name for name in lists if name in _HISTORY_FIELDS), None)
     layouts = {frozenset(value[0]) for value in lists.values() if value}
     if history_field is None and len(lists) > 1 and len(layouts) == 1:

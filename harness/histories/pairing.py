@@ -81,43 +81,42 @@ class Pairing:
         in_flight, ops = self._in_flight, self.history.ops
         pop_in_flight = in_flight.pop
         add = ops.append
-        rank = self._rank
-        for event, at in zip(block.events, self._times(block.events), strict=True):
+        ranks = range(self._rank, self._rank + len(block.events))
+        for event, at, rank in zip(block.events, self._times(block.events), ranks, strict=True):
             process = event.process
             if event.type == "invoke":
                 if process in in_flight:
                     self.note(event, f"client {process} invokes while an operation is in flight")
-                f, key, value = event.f, event.key, event.value
+                f = event.f
+                key = event.key
+                value = event.value
                 if in_value:
                     key, value = value if value.__class__ is tuple and len(value) == 2 else self._split(event)
-                if f == "read":
-                    if value.__class__ is not tuple:
-                        value = None
+                if f == "read" and value.__class__ is not tuple:
+                    value = None
                 elif f in LOCKS:
                     key, value = self._lock(key, value)
                 op = in_flight[process] = Op(rank, process, f, key, value, UNKNOWN, at, NEVER)
                 add(op)
+                continue
+            found = pop_in_flight(process, None)
+            if found is None or event.type != "ok" or found.f != event.f or at < found.call:
+                self._finish(event, found, at)
+                continue
+            found.ret = at
+            value = event.value
+            if in_value:
+                if value.__class__ is not tuple or len(value) != 2:
+                    self._complete_keyed(found, event)
+                    continue
+                value = event.value = value[1]
+            if found.f == "read" and value is not None:
+                found.result = value
+            elif found.f == "write" and value == found.value:
+                found.result = None
             else:
-                found = pop_in_flight(process, None)
-                if found is None or event.type != "ok" or found.f != event.f or at < found.call:
-                    self._finish(event, found, at)
-                else:
-                    found.ret = at
-                    value = event.value
-                    if in_value:
-                        if value.__class__ is not tuple or len(value) != 2:
-                            self._complete_keyed(found, event)
-                            rank += 1
-                            continue
-                        value = event.value = value[1]
-                    if found.f == "read" and value is not None:
-                        found.result = value
-                    elif found.f == "write" and value == found.value:
-                        found.result = None
-                    else:
-                        self._complete(found, event)
-            rank += 1
-        self._rank = rank
+                self._complete(found, event)
+        self._rank = ranks.stop
 
     def _times(self, events: list[Event]) -> Iterable[int]:
         if self.reading.clock == "place":

@@ -120,7 +120,8 @@ def _unpack(path: Path, tag: str, incoming: Path) -> Unpacked:
         if known is not None:  # an earlier release may have stored fewer fields
             write_atomically(known.root.with_name("config.json"), msgspec.json.encode(source.config))
             return known._replace(config=source.config)
-        entry, final = incoming / "entry", _cache() / source.digest.removeprefix("sha256:")
+        entry = incoming / "entry"
+        final = _cache() / source.digest.removeprefix("sha256:")
         (entry / "root").mkdir(parents=True)
         (entry / "root").chmod(0o755)
         source.unpack(entry / "root")
@@ -133,7 +134,8 @@ def _unpack(path: Path, tag: str, incoming: Path) -> Unpacked:
 
 
 def _evict(incoming: Path) -> None:
-    """Evict the least recently used images that exceed ``CACHE_BYTES_MAX``, by moving them to ``incoming`` for deletion."""
+    """Evict the least recently used images that exceed ``CACHE_BYTES_MAX``,
+    by moving them to ``incoming`` for deletion."""
     total = 0
     for config in sorted(_cache().glob("*/config.json"), key=lambda path: -path.stat().st_mtime):
         with suppress(OSError, ValueError):
@@ -172,7 +174,8 @@ def _incoming() -> Iterator[Path]:
 
 
 def _cache() -> Path:
-    """Return the cache directory. Falls back to /tmp if the home directory is not writable, as in many CI containers."""
+    """Return the cache directory. Falls back to /tmp if the home directory is not writable,
+    as in many CI containers."""
     usual = cache_directory("images")
     for path in (usual, Path(tempfile.gettempdir(), f"paxos-torture-images-{os.getuid()}")):
         with suppress(OSError):

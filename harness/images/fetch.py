@@ -11,7 +11,8 @@ from harness.images.layers import ImageError
 TOOLS = ("docker", "podman", "skopeo")
 TRANSPORTS = ("docker://", "docker-archive:", "docker-daemon:", "containers-storage:", "dir:", "oci:", "oci-archive:")
 """Prefixes of names that only skopeo understands."""
-INSPECT_S, FETCH_S = 30, 1800
+INSPECT_S = 30
+FETCH_S = 1800
 
 
 def tools_for(name: str) -> list[str]:

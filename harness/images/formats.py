@@ -1,4 +1,5 @@
-"""The forms in which an image arrives: a ``docker save`` archive, an OCI layout (plain or in a tar file), or a directory."""
+"""The forms in which an image arrives: a ``docker save`` archive, an OCI layout (plain or in a tar file),
+or a directory."""
 
 import hashlib
 import os
@@ -165,8 +166,9 @@ def _platform(described: dict[str, Any]) -> str:
 
 
 def _runnable(entries: list[dict[str, Any]]) -> list[tuple[list[str], Any]]:
-    """Return (names, entry) for the entries of an index that run here. Of a tag's builds for this platform, only the first
-    with the lowest variant is kept: it runs on the most processors, so a plan gets the same image on every machine."""
+    """Return (names, entry) for the entries of an index that run here. Of a tag's builds for this platform, only the
+    first with the lowest variant is kept: it runs on the most processors, so a plan gets the same image on every
+    machine."""
     found = []
     tags_with_build = set()
     for entry in sorted(entries, key=lambda one: (one.get("platform") or {}).get("variant") or "v1"):
@@ -216,7 +218,8 @@ def _size(directory: Path) -> int:
 def _directory(root: Path) -> Source:
     """Read an image from an unpacked root file system, or from a runtime bundle written by ``umoci unpack``."""
     config = Config()
-    settings, files = resolve_in(root, "config.json"), resolve_in(root, "rootfs")
+    settings = resolve_in(root, "config.json")
+    files = resolve_in(root, "rootfs")
     if settings.is_file() and files.is_dir():
         config = _bundle_config(msgspec.json.decode(settings.read_bytes()))
         root = files

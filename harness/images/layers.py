@@ -1,7 +1,7 @@
 """Apply an image's layers to a directory.
 
-Layers are untrusted. Every path is resolved as if the directory were the root, so no entry, link or whiteout reaches a file
-outside it. Owners, set-id bits, extended attributes and device nodes are dropped.
+Layers are untrusted. Every path is resolved as if the directory were the root, so no entry, link or whiteout reaches a
+file outside it. Owners, set-id bits, extended attributes and device nodes are dropped.
 """
 
 import errno
@@ -25,8 +25,10 @@ ENTRY_BYTES = 16 << 10
 EXPANSION_MAX, EXPANSION_FREE_BYTES = 200, 256 << 20
 """An archive may unpack to ``EXPANSION_MAX`` times its size or to ``EXPANSION_FREE_BYTES``, whichever is larger."""
 METADATA_BYTES_MAX = 4 << 20
-DEPTH_MAX, LINKS_MAX = 200, 40
-WHITEOUT, OPAQUE = ".wh.", ".wh..wh..opq"
+DEPTH_MAX = 200
+LINKS_MAX = 40
+WHITEOUT = ".wh."
+OPAQUE = ".wh..wh..opq"
 CHUNK_BYTES = 1 << 20
 ZSTD_FRAME = re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18")
 """The start of a data frame, or of a skippable one."""
@@ -37,10 +39,12 @@ class ImageError(UserError):
 
 
 class Budget:
-    """The number of bytes that may still be unpacked from an image. Sizes are charged before anything is read or written."""
+    """The number of bytes that may still be unpacked from an image.
+    Sizes are charged before anything is read or written."""
 
     def __init__(self, archive_bytes: int | None = None) -> None:
-        self._left, self._limit = LIMIT_GB << 30, f"{LIMIT_GB} GB"
+        self._left = LIMIT_GB << 30
+        self._limit = f"{LIMIT_GB} GB"
         chosen = os.environ.get(LIMIT_VARIABLE)
         if chosen:
             try:
@@ -129,7 +133,8 @@ class _Hashing:
         self._stream = stream
         self.hash = hashlib.new(algorithm)
         self._padding = bytes(2 * tarfile.BLOCKSIZE)
-        """Zeros supplied at EOF, because `umoci insert` does not pad the last entry. The digest still detects truncation."""
+        """Zeros supplied at EOF, because `umoci insert` does not pad the last entry.
+        The digest still detects truncation."""
 
     def read(self, size: int) -> bytes:
         data = self._stream.read(size)

@@ -24,7 +24,8 @@ class Root(msgspec.Struct, frozen=True):
     """Maps a path in the image to the text of a read-only file that is mounted there."""
 
     def fill(self, folder: Path) -> None:
-        """Initialize the volumes in the node's empty ``folder`` with the image's files at those paths, as Docker does."""
+        """Initialize the volumes in the node's empty ``folder`` with the image's files at those paths,
+        as Docker does."""
         for volume, relative in self.volumes.items():
             target = resolve_in(folder, relative)
             target.mkdir(parents=True, exist_ok=True)

@@ -23,7 +23,8 @@ from harness.lines.symbols import Routine, function_symbols, routines
 from harness.lines.table import EMPTY, Function, Line, LineTable, Outline
 
 UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf3][\x40-\x4f]?[\xa4-\xaf]")
-"""Instructions that cannot be single-stepped: traps, pushf, system calls, REP-prefixed ones and those the tracer emulates."""
+"""Instructions that cannot be single-stepped: traps, pushf, system calls,
+REP-prefixed ones and those the tracer emulates."""
 DEBUG_FILES = "usr/lib/debug"
 
 
@@ -41,11 +42,13 @@ class _Elf(ELFFile):
 
 
 def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False) -> LineTable:
-    """The line table of ``file``, which the process sees at ``path`` inside its root directory ``root``. Raises OSError.
+    """The line table of ``file``, which the process sees at ``path`` inside its root directory ``root``.
+    Raises OSError.
 
     The table is empty if the file cannot be parsed, or if ``needs_debug`` and it has no debug information.
     """
-    image, name = file.read_bytes(), "_".join(path.rpartition("/")[2].split())
+    image = file.read_bytes()
+    name = "_".join(path.rpartition("/")[2].split())
     try:
         elf = _Elf(image)
         debug = _debug_file(elf, path, root)
@@ -72,7 +75,14 @@ def loader_table(file: Path) -> LineTable:
             if name == "_dl_debug_state":
                 offset = next(elf.address_offsets(address))
                 original = {offset: image[offset]}
-                return LineTable(f"loader {original}", EMPTY.outline, {}, {}, original, (offset,))
+                return LineTable(
+                    key=f"loader {original}",
+                    outline=EMPTY.outline,
+                    lines_at={},
+                    entries={},
+                    original=original,
+                    loader=(offset,),
+                )
     return EMPTY
 
 
@@ -80,12 +90,14 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
     """The file with the debug information: the binary itself, or a separate one where gdb would look for it."""
     if elf.has_dwarf_info(strict=True):
         return elf
-    if (note := elf.get_section_by_name(".note.gnu.build-id")) is not None:
+    note = elf.get_section_by_name(".note.gnu.build-id")
+    if note is not None:
         build = note.data()[16:].hex()
         for base in (root, Path("/")):
             with suppress(OSError):
                 return _Elf(resolve_in(base, f"{DEBUG_FILES}/.build-id/{build[:2]}/{build[2:]}.debug").read_bytes())
-    if (link := elf.get_dwarf_link()) is not None:
+    link = elf.get_dwarf_link()
+    if link is not None:
         directory = Path(path.lstrip("/")).parent
         for base in (directory, directory / ".debug", DEBUG_FILES / directory):
             with suppress(OSError):
@@ -96,7 +108,8 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
 
 
 def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCode) -> list[Routine]:
-    """The functions that ``own`` selects, with their lines. Without debug information, each has only line 0, its entry."""
+    """The functions that ``own`` selects, with their lines.
+    Without debug information, each has only line 0, its entry."""
     found = routines(elf, debug or elf, name)
     if debug is not None:
         with suppress(Exception):
@@ -140,10 +153,11 @@ def _assemble(key: str, name: str, found: list[Routine], elf: ELFFile, image: by
 
 
 def _enclosing_functions(found: list[Routine]) -> dict[tuple[str, int], str]:
-    """Map each line to the function that defines it: of the functions with code for that line, the one starting nearest above.
+    """Map each line to the function that defines it: of the functions with code for that line,
+    the one starting nearest above.
 
-    Lines of always-inlined functions are left out. Such a line is recognised because its code also appears in a function into
-    which the candidate function was not inlined.
+    Lines of always-inlined functions are left out. Such a line is recognised because its code also appears in a
+    function into which the candidate function was not inlined.
     """
     containers: dict[tuple[str, int], set[str]] = defaultdict(set)
     for routine in found:

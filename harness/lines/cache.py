@@ -11,7 +11,8 @@ import msgspec
 
 from harness.files import cache_directory, write_atomically
 
-MIN_CACHED_LINES, MAX_CACHED_TABLES = 1000, 100
+MIN_CACHED_LINES = 1000
+MAX_CACHED_TABLES = 100
 Entry = TypeVar("Entry")
 
 

@@ -38,7 +38,8 @@ class Coverage(msgspec.Struct, frozen=True):
         programs = dict(self.programs)
         for key, new in other.programs.items():
             old = programs.get(key, new)
-            reached, without_faults = _union(old.reached, new.reached), _union(old.without_faults, new.without_faults)
+            reached = _union(old.reached, new.reached)
+            without_faults = _union(old.without_faults, new.without_faults)
             programs[key] = ProgramCoverage(old.packed_outline, reached, without_faults)
         return Coverage(programs)
 

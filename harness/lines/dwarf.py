@@ -1,7 +1,7 @@
 """Read the source lines of C, C++ and Rust from DWARF.
 
-pyelftools parses the sections, units and headers. Line-table rows are decoded here, because pyelftools takes 15 µs per row and
-a large server has millions.
+pyelftools parses the sections, units and headers. Line-table rows are decoded here, because pyelftools takes 15 µs per
+row and a large server has millions.
 """
 
 import os
@@ -21,9 +21,11 @@ from harness.lines.symbols import Routine
 
 Row = tuple[int, int, int]
 COPY, ADVANCE_PC, ADVANCE_LINE, SET_FILE, _, NEGATE_STATEMENT, _, CONST_ADD_PC, FIXED_ADVANCE_PC = range(1, 10)
-END_SEQUENCE, SET_ADDRESS = 1, 2
+END_SEQUENCE = 1
+SET_ADDRESS = 2
 INLINED_CALLS_BYTES = 3 << 20
-"""How much of a binary's debug information is searched for inlined calls. pyelftools needs seconds for each megabyte."""
+"""How much of a binary's debug information is searched for inlined calls. pyelftools needs seconds for each
+megabyte."""
 
 
 def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], bool]) -> None:
@@ -56,7 +58,8 @@ def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], b
 
 def _inlined_calls(unit: CompileUnit) -> Iterator[Row]:
     """Yield a row for each inlined call site. Unlike GCC, LLVM writes no row for a line that has only inlined calls."""
-    lists, unit_base = unit.dwarfinfo.range_lists(), _value(unit.get_top_DIE(), "low_pc") or 0
+    lists = unit.dwarfinfo.range_lists()
+    unit_base = _value(unit.get_top_DIE(), "low_pc") or 0
     for entry in unit.iter_DIEs():
         if entry.tag == "DW_TAG_inlined_subroutine":
             address, base = _value(entry, "low_pc"), unit_base
@@ -74,8 +77,11 @@ def _value(entry: DIE, attribute: str) -> Any:
 
 
 def _text(value: object) -> str:
-    """Decode a string attribute. Returns "" if it is only an offset, as for strings that dwz moved to a supplementary file."""
-    return os.fsdecode(value).encode(errors="replace").decode() if isinstance(value, bytes) else ""
+    """Decode a string attribute. Returns "" if it is only an offset,
+    as for strings that dwz moved to a supplementary file."""
+    if isinstance(value, bytes):
+        return os.fsdecode(value).encode(errors="replace").decode()
+    return ""
 
 
 def _joined(*parts: str) -> str:
@@ -94,10 +100,16 @@ def sequences(program: LineProgram) -> Iterator[tuple[int, list[Row]]]:
     """For each contiguous range of code, its first address and the rows at which statements begin."""
     program.stream.seek(program.program_start_offset)
     code = iter(program.stream.read(program.program_end_offset - program.program_start_offset))
-    special, line_base, line_range = program["opcode_base"], program["line_base"], program["line_range"]
+    special = program["opcode_base"]
+    line_base = program["line_base"]
+    line_range = program["line_range"]
     operands = [0, *program["standard_opcode_lengths"]]
     rows: list[Row] = []
-    start, address, file, line, statement = 0, 0, 1, 1, program["default_is_stmt"]
+    start = 0
+    address = 0
+    file = 1
+    line = 1
+    statement = program["default_is_stmt"]
     for opcode in code:
         if opcode >= special or opcode == COPY:
             if opcode != COPY:
@@ -112,7 +124,12 @@ def sequences(program: LineProgram) -> Iterator[tuple[int, list[Row]]]:
                 start = start or address
             elif extended == END_SEQUENCE:
                 yield start, [row for row in rows if row[0] < address]
-                rows, start, address, file, line, statement = [], 0, 0, 1, 1, program["default_is_stmt"]
+                rows = []
+                start = 0
+                address = 0
+                file = 1
+                line = 1
+                statement = program["default_is_stmt"]
         elif opcode == ADVANCE_PC:
             address += leb128(code)
         elif opcode == ADVANCE_LINE:

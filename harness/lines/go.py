@@ -28,7 +28,8 @@ def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | Non
     segments = [(one["p_offset"], one["p_vaddr"], one["p_filesz"]) for one in elf.iter_segments("PT_LOAD")]
     data = _relocated(elf, image, segments)
     for header in _HEADER.finditer(image):
-        base, old = header.start(), image[header.start()] == _GO_1_16
+        base = header.start()
+        old = image[header.start()] == _GO_1_16
         count, *tables = struct.unpack_from("<Q8x5Q" if old else "<Q16x5Q", data, base + 8)
         address = next((start + base - offset for offset, start, size in segments if 0 <= base - offset < size), 0)
         # The runtime's moduledata begins with pointers to the header and to the first table.
@@ -39,7 +40,8 @@ def go_routines(elf: ELFFile, image: bytes, own: OwnCode) -> list[Routine] | Non
 
 
 def _relocated(elf: ELFFile, image: bytes, segments: list[tuple[int, int, int]]) -> bytes:
-    """Return the image with relocations applied, because a position-independent program may store its pointers only there."""
+    """Return the image with relocations applied,
+    because a position-independent program may store its pointers only there."""
     if elf["e_type"] != "ET_DYN":
         return image
     data = bytearray(image)
@@ -52,7 +54,8 @@ def _relocated(elf: ELFFile, image: bytes, segments: list[tuple[int, int, int]])
 
 
 def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: OwnCode) -> list[Routine]:
-    """``text`` is the base address for function offsets. It is 0 before Go 1.18, which stored absolute 64-bit addresses."""
+    """``text`` is the base address for function offsets.
+    It is 0 before Go 1.18, which stored absolute 64-bit addresses."""
     names, units, files, values, functions = tables
     word, view = "I" if text else "Q", memoryview(data)
 
@@ -92,15 +95,19 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
 
 
 def _package(function: str) -> str:
-    """A function's package: go.etcd.io/bbolt for go.etcd.io/bbolt.(*DB).Close; "" for generated ones such as type:.eq.T."""
+    """A function's package: go.etcd.io/bbolt for go.etcd.io/bbolt.(*DB).Close;
+    "" for generated ones such as type:.eq.T."""
     directory, slash, rest = function.rpartition("/")
     generated = re.match(r"(type|go)[.:]+(eq|hash|itab|struct|\()", function)
     return "" if generated else unquote(directory + slash + rest.partition(".")[0])
 
 
 def _pc_values(table: memoryview, address: int) -> Iterator[tuple[int, int]]:
-    """Decode one of Go's pc-value tables: yield (address, new value) wherever the value (a line or file number) changes."""
-    data, value, first = iter(table), -1, address
+    """Decode one of Go's pc-value tables: yield (address,
+    new value) wherever the value (a line or file number) changes."""
+    data = iter(table)
+    value = -1
+    first = address
     while (change := leb128(data)) or address == first:
         value += ~(change >> 1) if change & 1 else change >> 1
         yield address, value

@@ -54,9 +54,11 @@ def routines(elf: ELFFile, debug: ELFFile, program: str) -> list[Routine]:
 
 
 def _ranges_from_unwind_table(elf: ELFFile) -> Iterator[tuple[int, int]]:
-    header, text = elf.get_section_by_name(".eh_frame_hdr"), elf.get_section_by_name(".text")
+    header = elf.get_section_by_name(".eh_frame_hdr")
+    text = elf.get_section_by_name(".text")
     if header is not None and text is not None and (data := header.data()).startswith(_USUAL_FRAME_HEADER):
-        first, end = text["sh_addr"], text["sh_addr"] + text["sh_size"]
+        first = text["sh_addr"]
+        end = text["sh_addr"] + text["sh_size"]
         (count,) = struct.unpack_from("<I", data, 8)
         starts = (header["sh_addr"] + start for start, _ in struct.iter_unpack("<ii", data[12 : 12 + 8 * count]))
         yield from pairwise([*(start for start in starts if first <= start < end), end])
@@ -85,7 +87,8 @@ def _identifiers(symbol: str) -> list[str]:
     names, position = [], 2
     while found := token.search(symbol, position):
         position = found.end() + int(found[1] or 0)
-        names += [symbol[found.end() : position]] if found[1] else []
+        if found[1]:
+            names.append(symbol[found.end() : position])
     return names
 
 
@@ -93,7 +96,8 @@ def _demangled_cpp(symbol: str) -> str:
     library = _load("libstdc++.so.6")
     demangle = library["__cxa_demangle"]
     demangle.restype = ctypes.POINTER(ctypes.c_char)
-    if not (text := demangle(symbol.encode(), None, None, None)):
+    text = demangle(symbol.encode(), None, None, None)
+    if not text:
         return symbol
     name = ctypes.string_at(text).decode(errors="replace")
     library.free(text)

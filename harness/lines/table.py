@@ -1,4 +1,5 @@
-"""The lines and functions of a binary's *own* (non-library) code, their offsets, and the names that plans use for them."""
+"""The lines and functions of a binary's *own* (non-library) code, their offsets,
+and the names that plans use for them."""
 
 import re
 from collections import Counter, defaultdict
@@ -41,7 +42,8 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
     """A hash of the binary and of the settings that select its own code."""
     outline: Outline
     lines_at: dict[int, list[int]]
-    """The lines that begin at each offset. An inlined line has several offsets; in optimized code, lines can share one."""
+    """The lines that begin at each offset.
+    An inlined line has several offsets; in optimized code, lines can share one."""
     entries: dict[int, int]
     """The index of the function that begins at each offset."""
     original: dict[int, int]
@@ -52,7 +54,8 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
     @cached_property
     def sites(self) -> list[str]:
         """For each line, the event name by which a fault trigger refers to it: ``line:FILE:N`` or ``function:NAME``."""
-        files, functions = _shortest_suffixes(self.outline.files), self.outline.functions
+        files = _shortest_suffixes(self.outline.files)
+        functions = self.outline.functions
         return [
             f"{LINE}{files[file]}:{number}" if number else FUNCTION + functions[function].name
             for file, number, function in self.outline.lines
@@ -71,7 +74,8 @@ class LineTable(msgspec.Struct, frozen=True, dict=True, eq=False):
         return offsets
 
     def offsets(self, kind: str) -> list[int]:
-        """The offsets of an event such as ``line:FILE:N``. A file or function may be named by any suffix; all matches count."""
+        """The offsets of an event such as ``line:FILE:N``.
+        A file or function may be named by any suffix; all matches count."""
         if kind in self.line_of_site:
             return self._offsets_of_line[self.line_of_site[kind]]
         if kind.startswith(FUNCTION):

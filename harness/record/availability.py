@@ -22,7 +22,9 @@ READS = frozenset({"read", "local-read", "poll", "vread", "watch", READ_ONLY_TXN
 def kind_of(function: str, value: Any) -> str:
     """The kind of an operation: its function, except that transactions without writes are a kind of their own."""
     if function == "txn" and isinstance(value, list | tuple):
-        return READ_ONLY_TXN if all(isinstance(step, list | tuple) and "r" in step[:1] for step in value) else function
+        if all(isinstance(step, list | tuple) and "r" in step[:1] for step in value):
+            return READ_ONLY_TXN
+        return function
     return "watch" if function == "final-watch" else function
 
 

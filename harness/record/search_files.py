@@ -9,7 +9,8 @@ import msgspec
 from harness.files import write_atomically
 from nemesis.storm.memory import Memory
 
-SITES, SEARCH = "sites.json", "search.json"
+SITES = "sites.json"
+SEARCH = "search.json"
 EPISODES = "episodes.jsonl"
 T = TypeVar("T")
 

@@ -33,8 +33,8 @@ from nemesis.suggest import did_you_mean
 CLIENTS_START_NS = 30 * SECOND
 LISTEN_NS = 10 * SECOND
 SILENCE_FACTOR = 2
-"""A system that completes no operation for this multiple of its recovery time is considered dead. The margin is for busy
-machines, where even a healthy system recovers more slowly while faults are being injected."""
+"""A system that completes no operation for this multiple of its recovery time is considered dead. The margin is for
+busy machines, where even a healthy system recovers more slowly while faults are being injected."""
 FIRST_SUCCESS_NS = 4 * SECOND
 """Without faults, an operation must succeed within this time plus one operation timeout."""
 FINAL_READS_FACTOR = 10
@@ -156,7 +156,8 @@ class BlackBoxProcedure:
         return name
 
     def should_end_early(self) -> bool:
-        """Whether no operation has succeeded for too long. That ends a generated plan early, but never a user's plan."""
+        """Whether no operation has succeeded for too long.
+        That ends a generated plan early, but never a user's plan."""
         if self._nothing_succeeds():
             self._run.abandoned = True
             return True
@@ -191,7 +192,8 @@ class BlackBoxProcedure:
         return True
 
     def verify(self) -> bool:
-        """Check that the system works. Runs before the final power cut, which would hide a stuck node, and again after it."""
+        """Check that the system works.
+        Runs before the final power cut, which would hide a stuck node, and again after it."""
         run, verification = self._run, self._run.scheduler.verification
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
             verification.start(range(len(run.names)))
@@ -201,8 +203,8 @@ class BlackBoxProcedure:
         return not verification.failed
 
     def before_load_stops(self) -> None:
-        """Cut the power while the load is still running, so that the cut closely follows an acknowledged write. Without disks
-        that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
+        """Cut the power while the load is still running, so that the cut closely follows an acknowledged write. Without
+        disks that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
         """
         run, backend = self._run, self._backend
         self._await_consumers()
@@ -264,7 +266,8 @@ class BlackBoxProcedure:
             pause_ns += pause_ns // 2
 
     def _until_all_answered(self) -> tuple[bool, Evidence]:
-        """Wait for the final reads while answers keep coming. Draining a long queue, say, can outlast the recovery time."""
+        """Wait for the final reads while answers keep coming.
+        Draining a long queue, say, can outlast the recovery time."""
         for _ in range(FINAL_READS_FACTOR):
             before = self._succeeded()
             over, starvation = self._run.wait_for_recovery(self._no_answer_is_due, self._run.plan.settle_ns)

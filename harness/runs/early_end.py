@@ -1,7 +1,8 @@
 """Looks for a violation between the episodes of a generated plan, so that a failed run injects no more faults.
 
-The checkers read the record so far. They decide only when the faults end: the run still heals, settles and reads the final
-state, and its verdict comes from the whole record. The stored plan ends at the same point, so a replay needs no such check.
+The checkers read the record so far. They decide only when the faults end: the run still heals, settles and reads the
+final state, and its verdict comes from the whole record. The stored plan ends at the same point, so a replay needs no
+such check.
 """
 
 from collections.abc import Callable
@@ -17,7 +18,8 @@ from nemesis.plan import Plan
 
 NOTE = "ended_early"
 OFTEN, SELDOM = 1.05, 1.6
-"""A check is repeated when the run has grown by this factor. Each reads the whole record, so this keeps the total linear."""
+"""A check is repeated when the run has grown by this factor.
+Each reads the whole record, so this keeps the total linear."""
 
 
 @dataclass
@@ -38,7 +40,8 @@ class EarlyChecks:
         ]
 
     def first_violation(self, plan: Plan, now_ns: int) -> Violation | None:
-        """Run the checks that are due. Call this when all of the plan's faults are over, and a verification has followed."""
+        """Run the checks that are due.
+        Call this when all of the plan's faults are over, and a verification has followed."""
         due = [check for check in self._checks if check.due_ns <= now_ns]
         if not due:
             return None

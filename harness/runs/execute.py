@@ -1,4 +1,5 @@
-"""Run a plan on a named backend, check the record and write the report. All commands run their plans through this module."""
+"""Run a plan on a named backend, check the record and write the report.
+All commands run their plans through this module."""
 
 import shlex
 import shutil
@@ -19,7 +20,8 @@ from nemesis.plan import Plan
 class Execution(msgspec.Struct, frozen=True):
     directory: Path
     results: Results
-    """``results.interrupted`` is set if the user stopped the run. ``results.environment`` holds env.json, with the digest."""
+    """``results.interrupted`` is set if the user stopped the run.
+    ``results.environment`` holds env.json, with the digest."""
     warnings: tuple[str, ...]
     """Files that could not be written. They never change the verdict."""
 
@@ -35,13 +37,13 @@ def execute(
     progress: Progress | None = None,
     recorded: Callable[[Path], None] | None = None,
 ) -> Execution:
-    """``backend``: a name from the registry; by default the system's real-time backend. ``directory``: where to record; by
-    default a new directory in ``store``, which then becomes ``latest`` and is listed in the store's index.
+    """``backend``: a name from the registry; by default the system's real-time backend. ``directory``: where to record;
+    by default a new directory in ``store``, which then becomes ``latest`` and is listed in the store's index.
     ``adaptive``: the plan was generated, and may be changed until every fault takes effect. ``recorded`` is called
     between the run and the checks.
 
-    Raises UserError if the plan or its system cannot be run on that backend. A harness failure gives the verdict ERROR. After
-    Ctrl-C it returns within 3 s, and raises KeyboardInterrupt if that is too short to check the record.
+    Raises UserError if the plan or its system cannot be run on that backend. A harness failure gives the verdict ERROR.
+    After Ctrl-C it returns within 3 s, and raises KeyboardInterrupt if that is too short to check the record.
     """
     outcome = run.record_run(plan, store, backend=backend, directory=directory, progress=progress, adaptive=adaptive)
     if recorded is not None:

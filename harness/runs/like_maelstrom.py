@@ -1,13 +1,14 @@
 """The verdict that Maelstrom itself would give for a run. It is more lenient than this harness in these ways:
 
 * Sets and broadcasts: an element is lost only if the read that began last lacks it.
-* ``lin-kv``: errors 20 (no such key) and 22 (precondition failed) are plain failures, so they say nothing about the register.
+* ``lin-kv``: errors 20 (no such key) and 22 (precondition failed) are plain failures,
+  so they say nothing about the register.
 * Transactions: only cycles of known dependencies count, so nodes that never replicate registers may pass.
 * Counters: an add that returned an error may have happened.
 * Clients need not be served after the faults, and a malformed reply counts as a missing one.
 
-It is stricter in others: each kind of request must succeed once, the final reads are made only once, and a node's output is
-ignored after one malformed line.
+It is stricter in others: each kind of request must succeed once, the final reads are made only once, and a node's
+output is ignored after one malformed line.
 """
 
 from pathlib import Path
@@ -34,8 +35,13 @@ from harness.record.rows import RecordedRun
 from harness.systems.resolve import system_used
 from nemesis.plan import load_plan
 
-VALID, INVALID, UNKNOWN, BAD_ARGUMENTS, CRASHED = 0, 1, 2, 254, 255
-"""Maelstrom's exit codes."""
+# Maelstrom's exit codes.
+VALID = 0
+INVALID = 1
+UNKNOWN = 2
+BAD_ARGUMENTS = 254
+CRASHED = 255
+
 WORDS = {VALID: "valid", INVALID: "invalid", UNKNOWN: "unknown", CRASHED: "crashed"}
 SETS = ("broadcast", "g-set")
 

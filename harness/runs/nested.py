@@ -1,4 +1,5 @@
-"""Runs a real-time backend as a whole inside virtual time: its run loop, its nodes and its clients are all traced processes.
+"""Runs a real-time backend as a whole inside virtual time: its run loop,
+its nodes and its clients are all traced processes.
 
 This makes the backend deterministic. It works for backends without disks or namespaces, such as the Maelstrom backend.
 """
@@ -32,7 +33,8 @@ PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.hos
 def run_nested(plan: Plan, backend: str, directory: Path, adaptive: bool) -> tuple[tuple[str, ...], dict[str, Any]]:
     """Returns the failures of the harness, and the facts for env.json. Raises UserError if the system cannot be run."""
     must_be_supported()
-    # The adaptive scheduler's own system calls would break replay, so a trial run settles the plan, and a second is recorded.
+    # The adaptive scheduler's own system calls would break replay, so a trial run settles the plan,
+    # and a second is recorded.
     if adaptive:
         with TemporaryDirectory(dir=directory) as trial:
             write_plan(Path(trial), plan)

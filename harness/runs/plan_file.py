@@ -59,7 +59,8 @@ def plan_path(path: Path) -> Path:
 
 
 def complete_plan(data: bytes, where: str, asked: PlanOptions | None = None, folder: Path = Path()) -> Plan:
-    """Decode and complete a plan. A system file that it names is looked for in ``folder``, then in the working directory."""
+    """Decode and complete a plan. A system file that it names is looked for in ``folder``,
+    then in the working directory."""
     return decode_plan(data, where, partial(_completed, asked=asked or PlanOptions(""), folder=folder, where=where))
 
 
@@ -112,7 +113,8 @@ def _has(written: PlanJson, section: str, field: str) -> bool:
 
 
 def _system(stored: Any, asked: PlanOptions, folder: Path) -> SystemUsed:
-    """The requested system, or else the plan's. The plan's workload is kept, and so are its settings for the same system."""
+    """The requested system, or else the plan's.
+    The plan's workload is kept, and so are its settings for the same system."""
     if stored is None:
         return system_used(asked)
     old = named(_located(stored, folder)) if isinstance(stored, str) else msgspec.convert(stored, SystemUsed)
@@ -132,17 +134,20 @@ def _located(system: str, folder: Path) -> str:
         name, *arguments = shlex.split(system)
     except ValueError:
         return system
-    return shlex.join([str(folder / name), *arguments]) if file_of(str(folder / name)).is_file() else system
+    if file_of(str(folder / name)).is_file():
+        return shlex.join([str(folder / name), *arguments])
+    return system
 
 
 def _duration_ns(faults: Any) -> int:
     ends_ns = [0]
-    for fault in faults if isinstance(faults, list) else ():
-        if isinstance(fault, dict):
-            times = [fault.get(name) for name in ("at_ns", "after_ns", "duration_ns")]
-            ends_ns.append(sum(max(0, one) for one in times if isinstance(one, int)))
-            if fault.get("trigger"):
-                ends_ns.append(WITH_TRIGGERS_NS - AFTER_LAST_FAULT_NS)
+    if isinstance(faults, list):
+        for fault in faults:
+            if isinstance(fault, dict):
+                times = [fault.get(name) for name in ("at_ns", "after_ns", "duration_ns")]
+                ends_ns.append(sum(max(0, one) for one in times if isinstance(one, int)))
+                if fault.get("trigger"):
+                    ends_ns.append(WITH_TRIGGERS_NS - AFTER_LAST_FAULT_NS)
     return max(ends_ns) + AFTER_LAST_FAULT_NS
 
 

@@ -50,7 +50,8 @@ MAX_OVERTIME_NS = 60 * SECOND
 OVERTIME_STEP_NS = 50 * MILLISECOND
 INTERRUPTED_WAIT_NS = 400 * MILLISECOND
 SETTLE_TIMEOUTS = 20
-"""The minimum time, in election timeouts, that a system gets after the heal: twice what leadership may take to settle."""
+"""The minimum time, in election timeouts,
+that a system gets after the heal: twice what leadership may take to settle."""
 
 
 class RunOutcome(msgspec.Struct, frozen=True):
@@ -78,13 +79,15 @@ class Procedure(Protocol):
         """Called for every note. Returns whether to record it."""
 
     def should_end_early(self) -> bool:
-        """Called after each step of fault injection. Returns True to end that phase, if more faults would reveal nothing."""
+        """Called after each step of fault injection.
+        Returns True to end that phase, if more faults would reveal nothing."""
 
     def verify(self) -> bool:
         """Wait until the healed system works again. Returns False if it has failed to."""
 
     def before_load_stops(self) -> None:
-        """Act while the load is still running. Called just before it stops, when every client has had time to make progress."""
+        """Act while the load is still running.
+        Called just before it stops, when every client has had time to make progress."""
 
     def converged(self) -> bool:
         """Whether all nodes have caught up, as far as can be seen."""
@@ -108,9 +111,9 @@ def record_run(
 ) -> RunOutcome:
     """Execute ``plan`` and record it in ``directory``, or else in a new directory of ``store``.
 
-    ``adaptive``: the plan was generated, so it may be changed until every fault takes effect. ``prepare`` gets the directory of
-    the nodes' disks before they start. Raises PlanError, MutantError or UserError if the plan cannot be run or
-    recorded; failures of the harness are in the outcome.
+    ``adaptive``: the plan was generated, so it may be changed until every fault takes effect. ``prepare`` gets the
+    directory of the nodes' disks before they start. Raises PlanError, MutantError or UserError if the plan cannot be
+    run or recorded; failures of the harness are in the outcome.
     """
     validate(plan)
     entry = find_backend(plan, backend)
@@ -340,7 +343,8 @@ class Run:
         return until_ns - now_ns
 
     def _new_episode_follows(self, so_far: Plan) -> bool:
-        """Whether ``so_far`` ends with a finished verification, and the storm has just added faults that have not begun."""
+        """Whether ``so_far`` ends with a finished verification,
+        and the storm has just added faults that have not begun."""
         has_grown = 0 < len(so_far.faults) < len(self.scheduler.plan.faults)
         if self.plan.storm is None or not has_grown:
             return False
@@ -404,8 +408,8 @@ class Run:
         self.note("healed_rest", self.names, self.backend.heal_everything())
 
     def _settle(self) -> None:
-        """Wait for every client to make progress, then for convergence, then read the final state. After an interrupt, wait
-        only for convergence, so that acknowledged writes do not appear lost."""
+        """Wait for every client to make progress, then for convergence, then read the final state. After an interrupt,
+        wait only for convergence, so that acknowledged writes do not appear lost."""
         self.phase = "settle"
         if self.on_track:
             works = self._procedure.verify()
@@ -447,10 +451,12 @@ class Run:
         return True
 
     def wait_for_recovery(self, done: Callable[[], bool], limit_ns: int) -> tuple[bool, Evidence]:
-        """Like ``wait_until``, but wait longer while nodes are starved. Also returns ``Deadline.starvation`` at a timeout."""
+        """Like ``wait_until``, but wait longer while nodes are starved.
+        Also returns ``Deadline.starvation`` at a timeout."""
         deadline = Deadline(self.backend, limit_ns)
         while not done():
-            if (left_ns := deadline.left_ns()) <= 0:
+            left_ns = deadline.left_ns()
+            if left_ns <= 0:
                 return False, deadline.starvation()
             self._step(left_ns)
         return True, {}
@@ -472,16 +478,16 @@ class Run:
         leader = self.backend.leader()
         self._totals = self.backend.client_totals() or self._totals
         return Status(
-            self.phase,
-            self.backend.now_ns(),
-            self.plan.duration_ns,
-            self._totals,
-            tuple(self.scheduler.plan.faults[index].kind for index in self.scheduler.active()),
-            tuple(view.name for view in views if view.up),
-            tuple(view.name for view in views if not view.up),
-            None if leader is None else self.names[leader],
-            self.interrupted,
-            self.directory,
+            phase=self.phase,
+            elapsed_ns=self.backend.now_ns(),
+            duration_ns=self.plan.duration_ns,
+            operations=self._totals,
+            active=tuple(self.scheduler.plan.faults[index].kind for index in self.scheduler.active()),
+            up=tuple(view.name for view in views if view.up),
+            down=tuple(view.name for view in views if not view.up),
+            leader=None if leader is None else self.names[leader],
+            interrupted=self.interrupted,
+            directory=self.directory,
         )
 
     def _all_clients_progressed(self) -> bool:
@@ -498,7 +504,8 @@ class Run:
     # -- record -------------------------------------------------------------------------------------------------------
 
     def record(self, edge: Edge, fault: int, kind: str, targets: tuple[str, ...], evidence: Evidence) -> None:
-        """Record a fault event. ``fault`` is the fault's index in the plan, or -1 for an event of the harness itself."""
+        """Record a fault event. ``fault`` is the fault's index in the plan,
+        or -1 for an event of the harness itself."""
         self._faults.write([FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)])
         if edge != "note":
             self.watchdog.beat()

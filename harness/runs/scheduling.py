@@ -35,7 +35,8 @@ _KNOWN_SITES: ContextVar[Memory | None] = ContextVar("known_sites", default=None
 
 @contextmanager
 def known_sites(memory: Memory | None) -> Iterator[None]:
-    """Within this block, the default strategy starts from these known fault injection sites, and adds those that it finds."""
+    """Within this block, the default strategy starts from these known fault injection sites,
+    and adds those that it finds."""
     token = _KNOWN_SITES.set(memory)
     try:
         yield
@@ -56,7 +57,8 @@ def scheduler_for(
 
 
 def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
-    """Raise UserError if the backend cannot see one of the plan's triggers, or supports none of the requested fault kinds."""
+    """Raise UserError if the backend cannot see one of the plan's triggers,
+    or supports none of the requested fault kinds."""
     for index, fault in enumerate(plan.faults):
         for kind in (event_of(fault.trigger), event_of(fault.until)):
             if kind.startswith(CODE) and "stall" in unsupported:
@@ -117,7 +119,8 @@ def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str])
 
 
 def _offer(plan: Plan, backend: Backend) -> Offer:
-    system, unsupported = system_of(plan), backend.unsupported_kinds()
+    system = system_of(plan)
+    unsupported = backend.unsupported_kinds()
     impossible = impossible_kinds(system, len(backend.agents()), unsupported)
     if not isinstance(backend, ProcessHost):
         impossible |= dict.fromkeys(("terminate", "upgrade"), "")

@@ -19,7 +19,8 @@ from nemesis.plan import SECOND
 from nemesis.port import Evidence
 
 LISTEN_NS = 5 * SECOND
-"""How long a service waits for a started one to listen. Many files work only because Docker starts containers slowly."""
+"""How long a service waits for a started one to listen.
+Many files work only because Docker starts containers slowly."""
 RETRY_NS = SECOND
 
 

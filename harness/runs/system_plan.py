@@ -29,7 +29,8 @@ LOAD_GENERATION = 2
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
 REAL_TIME_EPISODES, VIRTUAL_EPISODES = 6, 12
-"""Without ``--duration``, a run is extended until this many fault scenarios are over (in real time, in virtual time)."""
+"""Without ``--duration``, a run is extended until this many fault scenarios are over (in real time,
+in virtual time)."""
 SET_UP_NS = 5 * SECOND
 """The duration of a run without faults, which checks the system file."""
 FIRST_BOOT_SHARE = 1 / 3
@@ -157,7 +158,8 @@ def plan_for(asked: PlanOptions) -> Plan:
 
 
 def _storm(plan: Plan, asked: PlanOptions) -> Plan:
-    """Configure a ``storm``, whose faults are generated during the run. Options that the user left out vary with the seed."""
+    """Configure a ``storm``, whose faults are generated during the run.
+    Options that the user left out vary with the seed."""
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
     without = () if asked.rate is None and asked.clients is None else ("surge",)

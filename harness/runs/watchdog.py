@@ -2,11 +2,13 @@
 
 The watchdog is the only part of a run that reads the wall clock. It has no effect on a run unless it aborts it.
 
-* A run that makes no progress for ``STALL_S`` is killed. Its verdict is ERROR and names the call that hung; nothing in its
-  record counts against the system under test. Waiting for that system, during a slow start or a graceful stop, is not a stall.
+* A run that makes no progress for ``STALL_S`` is killed. Its verdict is ERROR and names the call that hung; nothing in
+  its record counts against the system under test. Waiting for that system, during a slow start or a graceful stop, is
+  not a stall.
 * A backend probes its proxy and its disks once a second, so a frozen helper process also shows up as a stall.
 * After Ctrl-C or SIGTERM, the run has ``GRACE_S`` to heal and stop before it is killed.
-* Ctrl-Z is not a stall. In real time, the remaining faults are postponed by the time for which the harness was suspended.
+* Ctrl-Z is not a stall. In real time,
+  the remaining faults are postponed by the time for which the harness was suspended.
 """
 
 import signal
@@ -39,8 +41,8 @@ class Aborted(BaseException):
 
 
 class Watchdog:
-    """A context manager for the thread that carries out a run. While it is active, SIGINT and SIGTERM only ask the run to stop;
-    the third one raises KeyboardInterrupt."""
+    """A context manager for the thread that carries out a run. While it is active, SIGINT and SIGTERM only ask the run
+    to stop; the third one raises KeyboardInterrupt."""
 
     def __init__(self, backend: Backend) -> None:
         self.interrupts = 0
@@ -139,7 +141,8 @@ class Watchdog:
 
 @contextmanager
 def deadline_after(interrupted_s: float | None) -> Iterator[None]:
-    """In the main thread, raises Aborted in the block ``DEADLINE_S`` after an interrupt. No effect if there was none."""
+    """In the main thread, raises Aborted in the block ``DEADLINE_S`` after an interrupt.
+    No effect if there was none."""
     if interrupted_s is None or threading.current_thread() is not threading.main_thread():
         yield
         return

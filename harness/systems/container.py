@@ -122,7 +122,8 @@ class Container:
         return str(path)
 
     def _volumes(self, paths: Sequence[str]) -> dict[str, str]:
-        """Map each volume to a path in the node's folder: the folder itself for a single volume, else a subdirectory."""
+        """Map each volume to a path in the node's folder: the folder itself for a single volume,
+        else a subdirectory."""
         real = {"/" / resolve_in(self._files, path).relative_to(self._files) for path in paths}
         for path in real:
             if any(path.is_relative_to(one) or Path(one).is_relative_to(path) for one in RESERVED):
@@ -131,8 +132,8 @@ class Container:
         return {path: path.lstrip("/") if len(outer) > 1 else "." for path in outer}
 
     def command(self, words: Sequence[str], search_path: str) -> tuple[str, ...]:
-        """Build the full command line from ``words``, the result of the system's ``command``. If ``words`` does not begin with
-        a program, it replaces the image's ``Cmd`` and is passed to the entrypoint as arguments."""
+        """Build the full command line from ``words``, the result of the system's ``command``. If ``words`` does not
+        begin with a program, it replaces the image's ``Cmd`` and is passed to the entrypoint as arguments."""
         if not words or not self._has_program(words[0], search_path):
             names_entrypoint = words and self._entrypoint and words[0] == posixpath.basename(self._entrypoint[0])
             if names_entrypoint:

@@ -1,4 +1,5 @@
-"""What a system file declares for the checkers. A run records it, so that it can be checked without the system's code."""
+"""What a system file declares for the checkers.
+A run records it, so that it can be checked without the system's code."""
 
 import inspect
 import re
@@ -28,19 +29,20 @@ class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
 
 def declared_by(system: System) -> Declared:
     return Declared(
-        dict(system.agreement),
-        dict(system.never_decreases),
-        dict(system.never_decreases_until_restart),
-        dict(system.log_events),
-        system.expected_errors,
-        tuple(checker_name(one) for one in system.checkers),
-        type(system).digest is not System.digest,
-        tuple(system.read_only_after),
+        agreement=dict(system.agreement),
+        never_decreases=dict(system.never_decreases),
+        never_decreases_until_restart=dict(system.never_decreases_until_restart),
+        log_events=dict(system.log_events),
+        expected_errors=system.expected_errors,
+        checkers=tuple(checker_name(one) for one in system.checkers),
+        digest=type(system).digest is not System.digest,
+        read_only_after=tuple(system.read_only_after),
     )
 
 
 def checker_name(checker: object) -> str:
-    """The checker's ``name``, or else its class or function name: ``NoGaps`` and ``no_gaps`` both become ``no-gaps``."""
+    """The checker's ``name``, or else its class or function name: ``NoGaps`` and ``no_gaps`` both become
+    ``no-gaps``."""
     own = getattr(checker, "__name__", type(checker).__name__)
     derived = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|_", "-", own).strip("-<>").lower()
     return str(getattr(checker, "name", "") or derived)

@@ -1,10 +1,10 @@
 """Find a system, either by the name of a bundled one or in the user's file.
 
-``etcd`` names a module in this package, ``my_store.py`` any file, and ``my_store.py:Second`` one of several classes in it.
-Further words are appended to the command of every node: ``etcd --unsafe-no-fsync``.
+``etcd`` names a module in this package, ``my_store.py`` any file, and ``my_store.py:Second`` one of several classes in
+it. Further words are appended to the command of every node: ``etcd --unsafe-no-fsync``.
 
-Any error in the user's file is reported as a user error, with its line. A plan contains a copy of the file, so it still runs
-if the file is moved or changed.
+Any error in the user's file is reported as a user error, with its line. A plan contains a copy of the file, so it still
+runs if the file is moved or changed.
 """
 
 import difflib
@@ -43,8 +43,8 @@ BUNDLED = (
 DEFAULT_SYSTEM = "multi-paxos"
 """The name of the built-in Paxos, which is tested if no system is named."""
 INSTALLED_AS = {"paho": "paho-mqtt", "psycopg": "'psycopg[binary]'", "pyraft": "--no-deps pyraft"}
-"""Import name -> the arguments of `pip install`, where they differ. pyraft pins old versions of redis and setuptools that its
-server does not use."""
+"""Import name -> the arguments of `pip install`, where they differ. pyraft pins old versions of redis and setuptools
+that its server does not use."""
 _NAMED_AS = "__named_as__"
 SIMILARITY = 0.85
 """How similar a name must be to a known one to count as misspelt."""
@@ -102,7 +102,8 @@ def load(used: SystemUsed) -> System:
             raise SystemMistake(f"unknown system {used.name!r}{did_you_mean(used.name, BUNDLED)}")
         file, text = FOLDER / f"{used.name}.py", None
     else:
-        file, text = Path(path + ".py" if class_name else used.name), used.text
+        file = Path(path + ".py" if class_name else used.name)
+        text = used.text
     class_ = _class_of(_module(file, text, located(file, used)), file, class_name)
     arguments = tuple(map(reveal, used.arguments))
     try:
@@ -150,7 +151,8 @@ def file_of(system: System) -> str:
 
 
 def folder_of(system: System) -> Path:
-    """The directory to which the system's paths are relative: that of its file if it exists here, else the current one."""
+    """The directory to which the system's paths are relative: that of its file if it exists here,
+    else the current one."""
     file = getattr(sys.modules.get(type(system).__module__), "__file__", None)
     return Path(file).absolute().parent if file and Path(file).parent.is_dir() else Path.cwd()
 

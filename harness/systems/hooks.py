@@ -85,7 +85,9 @@ def images_of(system: System) -> dict[str, Image]:
 def services_of(system: System) -> list[Service]:
     """The system's services. An older system file may use the name ``services`` for something else."""
     listed: Any = system.services
-    return [one for one in listed if isinstance(one, Service)] if isinstance(listed, list | tuple) else []
+    if isinstance(listed, list | tuple):
+        return [one for one in listed if isinstance(one, Service)]
+    return []
 
 
 def default_workload(system: System) -> str:

@@ -15,7 +15,8 @@ from typing import Any, ClassVar, NamedTuple
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.systems.tcp_client import TcpClient
 
-CLIENTS, PEERS = 4222, 6222
+CLIENTS = 4222
+PEERS = 6222
 STREAM = "registers"
 LOG_STREAM = "logs"
 BATCH = 50
@@ -40,8 +41,9 @@ class Nats(System):
     log_events: ClassVar[dict[str, str]] = {"elected": r"JetStream cluster new .*leader"}
     actions = ("large_writes", "step_down")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {"sync": ("usual", "always"), "reads": ("leader", "confirmed")}
-    """``sync=always`` syncs each write, instead of every two minutes. A deposed leader answers reads for some seconds, so
-    ``reads=confirmed`` follows each read with a write that fails unless the value is the newest (since NATS 2.11)."""
+    """``sync=always`` syncs each write, instead of every two minutes. A deposed leader answers reads for some seconds,
+    so ``reads=confirmed`` follows each read with a write that fails unless the value is the newest (since NATS
+    2.11)."""
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
         return ["nats-server", "--config", str(node.folder / "nats.conf")]
@@ -62,7 +64,8 @@ class Nats(System):
         return Client(node.address, len(cluster.nodes), confirm_reads=self.setting("reads") == "confirmed")
 
     def large_writes(self, node: Node, cluster: Cluster) -> None:
-        """Write enough that each server starts new log files, takes a snapshot of the stream and compacts its Raft log."""
+        """Write enough that each server starts new log files,
+        takes a snapshot of the stream and compacts its Raft log."""
         with closing(self.connect(node, cluster)) as client:
             for _ in range(COMPACTS_AT_BYTES // LARGE_VALUE_BYTES + 1):
                 client.write("scratch", "x" * LARGE_VALUE_BYTES)
@@ -167,7 +170,8 @@ class Client(TcpClient):
     def _publish(self, subject: str, payload: Any, headers: str = "") -> str:
         """Send a request, and return the subject of its answers."""
         self._requests += 1
-        inbox, body = f"{self._inbox}.{self._requests}", json.dumps(payload)
+        inbox = f"{self._inbox}.{self._requests}"
+        body = json.dumps(payload)
         verb, sizes = ("HPUB", f"{len(headers)} {len(headers + body)}") if headers else ("PUB", len(body))
         self._send(f"{verb} {subject} {inbox} {sizes}", headers + body)
         return inbox

@@ -1,7 +1,7 @@
 """Stores a ``System`` object or class in a plan, so that other processes, other machines and later replays can load it.
 
-A class at the top level of an imported file is stored as that file's text, as with ``--system FILE``. Anything else is pickled
-by value: a class in a script, a notebook or a function, or an object with state of its own.
+A class at the top level of an imported file is stored as that file's text, as with ``--system FILE``. Anything else is
+pickled by value: a class in a script, a notebook or a function, or an object with state of its own.
 """
 
 import base64
@@ -43,7 +43,8 @@ def _instance(system: System | type[System]) -> System:
 
 
 def _is_loadable(kind: type[System], file: Path) -> bool:
-    """Whether the class can be loaded by running its file. A script would start its tests; a package module may fail."""
+    """Whether the class can be loaded by running its file.
+    A script would start its tests; a package module may fail."""
     module = inspect.getmodule(kind)
     is_test = file.name.startswith(("test_", "conftest"))
     if module is None or module.__name__ == "__main__" or module.__package__ or is_test:

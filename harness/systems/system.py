@@ -10,7 +10,8 @@ A subclass must define how a node starts (``command``) and how a client connects
             return Client(node.address)
 
 ``connect`` returns any object. Its methods are the operations: ``read(key)``, ``write(key, value)``,
-``cas(key, expected, new)``, ``append(key, value)``, … They may block. Their exceptions determine what the history records:
+``cas(key, expected, new)``, ``append(key, value)``, … They may block.
+Their exceptions determine what the history records:
 
 * ``Refused``: the operation definitely had no effect, and never will (``fail``).
 * anything else: it may have happened, or may happen later (``info``).
@@ -50,8 +51,8 @@ class Node(msgspec.Struct, frozen=True, eq=False):
     incarnation: int = 1
     """1 at the first start, 2 after the first restart, and so on. Set only in the methods that start a node."""
     upgrades: int = 0
-    """How often the fault ``upgrade`` has restarted this node; use it in ``command`` to choose the version. Set only in the
-    methods that start a node."""
+    """How often the fault ``upgrade`` has restarted this node; use it in ``command`` to choose the version. Set only in
+    the methods that start a node."""
     service: str = ""
     """The name of its entry in the system's ``services``, if it has one."""
 
@@ -71,11 +72,13 @@ class Node(msgspec.Struct, frozen=True, eq=False):
         timeout_s: float = 30.0,
         check: bool = False,
     ) -> subprocess.CompletedProcess[str]:
-        """Run a program on this node, inside its image if it has one, as ``docker exec`` does. A string runs in ``/bin/sh``.
+        """Run a program on this node, inside its image if it has one, as ``docker exec`` does.
+        A string runs in ``/bin/sh``.
 
         The program gets the node's files, network, environment and user, and dies with the node. The result has
-        ``returncode`` (127 if it cannot be started), ``stdout`` and ``stderr`` (at most 16 MB each). Raises ConnectionError
-        if the node is down, ``subprocess.TimeoutExpired``, and with ``check``, ``subprocess.CalledProcessError``.
+        ``returncode`` (127 if it cannot be started), ``stdout`` and ``stderr`` (at most 16 MB each). Raises
+        ConnectionError if the node is down, ``subprocess.TimeoutExpired``, and with ``check``,
+        ``subprocess.CalledProcessError``.
         """
         request = node_exec.make_request(self.number, command, env or {}, user)
         stdin = input.encode() if isinstance(input, str) else input
@@ -113,8 +116,8 @@ class System:
     nodes: ClassVar[int] = 3
     """The number of nodes, unless ``--nodes`` is given."""
     roles: ClassVar[dict[str, int]] = {}
-    """The number of nodes in each role, such as ``{"store": 3, "proxy": 2}``. It replaces ``nodes``, and ``--nodes`` changes
-    the count of the first role.
+    """The number of nodes in each role, such as ``{"store": 3, "proxy": 2}``. It replaces ``nodes``, and ``--nodes``
+    changes the count of the first role.
     """
     client_roles: ClassVar[tuple[str, ...]] = ()
     """The roles that clients connect to; by default all. ``ready`` and the final reads use only these nodes."""
@@ -125,22 +128,22 @@ class System:
     services: Sequence[Service] = ()
     """For nodes in images: their names, addresses and start order, and jobs that run once. See ``Service``."""
     workload: ClassVar[str] = ""
-    """The workload, unless ``--workload`` is given. By default it is the first one that the clients' methods support, or
-    ``plain-register`` with ``client_command``.
+    """The workload, unless ``--workload`` is given. By default it is the first one that the clients' methods support,
+    or ``plain-register`` with ``client_command``.
     """
     test_first_boot: ClassVar[bool] = True
-    """If True, then in one of three generated runs a power cut can lose the files that a node has never synced since its first
-    start. In all other runs, those files are made durable before the faults begin."""
+    """If True, then in one of three generated runs a power cut can lose the files that a node has never synced since
+    its first start. In all other runs, those files are made durable before the faults begin."""
     isolated: ClassVar[bool] = False
     """In boxes, hide the other nodes' disks from each node. Virtual time and images always do."""
     shared_directories: ClassVar[tuple[str, ...]] = ()
-    """Directories of your machine that nodes in boxes may write to, unless they run in an image. Everything else is private
-    to each node, or read-only."""
+    """Directories of your machine that nodes in boxes may write to, unless they run in an image. Everything else is
+    private to each node, or read-only."""
     refuses_root: ClassVar[bool] = False
     """Run the program as an ordinary user even if the harness runs as root. PostgreSQL needs this, for example."""
     terminal: ClassVar[bool] = True
-    """Standard output is a terminal, so that the program writes each line at once. Set it to False if the program prints
-    differently on a terminal; it must then flush every line itself.
+    """Standard output is a terminal, so that the program writes each line at once. Set it to False if the program
+    prints differently on a terminal; it must then flush every line itself.
     """
     start_timeout_s: ClassVar[float] = 30.0
     """Seconds within which every node must be ready."""
@@ -151,11 +154,11 @@ class System:
     failover_s: float = 45.0
     """Seconds that the default strategy waits for a new leader. Set it to 0 if the system never fails over."""
     excluded_faults: tuple[str, ...] = ()
-    """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` names them.
-    Listing ``power`` also disables the power cut at the end of a run."""
+    """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` names
+    them. Listing ``power`` also disables the power cut at the end of a run."""
     start_date: str = "2026-01-01"
-    """The date on which a run in virtual time begins: an ISO 8601 date or time, or ``"today"`` for certificates that you have
-    just made. The plan stores the date.
+    """The date on which a run in virtual time begins: an ISO 8601 date or time, or ``"today"`` for certificates that
+    you have just made. The plan stores the date.
     """
     memory_mb: int = 4096
     """The memory of each node in virtual time. A node that uses more ends the run with exit code 2."""
@@ -169,63 +172,66 @@ class System:
     """Fault kinds after which the system is documented to stay read-only until an operator steps in, such as
     ``("disk_full",)``. After such a fault, only reads must succeed again."""
     consistency: str = "linearizable"
-    """What the system promises for registers and sets: ``linearizable``, ``sequential``, ``read-after-write``, ``session`` or
-    ``eventual``. For transactions, an isolation level such as ``snapshot-isolation``.
+    """What the system promises for registers and sets: ``linearizable``, ``sequential``, ``read-after-write``,
+    ``session`` or ``eventual``. For transactions, an isolation level such as ``snapshot-isolation``.
     """
     quiet_s: float = 0.0
     """Seconds to wait before the final reads, for systems that replicate lazily, such as by gossip."""
     final_reads_once: bool = False
     """Wait for all of ``quiet_s`` and then read once, instead of reading until the nodes agree."""
     log_events: ClassVar[dict[str, str]] = {}
-    """Event name -> regular expression for the log lines that mark it, such as ``{"elected": r"became leader"}``. Faults can
-    wait for an event (trigger ``said:NAME``), and reports show it. The default strategy takes an event with ``elect``,
-    ``leader``, ``promot``, ``primary`` or ``master`` in its name as the sign of a new leader.
+    """Event name -> regular expression for the log lines that mark it, such as ``{"elected": r"became leader"}``.
+    Faults can wait for an event (trigger ``said:NAME``), and reports show it. The default strategy takes an event with
+    ``elect``, ``leader``, ``promot``, ``primary`` or ``master`` in its name as the sign of a new leader.
     """
     bug_line: ClassVar[str] = ""
-    """Regular expression for a line with which the program reports a bug. A node that prints it and exits fails the run,
-    even with exit code 0.
+    """Regular expression for a line with which the program reports a bug.
+    A node that prints it and exits fails the run, even with exit code 0.
     """
     expected_errors: ClassVar[str] = ""
     """Regular expression for output that is not a bug. A panic or an exit with such output does not fail the check
     ``crashes``.
     """
     agreement: ClassVar[dict[str, str]] = {}
-    """Name -> regular expression with the groups ``key`` and ``value``. All log lines with the same key must have the same
-    value, on all nodes. Without a group ``value``, only one node may log each key."""
+    """Name -> regular expression with the groups ``key`` and ``value``. All log lines with the same key must have the
+    same value, on all nodes. Without a group ``value``, only one node may log each key."""
     never_decreases: ClassVar[dict[str, str]] = {}
-    """Name -> regular expression whose group ``value`` is a number that never decreases on a node, even across restarts. With a
-    group ``key``, each key is tracked separately."""
+    """Name -> regular expression whose group ``value`` is a number that never decreases on a node, even across
+    restarts. With a group ``key``, each key is tracked separately."""
     never_decreases_until_restart: ClassVar[dict[str, str]] = {}
     """The same for numbers that may start lower after a restart."""
     checkers: ClassVar[Sequence[object]] = ()
     """Your own checks of each run: ``Checker`` classes or objects, or functions of the recorded run."""
     actions: tuple[str, ...] = ()
-    """Names of methods ``(self, node, cluster)`` that perform operator tasks, such as compacting a node. The default strategy
-    calls them between and during faults. They may block, and may fail. If an entry of ``log_events`` has the same name as an
-    action, the strategy often crashes the node when it logs that event."""
+    """Names of methods ``(self, node, cluster)`` that perform operator tasks, such as compacting a node. The default
+    strategy calls them between and during faults. They may block, and may fail. If an entry of ``log_events`` has the
+    same name as an action, the strategy often crashes the node when it logs that event."""
     include_code: ClassVar[str] = ""
-    """Regular expression for additional source paths, libraries and programs that count as the system's own code. Line coverage
-    and `line:` triggers apply only to the system's own code."""
+    """Regular expression for additional source paths, libraries and programs that count as the system's own code. Line
+    coverage and `line:` triggers apply only to the system's own code."""
     exclude_code: ClassVar[str] = ""
-    """Regular expression for source paths that do not count as the system's own code. ``include_code`` takes precedence."""
+    """Regular expression for source paths that do not count as the system's own code.
+    ``include_code`` takes precedence."""
     undoes: ClassVar[dict[str, str]] = {}
-    """Action -> the action that it undoes, such as ``{"rejoin": "decommission"}``. The default strategy calls the undo on the
-    same node within a few fault episodes. Name pairs such as ``add_member`` and ``remove_member`` need no entry."""
+    """Action -> the action that it undoes, such as ``{"rejoin": "decommission"}``. The default strategy calls the undo
+    on the same node within a few fault episodes. Name pairs such as ``add_member`` and ``remove_member`` need no
+    entry."""
     missing: ClassVar[str] = ""
     """The advice to print if the program is not installed, such as ``apt install etcd-server``."""
 
     packages: ClassVar[tuple[str, ...]] = ()
     """Python packages that its clients import."""
     settings: ClassVar[dict[str, tuple[str, ...]]] = {}
-    """Choices for ``--set NAME=VALUE``: name -> its values, the default first. Read the choice with ``self.setting(name)``.
-    With ``OneOf`` or ``Between`` as its values, a setting varies between generated plans."""
+    """Choices for ``--set NAME=VALUE``: name -> its values, the default first. Read the choice with
+    ``self.setting(name)``. With ``OneOf`` or ``Between`` as its values, a setting varies between generated plans."""
     version_command: ClassVar[tuple[str, ...]] = ()
     """A command that prints the version of the installed program."""
     chosen: dict[str, str] = {}  # noqa: RUF012 (never changed: each object that has settings gets a map of its own)
 
     def __init__(self, arguments: tuple[str, ...] = ()) -> None:
         self.arguments = arguments
-        """The extra arguments from ``--system "etcd --unsafe-no-fsync"``. They are appended to the command of every node."""
+        """The extra arguments from ``--system "etcd --unsafe-no-fsync"``.
+        They are appended to the command of every node."""
 
     def setting(self, name: str) -> str:
         """The value of one of ``settings`` in this run."""
@@ -238,31 +244,32 @@ class System:
         raise NotImplementedError
 
     def processes(self, node: Node, cluster: Cluster) -> dict[str, list[str]]:
-        """Instead of ``command``, for a node with several processes: name -> command. Each has its own log and can be the
-        target of a fault. ``self.arguments`` are appended to the first command.
+        """Instead of ``command``, for a node with several processes: name -> command. Each has its own log and can be
+        the target of a fault. ``self.arguments`` are appended to the first command.
         """
         raise NotImplementedError
 
     def prepare(self, node: Node, cluster: Cluster) -> list[list[str]]:
-        """Commands that initialise an empty disk. They run on the node, one after the other, before its first process."""
+        """Commands that initialise an empty disk.
+        They run on the node, one after the other, before its first process."""
         return []
 
     def setup(self, cluster: Cluster) -> object:
-        """Initialise the cluster, for example by creating tables. It runs once, on the clients' machine, after all nodes
-        have started and before ``ready``. If it raises, it is retried until ``start_timeout_s`` is over. The attributes
-        that it sets on ``self`` reach the clients, the actions and all later hooks.
+        """Initialise the cluster, for example by creating tables. It runs once, on the clients' machine, after all
+        nodes have started and before ``ready``. If it raises, it is retried until ``start_timeout_s`` is over. The
+        attributes that it sets on ``self`` reach the clients, the actions and all later hooks.
         """
         return None
 
     def after_restart(self, node: Node, cluster: Cluster) -> object:
-        """Do what an operator does after a node or one of its processes has restarted, such as unsealing it. It runs on the
-        clients' machine while the load goes on, and is retried while it raises, so make it idempotent.
+        """Do what an operator does after a node or one of its processes has restarted, such as unsealing it. It runs on
+        the clients' machine while the load goes on, and is retried while it raises, so make it idempotent.
         """
         return None
 
     def client_command(self, node: Node, cluster: Cluster) -> list[str]:
-        """Instead of ``connect``: the command line of a client program in any language, which answers one JSON object per
-        line. It runs in the directory of the system file.
+        """Instead of ``connect``: the command line of a client program in any language, which answers one JSON object
+        per line. It runs in the directory of the system file.
         """
         raise NotImplementedError
 
@@ -289,27 +296,29 @@ class System:
         """
         client = awaited(self.connect(node, cluster))
         try:
-            if (read := getattr(client, "read", None)) is not None:
+            read = getattr(client, "read", None)
+            if read is not None:
                 awaited(read("ready"))
         finally:
-            if (close := getattr(client, "close", None)) is not None:
+            close = getattr(client, "close", None)
+            if close is not None:
                 awaited(close())
         return True
 
     def replace(self, node: Node, cluster: Cluster) -> None:
-        """Swap a node that lost its disk for its replacement, before the replacement starts. Define it if an operator would
-        have to remove the old member and add the new one. It is retried while it raises, so make it idempotent.
+        """Swap a node that lost its disk for its replacement, before the replacement starts. Define it if an operator
+        would have to remove the old member and add the new one. It is retried while it raises, so make it idempotent.
         """
 
     def digest(self, node: Node, cluster: Cluster) -> object:
-        """A value that summarises this node's own copy of the data, such as a hash. After the faults are healed, all nodes
-        must return equal values within ``recovery_s``. Return None for a node that holds no copy.
+        """A value that summarises this node's own copy of the data, such as a hash. After the faults are healed, all
+        nodes must return equal values within ``recovery_s``. Return None for a node that holds no copy.
         """
         return None
 
     def leader(self, cluster: Cluster) -> str | Collection[str] | None:
-        """Return the leader's name, or a list of names if each shard has its own leader. Without this method, faults that
-        target the leader hit a random node.
+        """Return the leader's name, or a list of names if each shard has its own leader. Without this method, faults
+        that target the leader hit a random node.
         """
         return None
 
@@ -334,7 +343,8 @@ def functions_of(client: object) -> tuple[str, ...]:
 
 
 def offers(system: System) -> tuple[str, ...]:
-    """The operations that the system's clients support, from the return annotation of ``connect``; empty if it has none."""
+    """The operations that the system's clients support, from the return annotation of ``connect``;
+    empty if it has none."""
     try:
         connect = type(system).connect_cluster if has_cluster_client(system) else type(system).connect
         returned = typing.get_type_hints(connect).get("return", object)
@@ -344,7 +354,8 @@ def offers(system: System) -> tuple[str, ...]:
 
 
 def has_cluster_client(system: System) -> bool:
-    """Whether the system's clients choose their own node, because it defines ``connect_cluster`` instead of ``connect``."""
+    """Whether the system's clients choose their own node,
+    because it defines ``connect_cluster`` instead of ``connect``."""
     return getattr(system.connect, "__func__", None) is System.connect
 
 

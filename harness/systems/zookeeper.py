@@ -12,7 +12,9 @@ from harness.systems.programs import find_program
 from harness.systems.settings import OneOf
 from harness.systems.system import Cluster, Node, System
 
-CLIENTS, PEERS, ELECTIONS = 2181, 2888, 3888
+CLIENTS = 2181
+PEERS = 2888
+ELECTIONS = 3888
 
 
 def _jars() -> str:
@@ -111,7 +113,8 @@ class Client:
     def __init__(self, address: str, *, sync: bool, write_first: bool = False) -> None:
         from kazoo.client import KazooClient
 
-        self._sync, self._write_first = sync, write_first
+        self._sync = sync
+        self._write_first = write_first
         never = {"max_tries": 0}
         self._zoo = KazooClient(f"{address}:{CLIENTS}", timeout=4.0, connection_retry=never, command_retry=never)
         try:

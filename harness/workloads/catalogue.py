@@ -65,7 +65,8 @@ WORKLOADS: dict[str, type[Workload]] = {
 def find_workload(name: str) -> type[Workload]:
     """Look up a bundled workload, or load ``FILE.py[:Class]``. Raises UserError.
 
-    Options follow an ``@``: ``append@serializable,keys=20`` sets a level and a setting, ``register@read=1,write=9`` a mix.
+    Options follow an ``@``: ``append@serializable,keys=20`` sets a level and a setting,
+    ``register@read=1,write=9`` a mix.
     """
     name, _, options = name.partition("@")
     if options:
@@ -81,8 +82,8 @@ def find_workload(name: str) -> type[Workload]:
 def choose_workload(asked: str, offered: Collection[str], system: str, checks_itself: bool = False) -> str:
     """The full name of the workload for clients that offer these methods. Raises UserError.
 
-    If ``asked`` has no name before its ``@``, the first bundled workload that fits is chosen. A workload without a model fits
-    only if ``checks_itself`` is true, meaning that the system can be checked through its logs or digests.
+    If ``asked`` has no name before its ``@``, the first bundled workload that fits is chosen. A workload without a
+    model fits only if ``checks_itself`` is true, meaning that the system can be checked through its logs or digests.
     """
     name, at, options = asked.partition("@")
     methods = ", ".join(sorted(offered)) or "no method"

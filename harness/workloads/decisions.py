@@ -30,7 +30,9 @@ class Decisions(Workload):
         self._requests += 1
         newest = self._requests // (2 * self.clients) + OPEN_INSTANCES
         key = f"i{newest - self.choose(*range(OPEN_INSTANCES))}"
-        return Request("read", key) if self.function() == "read" else Request("cas", key, (None, self.unique()))
+        if self.function() == "read":
+            return Request("read", key)
+        return Request("cas", key, (None, self.unique()))
 
     def with_key(self, request: Request, key: Any) -> Request:
         return replace(request, key=key)

@@ -1,8 +1,8 @@
 """Generate arbitrary MultiOps (etcd-style transactions: a guard, a then-list and an else-list) for the built-in Paxos.
 
-The transfer and transaction workloads use only a few command shapes. This one uses so few keys and values that a guard's tests
-pass about half the time, and the parts of one command often share a key. Each group of keys is used by only a few commands, so
-its history is quick to check.
+The transfer and transaction workloads use only a few command shapes. This one uses so few keys and values that a
+guard's tests pass about half the time, and the parts of one command often share a key. Each group of keys is used by
+only a few commands, so its history is quick to check.
 """
 
 from typing import Any

@@ -1,4 +1,5 @@
-"""Encodes workload requests as MultiOps, the guarded transactions of the built-in Paxos (``paxos_impl/multi_op.py``)."""
+"""Encodes workload requests as MultiOps, the guarded transactions of the built-in Paxos
+(``paxos_impl/multi_op.py``)."""
 
 from typing import Any
 
@@ -29,7 +30,9 @@ def as_command(request: Request) -> tuple[list[Any], list[Any]]:
     if request.f == "generate":
         return [], [[["add", LAST_ID, 1], ["read", LAST_ID, None]], []]
     if request.f in ("enqueue", "dequeue"):
-        queue, taken, left = request.key, f"{request.key}-taken", f"{request.key}-left"
+        queue = request.key
+        taken = f"{request.key}-taken"
+        left = f"{request.key}-left"
         if request.f == "enqueue":
             return [], [[["append", queue, request.arguments[0]], ["add", left, 1]], []]
         take = [["read", queue, None], ["add", taken, 1], ["add", left, -1]]

@@ -17,7 +17,8 @@ KEYS = ("r0", "r1", "r2", "r3", "r4")
 WRITES_PER_KEY = (1, 2, 2, 3, 4, 4, 8, 24)
 """Each key's number of writes is picked from these. Few writes keep a lost write visible; many cause contention."""
 KEYS_PER_GROWTH_STEP = 200
-"""The writes per key grow each time this many keys have retired, which limits the number of final reads in a long run."""
+"""The writes per key grow each time this many keys have retired,
+which limits the number of final reads in a long run."""
 DELEGATED_READ_SHARE = 0.7
 """The share of reads that is delegated to dedicated readers, each of which is pinned to one node."""
 MEAN_PROBE_AGE = 6
@@ -25,7 +26,8 @@ MEAN_PROBE_AGE = 6
 
 
 class Registers(Workload):
-    """Settings: ``keys`` is the number of keys in use at a time; a key retires after ``writes`` writes (0: a random number)."""
+    """Settings: ``keys`` is the number of keys in use at a time;
+    a key retires after ``writes`` writes (0: a random number)."""
 
     name = "register"
     about = "reads, writes and compare-and-sets; each key is written only a few times"
@@ -49,10 +51,12 @@ class Registers(Workload):
         self._sampled_keys: list[str] = []
         """The last written key at each ``probe`` call. These are spread evenly over time, even during a write surge."""
         self._values: dict[str, dict[Any, tuple[int, int]]] = {}
-        """Key -> acknowledged value -> its serial number, and the number of values that existed when it was acknowledged."""
+        """Key -> acknowledged value -> its serial number,
+        and the number of values that existed when it was acknowledged."""
 
     def next(self, client: int) -> Request:
-        slot, function = int(self.draw() * self._slots), self.function()
+        slot = int(self.draw() * self._slots)
+        function = self.function()
         key = self._live.get(slot) or self._open(slot, slot)
         if function == "read":
             return Request("read", key)

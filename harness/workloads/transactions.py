@@ -11,7 +11,8 @@ KEYS_PER_FINAL_READ = 5
 
 
 class _Transactions(Workload):
-    """Settings: ``keys`` in use at a time, the most ``steps`` per transaction, and ``writes`` per key (0: unlimited)."""
+    """Settings: ``keys`` in use at a time, the most ``steps`` per transaction,
+    and ``writes`` per key (0: unlimited)."""
 
     needs = ("txn",)
     model = "multi-register"
@@ -97,7 +98,8 @@ class RegisterTransactions(_Transactions):
         return f"x{slot}.{rotations}" if rotations else f"x{slot}"
 
     def _step(self) -> list[Any]:
-        """Some keys are written only once. Under weak isolation, any other lost write looks as if it was overwritten."""
+        """Some keys are written only once.
+        Under weak isolation, any other lost write looks as if it was overwritten."""
         keys = self._write_once_keys
         if self.generation > 1 and len(keys) < MAX_WRITE_ONCE_KEYS and self.draw() < WRITE_ONCE_SHARE:
             keys.append(self._key(len(self._rotations) + len(keys), 0))

@@ -2,8 +2,13 @@
 
 from typing import Any, NamedTuple
 
-READ, WRITE, CAS, DELETE = "vread", "vwrite", "vcas", "vdelete"
-WATCH, FINAL_WATCH = "watch", "final-watch"
+READ = "vread"
+WRITE = "vwrite"
+CAS = "vcas"
+DELETE = "vdelete"
+
+WATCH = "watch"
+FINAL_WATCH = "final-watch"
 WATCHES = (WATCH, FINAL_WATCH)
 
 

@@ -93,7 +93,8 @@ class Watches(Versions):
         self._ends = {key: self._newest(key) for key in self._acknowledged}
 
     def backlog(self, client: int) -> Backlog | None:
-        watcher, ends = self._watchers[client], self._ends or {}
+        watcher = self._watchers[client]
+        ends = self._ends or {}
         behind = {key: position for key, position in watcher.positions.items() if position < ends.get(key, 0)}
         if not behind:
             return None
@@ -108,7 +109,9 @@ class Watches(Versions):
         if request.f != WATCH:
             return None
         position = parse_batch(answer, request.value).position
-        return Request(WATCH, request.key, (position,)) if position < self._newest(request.key) else None
+        if position < self._newest(request.key):
+            return Request(WATCH, request.key, (position,))
+        return None
 
 
 class CoalescedWatches(Watches):

@@ -1,4 +1,5 @@
-"""A load for systems whose clients cannot read. Only the logs, digests, assertions, crashes and recovery are checked."""
+"""A load for systems whose clients cannot read.
+Only the logs, digests, assertions, crashes and recovery are checked."""
 
 from harness.workloads.register import KEYS
 from harness.workloads.workload import Request, Workload

@@ -8,8 +8,13 @@ from msgspec.structs import replace
 from nemesis.faults import Fault
 from nemesis.triggers import FAULT, event_of
 
-BACKGROUND, STIMULUS, STRIKE, FOLLOW_UP, LOAD = "background", "stimulus", "strike", "follow-up", "load"
-"""The ``name`` of a fault says which part of its episode it belongs to."""
+# The ``name`` of a fault says which part of its episode it belongs to.
+BACKGROUND = "background"
+STIMULUS = "stimulus"
+STRIKE = "strike"
+FOLLOW_UP = "follow-up"
+LOAD = "load"
+
 LATE_STRIKE = "late-strike"
 """Begins the name of a strike that stays armed during the verification, which is when nodes finish their recovery."""
 STRUCK = FAULT + STRIKE

@@ -55,7 +55,9 @@ def with_follow_up(episode: Episode, scene: Scene, follow_up: FollowUp, hit: Hit
 
 def _others(scene: Scene) -> str:
     """The target for all up-to-date nodes except the struck one."""
-    return f"others:{group(scene.cluster.minority)}" if Trait.LAGGING in scene.traits else "others"
+    if Trait.LAGGING in scene.traits:
+        return f"others:{group(scene.cluster.minority)}"
+    return "others"
 
 
 def restart_it(stages: Stages, hit: Hit) -> None:

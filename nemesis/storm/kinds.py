@@ -1,6 +1,7 @@
 """Groups of fault kinds that the search treats alike."""
 
-STALL, ACTION = "stall", "action"
+STALL = "stall"
+ACTION = "action"
 CRASHES = ("kill", "power", "terminate")
 OUTAGES = ("partition", "pause", *CRASHES)
 """These make a node unavailable to the other nodes."""

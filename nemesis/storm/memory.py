@@ -14,14 +14,20 @@ from nemesis.storm.tuning import MOST_SITES, TIMES_KEPT
 
 # The contexts from which the search learns what a system does without faults, in an election and at a start.
 WITHOUT_FAULTS = STEADY, SURGE, QUIET = "steady load", "surge", "quiet period"
-ELECTION, NODE_RESTART = "election", "restart"
+ELECTION = "election"
+NODE_RESTART = "restart"
 BASELINE = STEADY
 """The other contexts leave out the source lines of this one."""
 ELSEWHERE = "other times"
 """The context of sites that were first reached while no other context applied."""
 
-SUBJECT, LEADING, SUCCESSOR, OTHER = "subject", "leader", "successor", "other"
-"""The role of a node in an episode: the one that is acted on, the leader before it or after it, or any other."""
+
+# The role of a node in an episode: the one that is acted on, the leader before it or after it, or any other.
+SUBJECT = "subject"
+LEADING = "leader"
+SUCCESSOR = "successor"
+OTHER = "other"
+
 STALL_AND_CRASH = "stall and crash"
 """``Memory.strikes`` counts a stall at a line under this name if the node then crashes."""
 LINES_KNOWN = "lines known"

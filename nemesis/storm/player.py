@@ -205,7 +205,9 @@ class Player:
 
     def _struck_alias(self) -> str:
         node = self._outcome.struck_node
-        return self._episode.opening.subject if node is None else self._live.alias_of(node, self.from_ns)
+        if node is None:
+            return self._episode.opening.subject
+        return self._live.alias_of(node, self.from_ns)
 
     def roles(self, subject: str) -> dict[int, str]:
         live = self._live

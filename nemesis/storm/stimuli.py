@@ -269,7 +269,9 @@ def long_outage(script: Script) -> Opening:
 
 def operator_action(name: str, node: str, script: Script) -> Opening:
     """Run an operator action under a burst of requests, which shows whether it breaks consistency."""
-    scene, dice, cluster = script.scene, script.dice, script.cluster
+    scene = script.scene
+    dice = script.dice
+    cluster = script.cluster
     if not node:
         lagging = Trait.LAGGING in scene.traits
         nodes = dict.fromkeys((LEADER, cluster.follower), NORMAL)

@@ -87,7 +87,9 @@ def at_given_site(site: str, script: Script, aim: Aim) -> Hit:
 
 def strike_at(script: Script, aim: Aim, triggers: Sequence[str]) -> Hit:
     """Add a fault for each of these alternative triggers. Without any, add one at a random time in the opening."""
-    scene, dice, kind = script.scene, script.dice, aim.kind
+    scene = script.scene
+    dice = script.dice
+    kind = aim.kind
     if not triggers and kind == STALL and scene.offer.moments:  # a stall needs a trigger to identify the thread
         triggers = [dice.pick(scene.offer.moments)]
     target, process = _process(scene, kind, _target(scene, aim, triggers))

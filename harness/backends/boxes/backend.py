@@ -2,11 +2,13 @@
 
 * A node is *up* when its program runs. A probe in the clients' box finds out whether it is ready.
 * Kill: the program dies with all its descendants. Its machine stays up, so connections are closed and new ones refused.
-* Power cut: the machine sends nothing more, and its disk loses what was not synced. The next incarnation boots a new machine
-  with the same address and disk.
-* A trigger can block (*hold*) a disk. To avoid deadlock, a starting node touches no other node's disk, and every wait for a
-  node first releases that node's disk (``Disks.released``). As a last resort, a hold times out (``disk/server.py``).
-* The evidence that a fault took effect is measured: process states from /proc, and counters from the switch and the disks.
+* Power cut: the machine sends nothing more, and its disk loses what was not synced. The next incarnation boots a new
+  machine with the same address and disk.
+* A trigger can block (*hold*) a disk. To avoid deadlock, a starting node touches no other node's disk, and every wait
+  for a node first releases that node's disk (``Disks.released``). As a last resort, a hold times out
+  (``disk/server.py``).
+* The evidence that a fault took effect is measured: process states from /proc,
+  and counters from the switch and the disks.
 * Faults that this machine cannot inject are listed in ``unsupported``, and raise NotSupported.
 """
 
@@ -173,7 +175,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self.await_exit(everyone, int(STOP_S * 1e9))
 
     def close(self) -> None:
-        """Kill what is left and turn the disks into plain directories. Idempotent, and quick even if a process is stuck."""
+        """Kill what is left and turn the disks into plain directories.
+        Idempotent, and quick even if a process is stuck."""
         host, self._host = self._host, None
         try:
             for member in self._members:
@@ -224,7 +227,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     # -- clients ------------------------------------------------------------------------------------------------------
 
     def run_in_clients_box(self, function: Callable[..., object], *arguments: object) -> Helper:
-        """Start a process that calls ``function(queue, *arguments)``, which must be picklable. It logs to clients-N.log."""
+        """Start a process that calls ``function(queue, *arguments)``, which must be picklable.
+        It logs to clients-N.log."""
         assert self._host is not None
         helper = self._host.start_helper(call_in_context, (self.clients.context(os.environ), function, *arguments))
         if not self._wait(lambda: helper.pid is not None or not helper.alive(), START_S) or not helper.alive():
@@ -283,7 +287,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return self.disks.released(member.id for member in members)
 
     def restart(self, agents: list[int]) -> Evidence:
-        """Start the nodes that are down, without waiting for readiness. On a live node, restart its exited named processes."""
+        """Start the nodes that are down, without waiting for readiness.
+        On a live node, restart its exited named processes."""
         chosen = self._select(agents)
         self.kill([member.id for member in chosen if member.alive and member.expected_to_die])
         down = [member for member in chosen if not member.alive]
@@ -344,7 +349,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             raise BackendError(f"these processes did not start within {START_S:g} s: {late}")
 
     def _check_started(self, member: BoxedNode) -> None:
-        """A program that cannot be executed is a mistake in the system's file, never a failure of the system to recover."""
+        """A program that cannot be executed is a mistake in the system's file,
+        never a failure of the system to recover."""
         if member.failure and member.incarnation == 1 and not self._clock_runs:
             raise BackendError(f"{member.name} did not start: {member.failure}")
         if member.failure:

@@ -2,7 +2,8 @@
 
 These processes work on paths that images and nodes control. They resolve such paths within the node's root
 (``images.layers.resolve_in``), but if one ever leads to the host, the kernel refuses the change. Read-only mounts need
-nothing that boxes do not need anyway. Unlike Landlock, they also cover chmod and chown, and still allow a node's mounts.
+nothing that boxes do not need anyway. Unlike Landlock, they also cover chmod and chown, and still allow a node's
+mounts.
 """
 
 import os
@@ -14,8 +15,8 @@ from harness.backends.boxes.private_files import DEVICES, bind, protect_host
 
 
 def confine(writable: Iterable[Path]) -> None:
-    """Move this process to a mount namespace in which it can write only below these directories, and can open only harmless
-    devices. Its later children inherit that. Raises OSError."""
+    """Move this process to a mount namespace in which it can write only below these directories, and can open only
+    harmless devices. Its later children inherit that. Raises OSError."""
     unshare(Space.MOUNTS)
     protect_host()
     directories = set(writable)

@@ -1,4 +1,5 @@
-"""The disks of all nodes, as the harness controls them. Without FUSE there are none, and nodes use plain directories."""
+"""The disks of all nodes, as the harness controls them.
+Without FUSE there are none, and nodes use plain directories."""
 
 import socket
 import time
@@ -28,7 +29,8 @@ class Disks:
         return far
 
     def close(self) -> list[int]:
-        """Fail all pending requests, so that killed programs can exit. Returns the nodes whose disk did not close in time."""
+        """Fail all pending requests, so that killed programs can exit.
+        Returns the nodes whose disk did not close in time."""
         controls, self.controls = self.controls, {}
         until = time.monotonic() + CLOSE_S
         return [node for node, disk in controls.items() if not disk.close(max(CLOSE_S / 10, until - time.monotonic()))]
@@ -64,7 +66,8 @@ class Disks:
 
     @contextmanager
     def released(self, nodes: Iterable[int]) -> Iterator[None]:
-        """Keep triggers from blocking these disks, since even a killed process exits only after its disk has answered."""
+        """Keep triggers from blocking these disks,
+        since even a killed process exits only after its disk has answered."""
         disks = [self.controls[node] for node in nodes if node in self.controls]
         for disk in disks:
             disk.watch(())
@@ -81,7 +84,8 @@ class Disks:
     def inject(
         self, node: int, fault: int, kind: str, steps: DiskSteps, params: dict[str, Parameter], seed: str
     ) -> Evidence:
-        disk, conditions = self.controls[node], self._conditions[node]
+        disk = self.controls[node]
+        conditions = self._conditions[node]
         if isinstance(steps, DiskCondition):
             so_far = disk.counts()[steps.counter]
             conditions.add(fault, steps, params)
@@ -91,7 +95,8 @@ class Disks:
         return dict(disk.ask(steps.operation, *arguments))
 
     def heal(self, node: int, fault: int) -> Evidence:
-        disk, conditions = self.controls[node], self._conditions[node]
+        disk = self.controls[node]
+        conditions = self._conditions[node]
         operation = conditions.remove(fault)
         if operation:
             disk.ask(operation, conditions.total(operation))

@@ -13,8 +13,8 @@ PLAIN_PATH = re.compile(r"[A-Za-z0-9_./+-]*")
 class Folders:
     """After the run each node's files are in ``data/NAME``.
 
-    System files put ``node.folder`` into configuration files and shell commands without quoting it. So if the path of ``data``
-    has spaces or other special characters, the nodes see their folders in a temporary directory instead."""
+    System files put ``node.folder`` into configuration files and shell commands without quoting it. So if the path of
+    ``data`` has spaces or other special characters, the nodes see their folders in a temporary directory instead."""
 
     def __init__(self, data: Path, own_disks: bool, images: bool = False) -> None:
         """``own_disks``: each folder is the mount point of a simulated disk. ``images``: nodes run in images, where the

@@ -100,7 +100,8 @@ class BoxHost:
             self._on_event(node.id, "started", node.incarnation)
 
     def _on_ended(self, node: BoxedNode, notice: messages.Ended) -> None:
-        """Handle the exit of a program's initial process. Its other processes may still be running (see ``exits.py``)."""
+        """Handle the exit of a program's initial process.
+        Its other processes may still be running (see ``exits.py``)."""
         part = node.part(notice.process)
         part.exit_code = notice.code
         unexpected = not part.expected_to_die and not node.expected_to_die

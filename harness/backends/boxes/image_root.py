@@ -1,7 +1,7 @@
 """The file system of a node that runs in a container image. Like ``private_files``, it needs only namespaces.
 
-The root is an overlay of the unpacked image, and the node's changes stay in its scratch directory until the run ends. Of the
-host, the node sees only ``/proc``, ``/sys``, a few devices, and the directories that it is given.
+The root is an overlay of the unpacked image, and the node's changes stay in its scratch directory until the run ends.
+Of the host, the node sees only ``/proc``, ``/sys``, a few devices, and the directories that it is given.
 """
 
 import os
@@ -72,7 +72,8 @@ def _write_texts(root: Root) -> None:
 
 
 def _mount_run(top: Path, files: Path, volatile: Path) -> None:
-    """Give /run a layer that lasts until the next boot. If the image's /run is a link, its target shows the same files."""
+    """Give /run a layer that lasts until the next boot.
+    If the image's /run is a link, its target shows the same files."""
     run = _directory_without_links(top, "/run")
     in_image = files / "run"
     with suppress(OSError):  # a loop of links
@@ -93,7 +94,8 @@ def _mount_kernel_directories(top: Path, devices: Path, shared_memory: Path) -> 
 
 
 def mount_volumes(root: Root, folder: Path) -> None:
-    """Call this after ``enter_image`` at each start, because a power cut replaces the disk's directories. Raises OSError."""
+    """Call this after ``enter_image`` at each start, because a power cut replaces the disk's directories.
+    Raises OSError."""
     disk = resolve_in(ROOT, str(folder))
     for volume, place in root.volumes.items():
         bind(_directory(disk, place), _directory(ROOT, volume))
@@ -113,7 +115,8 @@ def _directory(top: Path, path: Path | str) -> Path:
 
 
 def _directory_without_links(top: Path, path: Path | str) -> Path:
-    """Like ``_directory``, but replace any link or file on the way. The harness relies on the paths of its own mounts."""
+    """Like ``_directory``, but replace any link or file on the way.
+    The harness relies on the paths of its own mounts."""
     place = top
     for name in Path(path).relative_to(ROOT).parts:
         place /= name
@@ -134,8 +137,8 @@ def _mount_point(top: Path, path: str, like: Path) -> Path:
 
 
 def written_to_image(pid: int | None, scratch: Path) -> list[str]:
-    """Return up to ten files that a node has written outside its disk and its temporary directories. Power cuts do not affect
-    such files. ``pid`` is a process that can see ``scratch``."""
+    """Return up to ten files that a node has written outside its disk and its temporary directories. Power cuts do not
+    affect such files. ``pid`` is a process that can see ``scratch``."""
     changes = Path(f"/proc/{pid}/root{scratch}/layer/written")
     found = []
     for directory, below, names in os.walk(changes):

@@ -1,4 +1,5 @@
-"""Makes the files that nodes leave in a run directory safe for whatever reads, copies, uploads or deletes them later."""
+"""Makes the files that nodes leave in a run directory safe for whatever reads, copies,
+uploads or deletes them later."""
 
 import os
 import stat
@@ -9,8 +10,8 @@ _SET_ID = stat.S_ISUID | stat.S_ISGID
 
 
 def sanitize(folder: Path) -> None:
-    """Remove FIFOs, sockets, set-id bits and links that may lead out of ``folder``, and give the owner access to the rest.
-    Call it when no node runs any more."""
+    """Remove FIFOs, sockets, set-id bits and links that may lead out of ``folder``, and give the owner access to the
+    rest. Call it when no node runs any more."""
     folder = folder.parent.resolve() / folder.name
     waiting = [folder]
     while waiting:

@@ -1,7 +1,7 @@
 """Probe whether this machine lets an ordinary user create boxes, their network and their disks.
 
-The probe runs in its own process (``python -m harness.backends.boxes.machine``) and prints JSON, because a process cannot
-leave a user namespace.
+The probe runs in its own process (``python -m harness.backends.boxes.machine``) and prints JSON, because a process
+cannot leave a user namespace.
 """
 
 import errno
@@ -74,7 +74,14 @@ def _probe() -> Abilities:
     answer, far_end = os.pipe()
     if os.fork() == 0:  # the first process of the new process namespace, as in a run
         mount_processes()
-        found = Abilities("", _try_network(), _try_disks(), _try_files(False), _try_files(True), _try_sync_calls())
+        found = Abilities(
+            boxes="",
+            network=_try_network(),
+            disks=_try_disks(),
+            private=_try_files(False),
+            isolation=_try_files(True),
+            sync_calls=_try_sync_calls(),
+        )
         os.write(far_end, msgspec.json.encode(found))
         os._exit(0)
     os.close(far_end)

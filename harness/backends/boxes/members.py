@@ -24,7 +24,8 @@ from nemesis.port import Evidence
 
 
 class NamedProcess(Member):
-    """One process of a node that runs several. ``incarnation`` counts the starts of this process, across node restarts."""
+    """One process of a node that runs several.
+    ``incarnation`` counts the starts of this process, across node restarts."""
 
     def __init__(self, node: int, name: str) -> None:
         super().__init__(node, name, "process")
@@ -45,7 +46,8 @@ class BoxedNode(Member):
         self.failure = ""
         """Why the node's program could not be started."""
         self.wiped = False
-        """Whether the node's disk was wiped. If so, the system's initial files are written again before the next start."""
+        """Whether the node's disk was wiped.
+        If so, the system's initial files are written again before the next start."""
         self.boots = 0
         """How many times the node's machine has rebooted."""
 
@@ -67,7 +69,8 @@ class BoxedNode(Member):
         return self._directory / "logs" / f"{source_name(self.name, process)}.{self.part(process).incarnation}.log"
 
     def stop_if_empty(self) -> None:
-        """Kill the node if all its named processes have exited, unless an active fault is going to restart one of them."""
+        """Kill the node if all its named processes have exited,
+        unless an active fault is going to restart one of them."""
         expected = (one.alive or (one.kept_down and not self.expected_to_die) for one in self.processes.values())
         if self.victim is not None and self.processes and not any(expected):
             self.expected_to_die = True
@@ -84,7 +87,8 @@ class BoxedNode(Member):
         return {**seen, "pid": self.victim.process.pid}
 
     def describe(self, empty_disk: bool) -> Incarnation:
-        """Return how to start this incarnation. Raises CannotRun, which ends the run as a user error even during a fault."""
+        """Return how to start this incarnation.
+        Raises CannotRun, which ends the run as a user error even during a fault."""
         try:
             inherited = {} if self.container else os.environ
             return incarnation(
@@ -99,13 +103,15 @@ class BoxedNode(Member):
             raise CannotRun(str(error)) from error
 
     def start_request(self, seed: int) -> Start:
-        """Begin the next incarnation and return its request. For the first incarnation, the system's files are already on the
-        disk, so that they are not counted as writes by the program."""
+        """Begin the next incarnation and return its request. For the first incarnation, the system's files are already
+        on the disk, so that they are not counted as writes by the program."""
         self.begin_incarnation()
         self.node = replace(self.node, incarnation=self.incarnation)
         described = self.describe(empty_disk=self.wiped or self.incarnation == 1)
         files = described.files if self.wiped else {}
-        wiped, self.wiped, self.failure = self.wiped, False, ""
+        wiped = self.wiped
+        self.wiped = False
+        self.failure = ""
         named = [process.name for process in described.processes if process.name]
         self.processes = {name: self.processes.get(name) or NamedProcess(self.id, name) for name in named}
         programs = tuple(map(self._program, described.processes))
@@ -125,7 +131,8 @@ class BoxedNode(Member):
         if process.name:
             self.processes[process.name].begin_incarnation()
             self.processes[process.name].kept_down = False
-        source, start = source_name(self.name, process.name), self.part(process.name).incarnation
+        source = source_name(self.name, process.name)
+        start = self.part(process.name).incarnation
         environment = process.environment | assertions.environment(self._directory, source, start)
         if self.container:
             environment[assertions.VARIABLE] = str(ASSERTIONS / Path(environment[assertions.VARIABLE]).name)

@@ -1,4 +1,5 @@
-"""The requests that the harness sends to the supervisor, and the notices that come back (see ``backends/launcher.py``)."""
+"""The requests that the harness sends to the supervisor,
+and the notices that come back (see ``backends/launcher.py``)."""
 
 from typing import Literal
 
@@ -106,7 +107,8 @@ class ResetNetwork(msgspec.Struct, frozen=True, tag=True):
 
 
 class StartHelper(msgspec.Struct, frozen=True, tag=True):
-    """Run a function in the clients' box. The request carries the descriptor of its queue. The answer is ``Started``."""
+    """Run a function in the clients' box. The request carries the descriptor of its queue.
+    The answer is ``Started``."""
 
     number: int
     function: bytes
@@ -141,7 +143,8 @@ class Ready(msgspec.Struct, frozen=True, tag=True):
 
 
 class Started(msgspec.Struct, frozen=True, tag=True):
-    """Sent by the process itself: a helper, a disk server, a node's init, or the parent of one of its named programs."""
+    """Sent by the process itself: a helper, a disk server, a node's init,
+    or the parent of one of its named programs."""
 
     role: Role
     number: int
@@ -150,8 +153,8 @@ class Started(msgspec.Struct, frozen=True, tag=True):
 
 
 class Ended(msgspec.Struct, frozen=True, tag=True):
-    """Reports the exit of a program's initial process or, if the program has daemonized, a crash or the exit of its last
-    process. ``left`` is the number of processes that remain."""
+    """Reports the exit of a program's initial process or, if the program has daemonized, a crash or the exit of its
+    last process. ``left`` is the number of processes that remain."""
 
     number: int
     incarnation: int
@@ -161,7 +164,8 @@ class Ended(msgspec.Struct, frozen=True, tag=True):
 
 
 class Exited(msgspec.Struct, frozen=True, tag=True):
-    """A child and all its descendants have exited. ``code`` is its exit code, or the negated number of the fatal signal."""
+    """A child and all its descendants have exited.
+    ``code`` is its exit code, or the negated number of the fatal signal."""
 
     role: Role
     number: int
@@ -179,7 +183,8 @@ class LogEvent(msgspec.Struct, frozen=True, tag=True):
 
 
 class Failed(msgspec.Struct, frozen=True, tag=True):
-    """A request has failed. ``number`` is the node whose program could not be run, or -1 if the backend itself failed."""
+    """A request has failed. ``number`` is the node whose program could not be run,
+    or -1 if the backend itself failed."""
 
     text: str
     number: int = -1

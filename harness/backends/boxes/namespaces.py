@@ -17,16 +17,23 @@ _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _PR_DROP_CAPABILITY = 24
 _PR_SET_CHILD_SUBREAPER = 36
-_PR_SET_SECUREBITS, _NO_SETUID_FIXUP = 28, 4
-_PR_CAP_AMBIENT, _RAISE = 47, 2
+_PR_SET_SECUREBITS = 28
+_NO_SETUID_FIXUP = 4
+_PR_CAP_AMBIENT = 47
+_RAISE = 2
 _CAPABILITY_VERSION = 0x20080522
 _SHARED_CAPABILITIES = (1, 3, 10)
 """DAC_OVERRIDE, FOWNER, NET_BIND_SERVICE"""
 _DETACH = 2
-_MOUNT_SETATTR, _HERE, _RECURSIVE = 442, -100, 0x8000
-_READ_ONLY, _NO_DEVICES = 1, 4
+_MOUNT_SETATTR = 442
+_HERE = -100
+_RECURSIVE = 0x8000
+
+_READ_ONLY = 1
+_NO_DEVICES = 4
 _HOST_CAPABILITIES = (2, 16, 17, 19, 21, 22, 25, 27)
-"""DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE (for /proc/PID/root of a client), SYS_ADMIN, SYS_BOOT, SYS_TIME, MKNOD"""
+"""DAC_READ_SEARCH, SYS_MODULE, SYS_RAWIO, SYS_PTRACE (for /proc/PID/root of a client), SYS_ADMIN, SYS_BOOT, SYS_TIME,
+MKNOD"""
 
 
 class Space(IntFlag):
@@ -97,8 +104,8 @@ def drop_host_capabilities() -> None:
 
 
 def keep_file_access() -> None:
-    """Let this process's programs use all files after they have switched users. An unpacked image has no owners, so they
-    could otherwise not write to their own directories. Raises OSError."""
+    """Let this process's programs use all files after they have switched users. An unpacked image has no owners, so
+    they could otherwise not write to their own directories. Raises OSError."""
     header = struct.pack("Ii", _CAPABILITY_VERSION, 0)
     sets = (ctypes.c_uint32 * 6)()  # effective, permitted and inheritable, in two halves
     _check(_libc.capget(header, sets), "read the capabilities")
@@ -116,7 +123,8 @@ def adopt_orphans() -> None:
 
 
 def die_with_parent() -> None:
-    """Have this process killed when its parent thread exits. The caller must then check that the parent is still alive."""
+    """Have this process killed when its parent thread exits.
+    The caller must then check that the parent is still alive."""
     _check(_libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL), "set the parent-death signal")
 
 
@@ -126,8 +134,8 @@ def set_process_name(name: str) -> None:
 
 
 def unshare_all(subordinate_ids: bool = False) -> None:
-    """Move this process and its future children into new namespaces of every kind, with private mounts. For root this works
-    even where user namespaces are forbidden. Raises OSError."""
+    """Move this process and its future children into new namespaces of every kind, with private mounts. For root this
+    works even where user namespaces are forbidden. Raises OSError."""
     try:
         enter_user_namespace(subordinate_ids)
     except OSError:
@@ -140,8 +148,8 @@ def unshare_all(subordinate_ids: bool = False) -> None:
 def enter_user_namespace(subordinate_ids: bool = False) -> None:
     """Enter a new user namespace as its root. On the host, the process keeps its user id.
 
-    If the caller is root, all users keep their ids. Otherwise only the caller is mapped and, with ``subordinate_ids``, any
-    further ids that the machine grants it. Raises OSError.
+    If the caller is root, all users keep their ids. Otherwise only the caller is mapped and, with ``subordinate_ids``,
+    any further ids that the machine grants it. Raises OSError.
     """
     ready, signal_ready = os.pipe()
     mapper = os.fork()  # only a process outside the namespace can map several users
@@ -161,7 +169,8 @@ def enter_user_namespace(subordinate_ids: bool = False) -> None:
 
 
 def become_user(user: int, group: int) -> None:
-    """Switch from root of a user namespace to an ordinary user, for programs that refuse to run as root. Raises OSError."""
+    """Switch from root of a user namespace to an ordinary user, for programs that refuse to run as root.
+    Raises OSError."""
     unshare(Space.USERS)
     Path("/proc/self/setgroups").write_text("deny")
     Path("/proc/self/uid_map").write_text(f"{user} 0 1")

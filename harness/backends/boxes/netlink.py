@@ -9,14 +9,37 @@ import struct
 
 MAIN_TABLE = 254
 
-_NEW_LINK, _DELETE_LINK, _NEW_ROUTE, _NEW_RULE, _DELETE_RULE = 16, 17, 24, 32, 33
-_REQUEST, _ACKNOWLEDGE, _CREATE, _EXCLUSIVE = 0x1, 0x4, 0x400, 0x200
-_LINK_ADDRESS, _LINK_NAME, _LINK_MTU, _LINK_QUEUE, _LINK_INFO, _LINK_NAMESPACE = 1, 3, 4, 13, 18, 28
-_INFO_KIND, _INFO_DATA, _PEER = 1, 2, 1
-_ROUTE_TARGET, _ROUTE_DEVICE = 1, 4
-_RULE_FROM_DEVICE, _RULE_PRIORITY = 3, 6
-_UNICAST, _BLACKHOLE = 1, 6
-_STATIC, _LINK_SCOPE, _TO_TABLE = 4, 253, 1
+_NEW_LINK = 16
+_DELETE_LINK = 17
+_NEW_ROUTE = 24
+_NEW_RULE = 32
+_DELETE_RULE = 33
+
+_REQUEST = 0x1
+_ACKNOWLEDGE = 0x4
+_CREATE = 0x400
+_EXCLUSIVE = 0x200
+
+_LINK_ADDRESS = 1
+_LINK_NAME = 3
+_LINK_MTU = 4
+_LINK_QUEUE = 13
+_LINK_INFO = 18
+_LINK_NAMESPACE = 28
+
+_INFO_KIND = 1
+_INFO_DATA = 2
+_PEER = 1
+
+_ROUTE_TARGET = 1
+_ROUTE_DEVICE = 4
+_RULE_FROM_DEVICE = 3
+_RULE_PRIORITY = 6
+_UNICAST = 1
+_BLACKHOLE = 6
+_STATIC = 4
+_LINK_SCOPE = 253
+_TO_TABLE = 1
 
 
 def make_veth_pair(name: str, far_name: str, far_namespace: int, mac: bytes, mtu_bytes: int, index: int = 0) -> None:
@@ -53,7 +76,8 @@ def add_route(address: str, bits: int, device: str, table: int = MAIN_TABLE) -> 
 
 
 def add_rule(priority: int, table: int, from_device: str = "") -> None:
-    """Route packets by this table, optionally only those from one device. Rules with a lower priority number come first."""
+    """Route packets by this table, optionally only those from one device.
+    Rules with a lower priority number come first."""
     _request(_NEW_RULE, _rule(priority, table, from_device), _CREATE | _EXCLUSIVE, "cannot add a routing rule")
 
 

@@ -1,10 +1,11 @@
-"""Creates the boxes' network. Each box is connected by a veth pair (its *cable*) to a *hub* namespace that routes packets.
+"""Creates the boxes' network. Each box is connected by a veth pair (its *cable*) to a *hub* namespace that routes
+packets.
 
     box n1 (net0) ──veth── hub ──veth── n2, n3, clients
                             └─ detour: a TUN device that the switch reads and writes
 
-While no link fault is active, the kernel forwards packets without the harness. Otherwise one routing rule sends all packets
-into the detour, where the switch reads them, applies the faults, and writes them back.
+While no link fault is active, the kernel forwards packets without the harness. Otherwise one routing rule sends all
+packets into the detour, where the switch reads them, applies the faults, and writes them back.
 
 No packet leaves the machine, because the hub has no other device.
 """
@@ -24,16 +25,28 @@ NETWORK = "10.77.0"
 NETWORK_BITS = 24
 CLIENTS_ADDRESS = f"{NETWORK}.250"
 NODES_MAX = 249
-DEVICE, DETOUR = "net0", "detour"
+DEVICE = "net0"
+DETOUR = "detour"
 MTU_BYTES = 65_000
 """A large MTU reduces the number of packets, and the switch's cost is per packet."""
 QUEUE_PACKETS = 10_000
 """The length of the switch's queue. The kernel's default of 500 would drop packets on a busy machine."""
 
-_DETOUR_TABLE, _BACK_PRIORITY, _DETOUR_PRIORITY = 77, 10, 20
-_TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
-_SET_ADDRESS, _SET_NETMASK, _SET_MTU, _SET_FLAGS = 0x8916, 0x891C, 0x8922, 0x8914
-_UP, _NO_ARP = 0x1 | 0x40, 0x80
+_DETOUR_TABLE = 77
+_BACK_PRIORITY = 10
+_DETOUR_PRIORITY = 20
+
+_TUNSETIFF = 0x400454CA
+_IFF_TUN = 0x0001
+_IFF_NO_PI = 0x1000
+
+_SET_ADDRESS = 0x8916
+_SET_NETMASK = 0x891C
+_SET_MTU = 0x8922
+_SET_FLAGS = 0x8914
+
+_UP = 0x1 | 0x40
+_NO_ARP = 0x80
 
 
 def node_address(number: int) -> str:
@@ -55,7 +68,8 @@ def _network_of(address: str) -> str:
 
 
 def make_hub(addresses: Collection[str] = ()) -> int:
-    """Turn this process's network namespace, which must be new, into the hub. Returns the TUN descriptor. Raises OSError."""
+    """Turn this process's network namespace, which must be new, into the hub. Returns the TUN descriptor.
+    Raises OSError."""
     settings = Path("/proc/sys/net/ipv4")
     (settings / "ip_forward").write_text("1")
     detour = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
@@ -82,7 +96,8 @@ def take_detour(on: bool) -> None:
 
 
 def make_box(address: str, peers: Collection[str] = ()) -> int:
-    """Create a box and connect it to the hub, this process's network namespace. Returns the box's namespace. Raises OSError."""
+    """Create a box and connect it to the hub, this process's network namespace. Returns the box's namespace.
+    Raises OSError."""
     hub = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
         unshare(Space.NETWORK)
@@ -138,7 +153,8 @@ def _veth_name(address: str) -> str:
 
 
 def _veth_index(address: str) -> int:
-    """An index that no device in a box has. If both ends have the same index, the link takes up to a second to come up."""
+    """An index that no device in a box has.
+    If both ends have the same index, the link takes up to a second to come up."""
     if not address.startswith(f"{NETWORK}."):  # a static address, whose last number may be that of another node
         return int.from_bytes(socket.inet_aton(address)) % (1 << 30) + (1 << 30)
     return 1000 + int(address.rpartition(".")[2])

@@ -1,10 +1,11 @@
 """A node's init: process 1 of its process namespace, and the parent of its program.
 
-The init ensures that a program and all its descendants die together, and that orphans are reaped. The program is not process 1
-itself, because process 1 ignores signals. If a node runs several named programs, each gets an intermediate parent with the same
-duties, so that it can be killed and restarted separately.
+The init ensures that a program and all its descendants die together, and that orphans are reaped. The program is not
+process 1 itself, because process 1 ignores signals. If a node runs several named programs, each gets an intermediate
+parent with the same duties, so that it can be killed and restarted separately.
 
-Nothing here may access another node's disk: the fault scheduler may have blocked that disk while it waits for this node.
+Nothing here may access another node's disk: the fault scheduler may have blocked that disk while it waits for this
+node.
 """
 
 import errno
@@ -94,7 +95,8 @@ def _enter_box(setup: Setup, request: Start, network: int) -> None:
 
 
 class _NamedPrograms:
-    """The init of a node with named programs. It lives until it is killed, because the harness may start any of them again."""
+    """The init of a node with named programs.
+    It lives until it is killed, because the harness may start any of them again."""
 
     def __init__(self, request: Start, channel: socket.socket, notify: Notify) -> None:
         self._request = request

@@ -5,7 +5,8 @@
 
 * ``PRIVATE`` directories show the host's content, but what the node writes there stays in its scratch directory.
 * What the node wrote to the ``VOLATILE`` directories is lost when ``boot_id`` changes, as after a reboot.
-* With ``isolated``, as in every run, the home directory is private too, the rest is read-only, and ``/dev`` has no disks.
+* With ``isolated``, as in every run, the home directory is private too, the rest is read-only,
+  and ``/dev`` has no disks.
 
 Each directory gets an overlay. The kernel refuses an overlay over a directory with inherited mounts below it, so such a
 directory is rebuilt entry by entry. What cannot be overlaid at all (a network mount, for example) becomes read-only. No
@@ -40,11 +41,13 @@ NEVER_EXAMINED = ("fuse", "nfs", "cifs", "smb", "ceph", "9p", "autofs", "nsfs", 
 COPY_BYTES_MAX = 256 << 10
 """When a directory is rebuilt entry by entry, larger files are mounted read-only instead of being copied."""
 ENTRIES_MAX = 300
-"""A subdirectory with mounts below it and more entries than this (Docker's layers) is made read-only, to keep starts fast."""
+"""A subdirectory with mounts below it and more entries than this (Docker's layers) is made read-only,
+to keep starts fast."""
 
 
 def mount_scratch(directory: Path) -> None:
-    """Mount the memory file system that holds what the nodes of one run write to private directories. Raises OSError."""
+    """Mount the memory file system that holds what the nodes of one run write to private directories.
+    Raises OSError."""
     mount("scratch", directory, "tmpfs", Mount.NO_SUID | Mount.NO_DEVICES, SCRATCH_OPTIONS)
 
 
@@ -56,9 +59,10 @@ def boot_id(seed: int, node: str, boot: int) -> str:
 def make_private(scratch: Path, shared: Sequence[Path], boot: str, isolated: bool) -> None:
     """Build a node's file system in the caller's mount namespace, which must not be shared. Raises OSError.
 
-    ``scratch``: the node's directory, directly below the one given to ``mount_scratch``; the same at each start. ``shared``:
-    resolved directories that stay writable without an overlay, such as the data folder. They are never accessed here, so they
-    may be on a blocked disk. ``boot``: the node's boot id. Mount ``/proc`` before this call, and change directory after it.
+    ``scratch``: the node's directory, directly below the one given to ``mount_scratch``; the same at each start.
+    ``shared``: resolved directories that stay writable without an overlay, such as the data folder. They are never
+    accessed here, so they may be on a blocked disk. ``boot``: the node's boot id. Mount ``/proc`` before this call, and
+    change directory after it.
     """
     volatile = volatile_directory(scratch, boot)
     mounts = {path: kind for path, kind in _mounts().items() if not _within(path, [scratch.parent, *shared])}
@@ -139,7 +143,8 @@ def make_devices(devices: Path) -> None:
 
 
 class _PrivateMounts:
-    """Mounts private directories over the host's. ``source`` is a host path from ``pinned``; the node sees it at ``path``."""
+    """Mounts private directories over the host's.
+    ``source`` is a host path from ``pinned``; the node sees it at ``path``."""
 
     def __init__(self, scratch: Path, mounts: dict[Path, str], left_out: list[Path]) -> None:
         self._scratch = scratch
@@ -147,7 +152,8 @@ class _PrivateMounts:
         self._left_out = left_out
 
     def directory(self, path: Path, source: Path, required: bool = False) -> None:
-        """Make a directory private, or else read-only. With ``required``, raise OSError instead of making it read-only."""
+        """Make a directory private, or else read-only.
+        With ``required``, raise OSError instead of making it read-only."""
         below = [other for other in self._mounts if path in other.parents]
         own = self._scratch / hashlib.sha256(os.fsencode(path)).hexdigest()[:16]
         try:
@@ -178,7 +184,8 @@ class _PrivateMounts:
                     self.directory(path, source)
 
     def _rebuild(self, path: Path, source: Path, rebuilt: Path, entries: list[os.DirEntry[str]]) -> None:
-        """Replace the directory with a private one that has a copy or a mount of each entry, except for sockets and pipes."""
+        """Replace the directory with a private one that has a copy or a mount of each entry,
+        except for sockets and pipes."""
         first_time = _make_like(rebuilt, source)
         bind(rebuilt, path)
         for entry in entries:
@@ -250,7 +257,8 @@ def bind_read_only(source: Path, target: Path) -> None:
 
 @contextmanager
 def pinned(path: Path) -> Iterator[Path]:
-    """Yield a path to the same file that stays valid whatever is mounted over it later. The file system is not accessed."""
+    """Yield a path to the same file that stays valid whatever is mounted over it later.
+    The file system is not accessed."""
     fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
     try:
         yield Path(f"/proc/self/fd/{fd}")

@@ -1,4 +1,5 @@
-"""Measures how long other programs on this machine keep the nodes off the processor, from the kernel's ``schedstat`` files."""
+"""Measures how long other programs on this machine keep the nodes off the processor,
+from the kernel's ``schedstat`` files."""
 
 import os
 import time
@@ -25,13 +26,14 @@ class StarvationMeter:
         if elapsed_ns >= SAMPLE_NS:
             nodes = self._sample()
             self._total_ns += starved_ns(self._before, nodes, elapsed_ns, len(os.sched_getaffinity(0)))
-            self._before, self._sampled_ns = {thread: times for node in nodes for thread, times in node.items()}, now_ns
+            self._before = {thread: times for node in nodes for thread, times in node.items()}
+            self._sampled_ns = now_ns
         return self._total_ns
 
 
 def starved_ns(before: ThreadTimes, nodes: list[ThreadTimes], elapsed_ns: int, processors: int) -> int:
-    """Return how long the most delayed node waited for a processor between two samples. The share of the processors that the
-    nodes used themselves is deducted, so that a system which spins is not excused by its own load."""
+    """Return how long the most delayed node waited for a processor between two samples. The share of the processors
+    that the nodes used themselves is deducted, so that a system which spins is not excused by its own load."""
     ran_ns, waited_ns = 0, [0] * len(nodes)
     for index, node in enumerate(nodes):
         for thread, (ran, waited) in node.items():

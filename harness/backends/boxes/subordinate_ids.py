@@ -1,4 +1,5 @@
-"""Gives an ordinary user's namespace further users, from /etc/subuid and /etc/subgid, as rootless container engines do."""
+"""Gives an ordinary user's namespace further users, from /etc/subuid and /etc/subgid,
+as rootless container engines do."""
 
 import os
 import pwd
@@ -8,8 +9,8 @@ from pathlib import Path
 
 
 def map_subordinate_ids(pid: int, kind: str, own_id: int) -> bool:
-    """Map root of the process's namespace to ``own_id``, and the ids from 1 on to the caller's subordinate ids. ``kind`` is
-    ``uid`` or ``gid``. Returns False if this machine does not allow it."""
+    """Map root of the process's namespace to ``own_id``, and the ids from 1 on to the caller's subordinate ids.
+    ``kind`` is ``uid`` or ``gid``. Returns False if this machine does not allow it."""
     names = {str(os.getuid())}
     with suppress(KeyError):
         names.add(pwd.getpwuid(os.getuid()).pw_name)
@@ -23,7 +24,8 @@ def map_subordinate_ids(pid: int, kind: str, own_id: int) -> bool:
 
 
 def reclaim(folder: Path) -> None:
-    """Give all files to root of this namespace. Outside it, an ordinary user cannot delete those of subordinate users."""
+    """Give all files to root of this namespace.
+    Outside it, an ordinary user cannot delete those of subordinate users."""
     for _, directories, files, fd in os.fwalk(folder):
         for name in (".", *directories, *files):
             with suppress(OSError):

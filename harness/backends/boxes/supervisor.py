@@ -1,9 +1,9 @@
 """The supervisor: the parent of all processes of a run in boxes, in its own namespaces.
 
-It consists of two processes, because only the children of the process that creates a pid namespace are inside it. The outer
-process waits, and the inner one is process 1 of the run. When the harness dies, even by SIGKILL, the kernel kills both, and
-with them every process in the namespace. Mounts and devices disappear with the last process. ``KILLS=100 pytest
-tests/harness/backends/boxes/test_cleanup.py`` checks this by killing the harness at random moments.
+It consists of two processes, because only the children of the process that creates a pid namespace are inside it. The
+outer process waits, and the inner one is process 1 of the run. When the harness dies, even by SIGKILL, the kernel kills
+both, and with them every process in the namespace. Mounts and devices disappear with the last process.
+``KILLS=100 pytest tests/harness/backends/boxes/test_cleanup.py`` checks this by killing the harness at random moments.
 """
 
 import fcntl
@@ -371,7 +371,8 @@ class SupervisorError(HarnessFault):
 
 
 class Supervisor(LauncherHandle):
-    """The harness's handle on the supervisor process. Its methods raise SupervisorError if the supervisor has exited."""
+    """The harness's handle on the supervisor process.
+    Its methods raise SupervisorError if the supervisor has exited."""
 
     exit_s = 1.0
 

@@ -73,8 +73,14 @@ class Switch:
     # -- packets ------------------------------------------------------------------------------------------------------
 
     def _forward(self) -> None:
-        device, view, ids, by_link = self.detour, memoryview(self._buffer), self.ids, self.links.by_link
-        buffers, readv, write, addresses_of = (self._buffer,), os.readv, os.write, _ADDRESSES.unpack_from
+        device = self.detour
+        view = memoryview(self._buffer)
+        ids = self.ids
+        by_link = self.links.by_link
+        buffers = (self._buffer,)
+        readv = os.readv
+        write = os.write
+        addresses_of = _ADDRESSES.unpack_from
         try:
             for _ in range(PACKETS_AT_ONCE):
                 size = readv(device, buffers)

@@ -18,10 +18,21 @@ from harness.backends.boxes.disk.protocol import SYNC_ALL
 
 _CALLS = {"x86_64": (0xC000003E, 317, 162, 306), "aarch64": (0xC00000B7, 277, 81, 267)}
 """Machine -> its audit architecture, and the numbers of seccomp, sync and syncfs."""
-_LOAD, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
-_ALLOW, _NOTIFY = 0x7FFF0000, 0x7FC00000
-_SET_FILTER, _NO_MITIGATIONS, _NEW_LISTENER, _ONLY_KILL_INTERRUPTS = 1, 4, 8, 32
-_RECEIVE, _SEND, _CONTINUE = 0xC0502100, 0xC0182101, 1
+_LOAD = 0x20
+_JUMP_IF_EQUAL = 0x15
+_RETURN = 0x06
+
+_ALLOW = 0x7FFF0000
+_NOTIFY = 0x7FC00000
+_SET_FILTER = 1
+_NO_MITIGATIONS = 4
+_NEW_LISTENER = 8
+_ONLY_KILL_INTERRUPTS = 32
+
+_RECEIVE = 0xC0502100
+_SEND = 0xC0182101
+_CONTINUE = 1
+
 _NOTIFICATION = struct.Struct("=QIIiIQ6Q")
 """id, pid, flags, system call, architecture, instruction pointer, arguments"""
 _RESPONSE = struct.Struct("=QqiI")
@@ -88,7 +99,8 @@ def sync_disk(disk: int) -> int:
 
 
 def _is_elsewhere(pid: int, fd: int, disk: int) -> bool:
-    """Whether the process's ``fd`` is on another file system than ``disk``. False if unknown: an extra sync is harmless."""
+    """Whether the process's ``fd`` is on another file system than ``disk``.
+    False if unknown: an extra sync is harmless."""
     try:
         return Path(f"/proc/{pid}/fd/{fd}").stat().st_dev != os.fstat(disk).st_dev
     except OSError:

@@ -1,7 +1,7 @@
 """The harness's side of the backend `virtual`. It implements ``contract.BlackBoxBackend`` by calling a tracer process.
 
-The clients' reports are read only at multiples of ``GRID_NS``. What the harness knows at a given virtual time is therefore
-independent of the step sizes that led there, and a stored plan replays exactly.
+The clients' reports are read only at multiples of ``GRID_NS``. What the harness knows at a given virtual time is
+therefore independent of the step sizes that led there, and a stored plan replays exactly.
 """
 
 import os
@@ -152,7 +152,8 @@ class VirtualBackend:
         )
 
     def _call(self, request: Request) -> Any:
-        """Forward a method call on ``_simulation`` to the tracer, and process the events and exits that happened during it."""
+        """Forward a method call on ``_simulation`` to the tracer,
+        and process the events and exits that happened during it."""
         if self._tracer is None:
             raise BackendError("the tracer has ended")
         try:
@@ -256,11 +257,13 @@ class VirtualBackend:
         self._code.watch(self._watched)
 
     def survey_code(self, skip: Collection[str] | None) -> None:
-        """Record when each node first runs each line of the system's own code, except those in ``skip``. None stops this."""
+        """Record when each node first runs each line of the system's own code, except those in ``skip``.
+        None stops this."""
         self._code.survey(skip)
 
     def code_hits(self) -> list[tuple[int, int, str]]:
-        """Return each (time, node, site) that ``survey_code`` has recorded since the last call, with ``now_ns`` times."""
+        """Return each (time, node, site) that ``survey_code`` has recorded since the last call,
+        with ``now_ns`` times."""
         return [(time_ns - self.started_ns, node, site) for time_ns, node, site in self._code.hits()]
 
     def fault_begins(self) -> None:

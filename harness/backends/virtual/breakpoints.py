@@ -1,8 +1,9 @@
 """The tracer's side of breakpoints on source lines. It knows only file offsets; ``code_sites.py`` maps them to lines.
 
-A breakpoint replaces one byte in a process's memory. A hit takes no virtual time, lets no other thread run and is not logged,
-so it cannot change a run. Coverage breakpoints fire once per run, survey breakpoints (which find candidate triggers) once per
-node, and watched breakpoints (armed triggers) every time. A breakpoint that is no longer needed stays until it is hit.
+A breakpoint replaces one byte in a process's memory. A hit takes no virtual time, lets no other thread run and is not
+logged, so it cannot change a run. Coverage breakpoints fire once per run, survey breakpoints (which find candidate
+triggers) once per node, and watched breakpoints (armed triggers) every time. A breakpoint that is no longer needed
+stays until it is hit.
 
 In a JVM the byte is the flag of a probe (``java_agent.py``), and not an instruction.
 """
@@ -86,7 +87,8 @@ class Breakpoints:
             self._plant_new(process)
 
     def on_trap(self, thread: Thread, before_waiting: Callable[[Thread], object]) -> Waiting:
-        """Handle a SIGTRAP. Returns 0 if it was a breakpoint and the thread can continue, or else the status of its stop."""
+        """Handle a SIGTRAP. Returns 0 if it was a breakpoint and the thread can continue,
+        or else the status of its stop."""
         thread.load_registers()
         request = self.java.request_of(thread)
         if request is None:
@@ -177,8 +179,8 @@ class Breakpoints:
                 write_breakpoints(process, mapping, mapping.image.wanted(process.machine.number))
 
     def _scan(self, process: Process) -> list[Mapping]:
-        """Find the mapped binaries that get breakpoints; none if the executable itself is excluded. Files are opened through
-        /proc, because the node may have its own root directory."""
+        """Find the mapped binaries that get breakpoints; none if the executable itself is excluded. Files are opened
+        through /proc, because the node may have its own root directory."""
         if process.machine.number < 0:
             return []
         proc = f"/proc/{process.threads[0].tid}"

@@ -1,7 +1,7 @@
 """A node's disk: a tmpfs folder that the program uses directly, mirrored in the disk model of the backend `boxes`.
 
-The model (``Volume``) tracks unsynced changes. Each of its backing files is a hard link to the program's file, so the program
-sees the model's writes. After a power cut, the folder is rebuilt from the state that survives in the model.
+The model (``Volume``) tracks unsynced changes. Each of its backing files is a hard link to the program's file, so the
+program sees the model's writes. After a power cut, the folder is rebuilt from the state that survives in the model.
 """
 
 from __future__ import annotations
@@ -83,7 +83,8 @@ class Disk:
             machine.scheduler.report(machine.number, site)
 
     def inode(self, number: int) -> Inode | None:
-        """Return the model's inode for a real inode number; None if the file has no name and a power cut cannot restore one."""
+        """Return the model's inode for a real inode number;
+        None if the file has no name and a power cut cannot restore one."""
         inode = self._inodes.get(number)
         return inode if inode is not None and (inode.links or inode.undo_links) else None
 
@@ -115,7 +116,8 @@ class Disk:
     # -- names
 
     def adopt(self, folder: Inode, name: bytes, path: bytes) -> None:
-        """Add a directory entry that the program has just created to the model. ``path``: the entry as the node sees it."""
+        """Add a directory entry that the program has just created to the model.
+        ``path``: the entry as the node sees it."""
         status = os.lstat(path)
         if name in folder.entries:
             return
@@ -149,7 +151,8 @@ class Disk:
         self.volume.all_synced()
 
     def volume_path(self, image: Root, directory: bytes) -> bytes:
-        """Translate a directory on one of the image's volumes to its path below ``folder``, where the model knows it."""
+        """Translate a directory on one of the image's volumes to its path below ``folder``,
+        where the model knows it."""
         seen = _resolved(directory)
         for volume, place in image.volumes.items():
             if seen.is_relative_to(volume):
@@ -222,7 +225,8 @@ class Disk:
                 file.has_unreported_error = True
 
     def evict_closed_files(self) -> None:
-        """Drop the cached state of the ``failed`` files that nobody has open, so that they have their on-disk size again."""
+        """Drop the cached state of the ``failed`` files that nobody has open,
+        so that they have their on-disk size again."""
         still_open = self.open_inodes() | self.mappings.copies.keys() if self.failed else set()
         for inode in (one for one in self.failed if one not in still_open and one.links):
             self.volume.evict(inode)
@@ -316,7 +320,8 @@ class Disk:
 
 
 class DiskFile(Description):
-    """A file or folder on the node's disk. ``own_fd`` is the tracer's duplicate of its descriptor, with a shared position."""
+    """A file or folder on the node's disk.
+    ``own_fd`` is the tracer's duplicate of its descriptor, with a shared position."""
 
     def __init__(self, disk: Disk, own_fd: int, number: int) -> None:
         self.disk = disk

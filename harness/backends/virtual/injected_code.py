@@ -1,7 +1,8 @@
-"""The machine code that every traced process maps: the clock functions of ``clock.py``, and the stubs of ``shortcuts.py``.
+"""The machine code that every traced process maps: the clock functions of ``clock.py``,
+and the stubs of ``shortcuts.py``.
 
-It uses three consecutive pages: the code, data shared with the tracer, and a per-process table of shortcuts (fast paths).
-Its source is ``assembly/injected_code.s``. The assembled bytes are stored, so that users need no assembler.
+It uses three consecutive pages: the code, data shared with the tracer, and a per-process table of shortcuts (fast
+paths). Its source is ``assembly/injected_code.s``. The assembled bytes are stored, so that users need no assembler.
 """
 
 import json
@@ -12,11 +13,13 @@ from harness.backends.virtual.x86_64 import PAGE
 
 CODE = 0x7FFF_F810_0000
 """The address of the first page: between the libraries and the stack, where the sanitizers accept program memory."""
-DATA, SHORTCUTS = CODE + PAGE, CODE + 2 * PAGE
+DATA = CODE + PAGE
+SHORTCUTS = CODE + 2 * PAGE
 NOW, MONOTONIC_OFFSET, WALL_OFFSET, SLICE_END, DEFERRED_BYTES, DEFERRABLE_CALLS = range(6)
 """Indexes of the 64-bit words in the shared page."""
 DEFERRED = DATA + 64
-"""The rest of the shared page queues calls for the tracer to execute later: each a ``DEFERRED_CALL``, plus a write's data."""
+"""The rest of the shared page queues calls for the tracer to execute later: each a ``DEFERRED_CALL``,
+plus a write's data."""
 DEFERRED_CALL = struct.Struct("qq")
 """The header of a deferred call: (descriptor, length) for a write, or (address, -1) for a futex wake."""
 DIRECT_READ, DEFERRED_WRITE = 1, 2

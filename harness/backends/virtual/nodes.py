@@ -1,4 +1,5 @@
-"""The harness's view of a node in virtual time: it starts and stops the node's programs, and explains why one has ended."""
+"""The harness's view of a node in virtual time: it starts and stops the node's programs,
+and explains why one has ended."""
 
 from __future__ import annotations
 
@@ -34,7 +35,8 @@ if TYPE_CHECKING:
 INHERITED = re.compile(
     r"HOME|USER|LD_LIBRARY_PATH|PYTHONPATH|PYTHONHOME|JAVA_HOME|CLASSPATH|NODE_PATH|(A|T|UB|M)SAN_OPTIONS"
 )
-"""The environment variables that nodes inherit from the harness. Any other would make a replay depend on the user's shell."""
+"""The environment variables that nodes inherit from the harness.
+Any other would make a replay depend on the user's shell."""
 FIXED = {"LANG": "C.UTF-8", "TZ": "UTC", "LSAN_OPTIONS": "detect_leaks=0", **x86_64.HIDE_RDRAND_FROM_OPENSSL}
 """Variables that every node gets. LeakSanitizer is off because it needs ptrace for itself."""
 FOR_CLIENTS = {"PYTHONDONTWRITEBYTECODE": "1", "JAVA_TOOL_OPTIONS": "-XX:+PerfDisableSharedMem"}
@@ -49,7 +51,8 @@ def inherited_environment() -> dict[str, str]:
 
 
 def padded_path(path: str) -> str:
-    """Pad PATH to a fixed length with a missing directory. Its length affects a program's memory layout, and so the run."""
+    """Pad PATH to a fixed length with a missing directory.
+    Its length affects a program's memory layout, and so the run."""
     return f"{path}:/nonexistent".ljust((len(path) // PATH_STEP + 1) * PATH_STEP + 16, "/")
 
 
@@ -85,7 +88,8 @@ class VirtualNode:
 
     @property
     def up(self) -> bool:
-        """Whether a process runs. The node also counts as up if a fault has stopped a named process, not the whole node."""
+        """Whether a process runs. The node also counts as up if a fault has stopped a named process,
+        not the whole node."""
         return any(part.alive or (name and part.kept_down and not self.stopping) for name, part in self.parts.items())
 
     @property
@@ -127,7 +131,8 @@ class VirtualNode:
             in_own_folder = ("/" in first and first[0] != "/") or first.startswith(str(FOLDERS))
             if not (self.container or in_own_folder) and not shutil.which(first, path=process.environment["PATH"]):
                 return {"error": f"the program {first!r} was not found"}
-            part, source = self.parts[name], source_name(self.name, name)
+            part = self.parts[name]
+            source = source_name(self.name, name)
             part.starts += 1
             part.alive = True
             part.expected_to_die = part.kept_down = False
@@ -186,7 +191,8 @@ class VirtualNode:
             part.expected_to_die, part.kept_down = True, bool(process)
 
     def on_process_end(self, ended: Ended, note: Note) -> None:
-        """Raises CannotRun if the likely cause of the exit is an unsupported system call or a disk that is too small."""
+        """Raises CannotRun if the likely cause of the exit is an unsupported system call or a disk that is too
+        small."""
         part = self.parts[ended.program]
         part.alive = bool(ended.left)
         part.exit_code = part.exit_code or ended.code

@@ -1,7 +1,7 @@
 """The tracer's interface: the methods that the harness may call in the tracer process.
 
-Each declaration takes its signature from the real method, so mypy checks both the callers and the tracer. Importing this
-module loads the tracer's code, which needs Linux.
+Each declaration takes its signature from the real method, so mypy checks both the callers and the tracer. Importing
+this module loads the tracer's code, which needs Linux.
 """
 
 from collections.abc import Callable

@@ -22,12 +22,14 @@ from harness.record import assertions
 
 CLOCK = FOLDERS / ".clock" / "pages"
 ASSERTIONS = FOLDERS / assertions.FOLDER
-_GET_FLAGS, _RUNNING = 0x8913, 0x40
+_GET_FLAGS = 0x8913
+_RUNNING = 0x40
 _NAMESPACES = {"net": Space.NETWORK, "uts": Space.HOST_NAME, "ipc": Space.IPC, "mnt": Space.MOUNTS}
 
 
 def prepare(directory: Path, processors: int) -> None:
-    """Set up the mounts of the tracer, which is PID 1 of its namespace. ``directory`` is the run directory. Raises OSError."""
+    """Set up the mounts of the tracer, which is PID 1 of its namespace. ``directory`` is the run directory.
+    Raises OSError."""
     mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
     socket.sethostname("clients")
     _replace_run(directory)
@@ -88,7 +90,8 @@ def _home(name: str) -> Path:
 
 
 class Box:
-    """The namespaces of one node. Its network interface carries no packets: it only lets programs see the node's address."""
+    """The namespaces of one node. Its network interface carries no packets: it only lets programs see the node's
+    address."""
 
     def __init__(self, name: str, address: str, image: Root | None = None) -> None:
         """Call this after ``make_disk`` for this node, and before ``mount_disk`` for any node."""
@@ -157,7 +160,8 @@ class Box:
 
 
 def _wait_for_interface(any_socket: int) -> None:
-    """Wait until the link is up, and disable IPv6. The kernel sets up both asynchronously, which no program may observe."""
+    """Wait until the link is up, and disable IPv6. The kernel sets up both asynchronously,
+    which no program may observe."""
     with suppress(FileNotFoundError):
         Path(f"/proc/sys/net/ipv6/conf/{DEVICE}/disable_ipv6").write_text("1")
     request = DEVICE.encode().ljust(40, b"\0")

@@ -282,9 +282,12 @@ class Supervisor:
 
     # -- running a thread
 
-    def _run_thread(self, thread: Thread) -> Waiting:
+    def _run_thread(self, thread: Thread) -> Waiting:  # noqa: C901
         """The thread's coroutine: resume it, handle its next call or stop, and repeat.
-        This hot path uses local variables."""
+
+        This loop runs once for every traced system call, so it uses local variables and is not split into methods.
+        ``python -m benchmarks virtual`` measures the cost of a call.
+        """
         machine = thread.machine
         scheduler = self.scheduler
         watchdog = self.watchdog
@@ -304,6 +307,7 @@ class Supervisor:
         preempt_at = self._next_preemption(machine, logged)
         same_slice = False
         while True:
+            # Resume the thread, and wait until it makes a call or stops.
             if not same_slice:
                 words[NOW] = now = scheduler.now
                 words[SLICE_END] = now + (SLICE_NS if thread.yield_streak < LONG_SPIN else _varied_slice_ns(thread))
@@ -320,9 +324,10 @@ class Supervisor:
                 ioctl(listener, SEND, response)
             received[:] = EMPTY
             try:
-                stop = (
-                    self._wait(thread) if watchdog.child_changed else interruptible_ioctl(listener, RECEIVE, received)
-                )
+                if watchdog.child_changed:  # noqa: SIM108 (too long for one line)
+                    stop = self._wait(thread)
+                else:
+                    stop = interruptible_ioctl(listener, RECEIVE, received)
             except OSError:
                 stop = self._wait(thread)
             watchdog.running = None
@@ -336,17 +341,21 @@ class Supervisor:
                     return
                 continue
 
+            # Handle the call, whose six arguments are a to f.
             thread.notification, number, a, b, c, d, e, f = unpack(received)
             if number in _OUTSIDE_SCHEDULE:
-                result, same_slice = self._answer_at_once(thread, number, a, b, c, d, e), True
+                result = self._answer_at_once(thread, number, a, b, c, d, e)
+                same_slice = True
                 continue
             if words[DEFERRED_BYTES]:
                 logged += complete_deferred(thread)
-            thread.number, thread.spins = number, 0
+            thread.number = number
+            thread.spins = 0
             thread.calls += 1
             if logged >= preempt_at or unlogged >= UNLOGGED_BEFORE_YIELD:
                 yield from self._preempt(thread, logged >= CALLS_BEFORE_YIELD or unlogged >= UNLOGGED_BEFORE_YIELD)
-                logged, unlogged = logged % CALLS_BEFORE_YIELD, 0
+                logged %= CALLS_BEFORE_YIELD
+                unlogged = 0
                 preempt_at = self._next_preemption(machine, logged)
             try:
                 result = process.handlers.get(number, refuse)(thread, a, b, c, d, e, f)
@@ -361,6 +370,8 @@ class Supervisor:
                 result = self._error_result(thread, error)
             if not thread.alive:
                 return
+
+            # Record it.
             if self.print_call is not None:
                 self.print_call(thread, (a, b, c, d, e, f), result)
             if result is UNLOGGED:

@@ -1,8 +1,8 @@
 """Threads and processes of the programs under test, and what the tracer can do to them.
 
 A thread that is not running is parked in one of two ways. It waits for the answer to a seccomp notification
-(``notification`` is its id), or it is in a ptrace stop. Notifications are the fast path; ptrace is needed for registers,
-signals, and the creation and exit of threads.
+(``notification`` is its id), or it is in a ptrace stop. Notifications are the fast path; ptrace is needed for
+registers, signals, and the creation and exit of threads.
 """
 
 from __future__ import annotations
@@ -79,7 +79,8 @@ class _Signed(dict[int, int]):
 
 
 signed = _Signed({small: small for small in range(1024)}).__getitem__
-"""Decode a system call argument of type int, ignoring the register's upper half. Small values are a fast dict lookup."""
+"""Decode a system call argument of type int, ignoring the register's upper half.
+Small values are a fast dict lookup."""
 
 
 def bit(number: int) -> int:
@@ -281,7 +282,8 @@ class Thread:
         self.wait_until_asleep()
 
     def wait_until_asleep(self) -> None:
-        """Wait until the thread sleeps again. A signal wakes it briefly, and kernels before 6.17 drop an answer sent then."""
+        """Wait until the thread sleeps again.
+        A signal wakes it briefly, and kernels before 6.17 drop an answer sent then."""
         while DROPS_EARLY_ANSWERS and self.state() == "R":
             os.sched_yield()
 

@@ -1,7 +1,7 @@
 """The launcher process, and the tracer that it forks for each run.
 
-The launcher has imported all that a tracer and the clients need, so a run starts in milliseconds. It never changes after that,
-and runs without address randomization, so every tracer and every client process begins in the same state.
+The launcher has imported all that a tracer and the clients need, so a run starts in milliseconds. It never changes
+after that, and runs without address randomization, so every tracer and every client process begins in the same state.
 """
 
 import gc
@@ -99,8 +99,8 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
 
 
 def _pin_to_core(claim: socket.socket, starter: int) -> None:
-    """Pin the tracer to one core, which is fastest because it takes turns with its tracees. Binding ``claim`` to a name tells
-    other runs that the core is in use."""
+    """Pin the tracer to one core, which is fastest because it takes turns with its tracees. Binding ``claim`` to a name
+    tells other runs that the core is in use."""
     cores = sorted(os.sched_getaffinity(0))
     with open("/proc/self/stat", "rb") as status:  # noqa: PTH123
         _, _, after_name = status.read().rpartition(b")")

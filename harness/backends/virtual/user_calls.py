@@ -19,7 +19,8 @@ from harness.backends.virtual.tracee import Thread, signed
 from harness.backends.virtual.x86_64 import NUMBERS
 
 GROUPS_MAX = 65_536
-_NO_FOLLOW, _EMPTY_PATH = 0x100, 0x1000
+_NO_FOLLOW = 0x100
+_EMPTY_PATH = 0x1000
 _CAP_SETGID = 1 << 6
 
 
@@ -63,7 +64,8 @@ def _set_supplementary(thread: Thread, size: int, address: int, *_: int) -> int:
 
 
 def _get_supplementary(thread: Thread, size: int, address: int, *_: int) -> int:
-    groups, room = _identity(thread).supplementary, signed(size)
+    groups = _identity(thread).supplementary
+    room = signed(size)
     if room and room < len(groups):
         return -errno.EINVAL
     if room:
@@ -79,7 +81,8 @@ def _set_capabilities(thread: Thread, header: int, address: int, *_: int) -> Non
 
 
 def _set_owner(thread: Thread, status: os.stat_result, user: int, group: int) -> int:
-    identity, file = _identity(thread), (status.st_dev, status.st_ino)
+    identity = _identity(thread)
+    file = (status.st_dev, status.st_ino)
     old = thread.machine.file_owners.get(file, identity.owner)
     new = Owner(updated(old.user, user & UNCHANGED), updated(old.group, group & UNCHANGED))
     if not identity.privileged:

@@ -1,4 +1,5 @@
-"""Rewrite the violations of a black-box run so that each names its anomaly, operations and nodes, and the faults around it.
+"""Rewrite the violations of a black-box run so that each names its anomaly, operations and nodes,
+and the faults around it.
 
 Rule ids never change here. The checker's own sentence is kept in ``details["proof"]``.
 """
@@ -21,8 +22,15 @@ from harness.checkers.recording import InjectedFault, Op, Recording, event_of, s
 from harness.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
 from nemesis.verification import PASSED
 
-LOST, STALE, DIRTY, DUPLICATE = "Lost write", "Stale read", "Dirty read", "Duplicate"
-DIVERGENCE, SPLIT_BRAIN, GARBAGE = "Divergence", "Split brain", "Garbage read"
+LOST = "Lost write"
+STALE = "Stale read"
+DIRTY = "Dirty read"
+DUPLICATE = "Duplicate"
+
+DIVERGENCE = "Divergence"
+SPLIT_BRAIN = "Split brain"
+GARBAGE = "Garbage read"
+
 _BY_RULE = {
     **dict.fromkeys(("aborted-read", "G1a"), (DIRTY, "a read returned the value of a write that had failed")),
     "G1b": (DIRTY, "a transaction read an intermediate value of another"),
@@ -203,8 +211,11 @@ class Explainer:
         return found
 
     def _explain_miss(self, key: KeyHistory, miss: Miss) -> Explanation:
-        """Classify a miss: a stale read if the value appears again, a lost write only given evidence that the value is gone."""
-        newer, read, seen = miss.newer.op, miss.read.op, miss.last_seen
+        """Classify a miss: a stale read if the value appears again,
+        a lost write only given evidence that the value is gone."""
+        newer = miss.newer.op
+        read = miss.read.op
+        seen = miss.last_seen
         split = self._split_brain(newer, read)
         if seen and self._is_final(seen.op) and self._is_final(read) and not key.caught_up(miss):
             if miss.write and miss.write.op.type == "ok":
@@ -227,7 +238,8 @@ class Explainer:
         return Explanation(anomaly, _describe_miss(key, miss) + more, [newer, read])
 
     def _stays_missing(self, key: KeyHistory, miss: Miss) -> bool:
-        """Whether a compare-and-set succeeded on the older value, or a read returned it after the node had time to catch up."""
+        """Whether a compare-and-set succeeded on the older value,
+        or a read returned it after the node had time to catch up."""
         run, newer_ns = self._run, miss.newer.op.start_ns
         changes_ns = [fault.end_ns for fault in run.faults if fault.kind in (*causes.CRASHES, *causes.ISOLATING)]
         changes_ns += [time_ns for time_ns, _ in run.leaders]
@@ -242,11 +254,15 @@ class Explainer:
         return bool(final_reads) and op.start_ns + self._case.started_ns >= final_reads[0].time_ns
 
     def _could_be_lost(self, miss: Miss) -> bool:
-        """Whether a crash or failover could have lost the value. If not, it may just have been overwritten before any read."""
-        run, newer, read = self._run, miss.newer.op, miss.read.op
+        """Whether a crash or failover could have lost the value.
+        If not, it may just have been overwritten before any read."""
+        run = self._run
+        newer = miss.newer.op
+        read = miss.read.op
         if _builds_on(read):
             return True
-        old, new = run.leader_at(newer.start_ns), run.leader_at(read.time_ns + _FAILOVER_NOTICED_NS)
+        old = run.leader_at(newer.start_ns)
+        new = run.leader_at(read.time_ns + _FAILOVER_NOTICED_NS)
         between = [fault for fault in run.faults if fault.start_ns <= read.time_ns and fault.end_ns >= newer.start_ns]
         crashes = [fault for fault in between if fault.kind in causes.CRASHES and fault.start_ns >= newer.start_ns]
         if any(crash.hit(newer.node) or (old and crash.hit(old)) for crash in crashes):
@@ -256,7 +272,8 @@ class Explainer:
         return any(one.kind in causes.ISOLATING and one.hit(newer.node) and not one.hit(read.node) for one in between)
 
     def _split_brain(self, one: Op, other: Op) -> InjectedFault | None:
-        """A partition between the two nodes during which both acknowledged writes and the leader did not stay the same."""
+        """A partition between the two nodes during which both acknowledged writes and the leader did not stay the
+        same."""
         run = self._run
         for fault in run.faults:
             apart = len(fault.groups) > 1 and not any(one.node in side and other.node in side for side in fault.groups)
@@ -281,14 +298,17 @@ def _writes(op: Op) -> bool:
 
 
 def _in_seconds(reason: str) -> str:
-    """Convert a proof's times from milliseconds, which suit history files, to the seconds that a run's other times use."""
+    """Convert a proof's times from milliseconds, which suit history files,
+    to the seconds that a run's other times use."""
     return re.sub(r"\b(at|from) (\d+\.\d{3}) ms\b", lambda time: f"{time[1]} {float(time[2]) / 1e3:.6f} s", reason)
 
 
 def _default_anomaly(violation: Violation, ops: Sequence[Op]) -> str:
     if "stale read:" in violation.sentence:
         return STALE
-    return "Mutual exclusion violation" if any(op.f == "acquire" for op in ops) else "Consistency violation"
+    if any(op.f == "acquire" for op in ops):
+        return "Mutual exclusion violation"
+    return "Consistency violation"
 
 
 def _describe_op(op: Op) -> str:

@@ -1,7 +1,7 @@
 """Assertions in the program itself, written in the JSON-lines format of the Antithesis SDKs.
 
-A `sometimes` or `reachable` assertion that never held does not fail a run: it shows what the run did not reach. The summary
-lists these, and a campaign adds them up over its runs.
+A `sometimes` or `reachable` assertion that never held does not fail a run: it shows what the run did not reach. The
+summary lists these, and a campaign adds them up over its runs.
 
 Rules
 -----
@@ -59,7 +59,7 @@ def check(case: Case) -> CheckResult | None:
     never = [label for label, times in times_held.items() if not times and label.partition(": ")[2] not in violations]
     stats = {"assertions": len(names), "never_held": never, "reached": dict(times_held)}
     if unreadable and not violations:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, unreadable[0], (), stats, ABOUT)
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, summary=unreadable[0], violations=(), stats=stats, about=ABOUT)
     summary = f"none of {len(names):,} failed"
     if never:
         more = [f"{len(never) - MAX_NAMED} more"] if len(never) > MAX_NAMED else []
@@ -79,19 +79,22 @@ def _reports_injected_error(case: Case, seen: Seen) -> bool:
 def _assertions(case: Case, unreadable: list[str]) -> Iterator[Seen]:
     for name, incarnation, text in recorded_lines(case.run.directory):
         try:
-            if (assertion := parse(text)) is not None:
+            assertion = parse(text)
+            if assertion is not None:
                 yield assertion, name, incarnation, None
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             if text.endswith(b"\n") and KEY.encode() in text:
                 unreadable.append(f"{FOLDER}/{name}.{incarnation}.jsonl has a line that cannot be read: {error}")
     for line in (line for file in case.logs.files if KEY in file.text for line in file.lines if KEY in line.text):
         with suppress(msgspec.DecodeError):  # any text may mention the key
-            if (assertion := parse(line.text[max(0, line.text.find("{")) :])) is not None:
+            assertion = parse(line.text[max(0, line.text.find("{")) :])
+            if assertion is not None:
                 yield assertion, line.source, line.incarnation, line
     for path in sorted((case.run.directory / "logs").glob("clients-*.log")):
         for text in (text for text in path.read_bytes().splitlines() if KEY.encode() in text):
             with suppress(msgspec.DecodeError, UnicodeDecodeError):
-                if (assertion := parse(text[max(0, text.find(b"{")) :])) is not None:
+                assertion = parse(text[max(0, text.find(b"{")) :])
+                if assertion is not None:
                     yield assertion, path.stem, 1, None
 
 

@@ -16,9 +16,13 @@ def check(case: Case) -> CheckResult:
     problems = [problem for part in ("history", "faults", "end") for problem in case.problems[part]]
     if problems:
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, f"{problems[0]}{more}", (), counts, ABOUT)
+        return CheckResult(
+            NAME, Verdict.INCONCLUSIVE, summary=f"{problems[0]}{more}", violations=(), stats=counts, about=ABOUT
+        )
     if not case.calls:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the history is empty", (), counts, ABOUT)
+        return CheckResult(
+            NAME, Verdict.INCONCLUSIVE, summary="the history is empty", violations=(), stats=counts, about=ABOUT
+        )
     summary = f"{len(case.calls):,} operations, {types['ok']:,} succeeded"
     coverage = all_of(len(case.calls), "operations")
     return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage)

@@ -1,8 +1,8 @@
 """Convergence: where reads may be stale, all nodes must agree in the end.
 
-The history alone cannot show this, because a write with an unknown outcome may take effect between two final reads. But the
-harness repeats the final reads until they agree or the recovery time is over. Nodes that gave the same differing answers in
-the last two rounds have diverged.
+The history alone cannot show this, because a write with an unknown outcome may take effect between two final reads. But
+the harness repeats the final reads until they agree or the recovery time is over. Nodes that gave the same differing
+answers in the last two rounds have diverged.
 """
 
 from bisect import bisect_right
@@ -59,7 +59,8 @@ def _rounds(case: Case, starts_ns: list[int], end_ns: int) -> list[Round]:
 
 def _violation(case: Case, one: Call, other: Call, waited_ns: int) -> Violation:
     run = Recording(case)
-    first, second = run.operation(one), run.operation(other)
+    first = run.operation(one)
+    second = run.operation(other)
     text = (
         f"the nodes still disagree on {one.key or 'the data'} after {seconds(waited_ns)} without writes or faults: "
         f"{first.node} returns {_own_part(one.result, other.result)}, but {second.node} {_own_part(other.result, one.result)}"

@@ -1,11 +1,12 @@
 """Crashes: no node reports a bug in its output, exits on its own or fails to restart.
 
-A node may stop deliberately, even with a panic, after an injected I/O error or on a damaged disk. It may exit with code 0,
-or fail to start once while faults are active. `System.expected_errors` excuses other lines and exits.
+A node may stop deliberately, even with a panic, after an injected I/O error or on a damaged disk. It may exit with code
+0, or fail to start once while faults are active. `System.expected_errors` excuses other lines and exits.
 
 Rules
 -----
-* crash/panic: no node prints a panic, a fatal runtime error, or an uncaught programming error that ends a thread or task.
+* crash/panic: no node prints a panic, a fatal runtime error,
+  or an uncaught programming error that ends a thread or task.
 * crash/assertion: no node prints a failed assertion.
 * crash/sanitizer: no node prints a report of a sanitizer or race detector.
 * crash/unprovoked: no node exits with an error or dies of a signal that the harness did not send.
@@ -86,7 +87,8 @@ def _excused(case: Case, ended: Exit, expected: re.Pattern[str] | None) -> bool:
 
 def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
     """Whether the process exited during a restart, before it served any client."""
-    exit_ns, node = ended.time_ns + case.started_ns, ended.node.partition(".")[0]
+    exit_ns = ended.time_ns + case.started_ns
+    node = ended.node.partition(".")[0]
     down_ns, up_ns = max((span for span in restarts(case, ended.node) if span[0] < exit_ns), default=(None, None))
     if down_ns is None or up_ns is None or exit_ns - up_ns > START_NS:
         return False
@@ -96,7 +98,8 @@ def _exited_while_starting(case: Case, run: Recording, ended: Exit) -> bool:
 
 
 def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation | None:
-    """If the node's last starts all failed, including one after the faults were healed, report the first of these failures."""
+    """If the node's last starts all failed, including one after the faults were healed,
+    report the first of these failures."""
     failed = list(takewhile(lambda one: _exited_while_starting(case, run, one), reversed(exits)))[::-1]
     last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0) if failed else 0
     if not failed or case.healed_ns is None or failed[-1].time_ns + case.started_ns < last_down_ns:
@@ -113,7 +116,8 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
 
 def _crash(case: Case, run: Recording, exits: list[Exit], reported: list[Violation]) -> Violation | None:
     for ended in exits:
-        at_ns, node = ended.time_ns + case.started_ns, ended.node.partition(".")[0]
+        at_ns = ended.time_ns + case.started_ns
+        node = ended.node.partition(".")[0]
         if any(node in report.agents and abs(at_ns - report.time_ns) < SAME_CRASH_NS for report in reported):
             continue
         signalled = ended.code is not None and (ended.code < 0 or ended.code in _MEMORY_ERRORS)

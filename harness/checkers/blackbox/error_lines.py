@@ -13,7 +13,10 @@ HINT = re.compile(
     r'err|exception|fatal|panic|crit|severe|emer|ftl|traceback|\b[ef]\d{4}|": ?(?:"[ef]"|[56]0,)|\[e\]| # | e \|'
 )
 """Every line that ``error_at`` recognizes contains this once it is in lower case."""
-LONGEST_LINE, LONGEST_JSON, LONGEST_MESSAGE = 1000, 20_000, 160
+LONGEST_LINE = 1000
+LONGEST_JSON = 20_000
+LONGEST_MESSAGE = 160
+
 TRACEBACK_LINES = 200
 
 _ERROR_LEVELS = "error|erro|err|fatal|fata|ftl|panic|dpanic|critical|crit|severe|emerg|emer"
@@ -106,7 +109,9 @@ def _fields(line: str) -> dict[str, Any]:
             nested = fields.get("fields")  # Rust's tracing
             return fields | nested if isinstance(nested, dict) else fields
     fields = {key: value.strip('"') for key, value in _LOGFMT_FIELD.findall(line[:LONGEST_LINE])}
-    return fields if _first(fields, _LEVEL_KEYS) and _first(fields, _MESSAGE_KEYS + _ERROR_KEYS) else {}
+    if _first(fields, _LEVEL_KEYS) and _first(fields, _MESSAGE_KEYS + _ERROR_KEYS):
+        return fields
+    return {}
 
 
 def _first(fields: dict[str, Any], keys: Sequence[str]) -> str:
@@ -123,7 +128,8 @@ def _structured_error(fields: dict[str, Any]) -> str:
 
 
 def _text_error(line: str) -> str:
-    """The text after the line's level, if that is an error. Only the first level counts, as a message may quote another."""
+    """The text after the line's level, if that is an error.
+    Only the first level counts, as a message may quote another."""
     if redis := _REDIS_ERROR.match(line):
         return redis[1]
     level = _TEXT_LEVEL.search(line)

@@ -32,7 +32,8 @@ def note(case: Case, kind: str) -> dict[str, Any]:
 
 
 def verifications(case: Case) -> list[FaultEvent]:
-    """The fault log's closing row of each verification (the plan's ``verify`` steps, and the check after the final heal)."""
+    """The fault log's closing row of each verification (the plan's ``verify`` steps,
+    and the check after the final heal)."""
     return [row for row in case.faults if row.kind == VERIFY and "outcome" in row.evidence]
 
 
@@ -66,7 +67,8 @@ def _hits(row: FaultEvent, name: str) -> bool:
 
 
 def restarts(case: Case, name: str) -> list[tuple[int, int]]:
-    """(down, up) on the record's clock, for each time that the harness took the node down or restarted it after an exit."""
+    """(down, up) on the record's clock,
+    for each time that the harness took the node down or restarted it after an exit."""
     found: list[tuple[int, int]] = []
     down: dict[int, int] = {}
     exited_ns: int | None = None
@@ -88,8 +90,8 @@ def restarts(case: Case, name: str) -> list[tuple[int, int]]:
 def may_stop(case: Case, name: str, time_ns: int) -> bool:
     """Whether a disk fault excuses an exit of the node at ``time_ns`` (on the record's clock).
 
-    Disk damage excuses exits for the rest of the run. An I/O error that the node has hit excuses them until the fault has ended
-    and the harness has taken the node down again.
+    Disk damage excuses exits for the rest of the run. An I/O error that the node has hit excuses them until the fault
+    has ended and the harness has taken the node down again.
     """
     for begin in case.faults:
         if begin.edge != "begin" or begin.time_ns - _RECORDING_DELAY_NS > time_ns or not _hits(begin, name):

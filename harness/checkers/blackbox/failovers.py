@@ -1,7 +1,7 @@
 """Count failovers. This check never fails a run, but the summary of a passing run says if no failover happened.
 
-If the system names no leader, a failover is an outage of one node during which the other nodes first stop accepting writes,
-and then accept them again.
+If the system names no leader, a failover is an outage of one node during which the other nodes first stop accepting
+writes, and then accept them again.
 """
 
 import statistics
@@ -81,7 +81,8 @@ def _without_leader(case: Case) -> CheckResult:
 
 
 def _stall_ns(run: Recording, fault: InjectedFault, writes: list[Op]) -> int | None:
-    """How long after the fault began the other nodes resumed writes. 0: they never stalled; None: they never resumed."""
+    """How long after the fault began the other nodes resumed writes. 0: they never stalled;
+    None: they never resumed."""
     during = [op for op in writes if fault.start_ns < op.start_ns < fault.end_ns and not fault.hit(op.node)]
     served_ns = sorted(op.time_ns for op in during if op.type == "ok" and op.time_ns < fault.end_ns)
     for before_ns, after_ns in pairwise([fault.start_ns, *served_ns]):
@@ -116,7 +117,8 @@ def _failover_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:
 
 
 def _why_no_failover(case: Case, leader: FaultEvent) -> str:
-    """Say what the record shows. ``leader()`` is polled, so the record cannot show that a node was leader all the time."""
+    """Say what the record shows. ``leader()`` is polled,
+    so the record cannot show that a node was leader all the time."""
     name, interruption = ", ".join(leader.targets), _interruption(case, leader)
     seen = f"no failover was seen during the faults: {interruption or f'leader() named only {name}'}"
     if note(case, "workload").get("failover_s") == 0:

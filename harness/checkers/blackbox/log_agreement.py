@@ -2,12 +2,12 @@
 
 Rules
 -----
-* agreement/two-values: all log lines that match an `agreement` pattern with the same key have the same value, on all nodes and
-  across restarts.
-* agreement/two-claims: only one node logs a line that matches an `agreement` pattern without a value, for each key (one leader
-  per term).
-* agreement/decreased: a number that matches a `never_decreases` pattern never decreases on a node, unless the node lost its
-  disk.
+* agreement/two-values: all log lines that match an `agreement` pattern with the same key have the same value,
+  on all nodes and across restarts.
+* agreement/two-claims: only one node logs a line that matches an `agreement` pattern without a value,
+  for each key (one leader per term).
+* agreement/decreased: a number that matches a `never_decreases` pattern never decreases on a node,
+  unless the node lost its disk.
 * agreement/states-differ: after the faults are healed, `digest` returns the same value for all nodes.
 """
 
@@ -41,7 +41,8 @@ class _NotANumber(Exception):
 def claims(logs: Logs, pattern: str) -> list[Claim]:
     """What the nodes logged under one pattern, ordered by time."""
     compiled = re.compile(pattern)
-    keys, values = groups(compiled, "key"), groups(compiled, "value")
+    keys = groups(compiled, "key")
+    values = groups(compiled, "value")
     return [
         (line, _joined(match, keys), _joined(match, values) if values else None)
         for line, match in logs.search(compiled)
@@ -84,7 +85,7 @@ def check(case: Case) -> CheckResult | None:
         gaps.append(f"no log line matched {listed([repr(name) for name in matched])}; compare the patterns with logs/")
     stats: dict[str, Any] = {"matched_lines": dict(matched)}
     if gaps and not violations:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, gaps[0], (), stats, ABOUT)
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, summary=gaps[0], violations=(), stats=stats, about=ABOUT)
     compared = len(+matched) + settings.digest
     coverage = Coverage(
         compared, len(matched) + settings.digest, "invariants", why="no log line matched", optional=True
@@ -101,7 +102,9 @@ def _conflicts(run: Recording, name: str, found: Iterable[Claim]) -> Iterator[Vi
         if known == value or key in reported:
             continue
         reported.add(key)
-        what, one, two = f"{name} {key}".strip(), shortened(known, MAX_VALUE_LENGTH), shortened(value, MAX_VALUE_LENGTH)
+        what = f"{name} {key}".strip()
+        one = shortened(known, MAX_VALUE_LENGTH)
+        two = shortened(value, MAX_VALUE_LENGTH)
         if logged is None:
             text = f"{one} (at {seconds(before.time_ns)}) and {two} (at {seconds(line.time_ns)}) both claimed `{what}`"
             violation = run.violation(text, before, line, rule="agreement/two-claims", anomaly="Split brain")
@@ -171,7 +174,8 @@ def _digests(case: Case) -> tuple[list[Violation], str, str]:
             described = ", ".join(f"`{value}` on {listed(nodes)}" for value, (_, nodes) in sides)
             after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
             text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
-            rule, minority = "agreement/states-differ", tuple(by_size[0][1])
+            rule = "agreement/states-differ"
+            minority = tuple(by_size[0][1])
             return [Violation(rule, text, row.time_ns, agents=minority, values=values, anomaly="Divergence")], "", ""
         if len(nodes_by_digest) > 1 and row is rows[-1]:
             gap = "the state digests kept changing after the load stopped"

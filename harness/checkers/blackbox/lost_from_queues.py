@@ -1,7 +1,7 @@
 """Find values that a queue acknowledged but never delivered, although it was drained at the end.
 
-A dequeue that got no answer may have removed a value. So values count as lost only if more are missing than there were such
-dequeues.
+A dequeue that got no answer may have removed a value.
+So values count as lost only if more are missing than there were such dequeues.
 """
 
 from collections.abc import Iterable
@@ -19,14 +19,17 @@ def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:
     queues = sorted({call.key for call in enqueues} & last_of.keys())
     emptied = [last_of[queue] for queue in queues if last_of[queue].result is None]
     if not emptied:
-        return CheckResult(name, Verdict.INCONCLUSIVE, "no queue was drained at the end", (), {}, about)
+        return CheckResult(
+            name, Verdict.INCONCLUSIVE, summary="no queue was drained at the end", violations=(), stats={}, about=about
+        )
     acknowledged = [call for call in enqueues if call.type == "ok"]
     violations = [found for last in emptied for found in _lost(acknowledged, dequeues, last)]
     violations.sort(key=lambda one: -one.time_ns)
     stats = {"acknowledged_changes": len(acknowledged), "lost": len(violations)}
     undelivered = len(_undelivered(acknowledged, dequeues))
     summary = f"the final drain returned every remaining value ({len(acknowledged):,} enqueued)"
-    summary += f", except for {undelivered:,} that dequeues without an answer may have taken" if undelivered else ""
+    if undelivered:
+        summary += f", except for {undelivered:,} that dequeues without an answer may have taken"
     coverage = Coverage(len(acknowledged) - undelivered, len(acknowledged), "acknowledged writes")
     return conclude(name, about, case, ("history", "end"), violations, summary, stats, coverage)
 

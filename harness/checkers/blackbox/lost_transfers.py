@@ -1,7 +1,7 @@
 """Find transfers that a bank lost or applied twice. Its total does not show them.
 
-From the first read to a final one, the balances must change by all acknowledged transfers in between, plus some subset of the
-*uncertain* ones: those with an unknown outcome, and those that the first or the final read may not reflect.
+From the first read to a final one, the balances must change by all acknowledged transfers in between, plus some subset
+of the *uncertain* ones: those with an unknown outcome, and those that the first or the final read may not reflect.
 """
 
 import re

@@ -1,9 +1,10 @@
 """Durability: every acknowledged write is still there when all nodes are read after the final power loss.
 
 Linearizability implies this, but this check lists each lost write. Every value is written once, so a value that is read
-identifies its write. A write is lost if a node's last read of its key returns the value of another write that had ended before
-this write began. Writes with an unknown outcome and deleted keys are left to the linearizability check. For queues see
-``lost_from_queues.py``. At the consistency levels that ignore real time, any write to a register may be the one that remains.
+identifies its write. A write is lost if a node's last read of its key returns the value of another write that had ended
+before this write began. Writes with an unknown outcome and deleted keys are left to the linearizability check. For
+queues see ``lost_from_queues.py``. At the consistency levels that ignore real time, any write to a register may be the
+one that remains.
 
 Rules
 -----

@@ -5,7 +5,10 @@ from collections.abc import Iterator, Sequence
 
 from harness.record.log_lines import LogFile, LogLine
 
-PANIC, ASSERTION, SANITIZER = "panic", "assertion", "sanitizer"
+PANIC = "panic"
+ASSERTION = "assertion"
+SANITIZER = "sanitizer"
+
 _JAVA_BUGS = "(NullPointer|IndexOutOfBounds|ConcurrentModification|ClassCast)Exception|StackOverflowError"
 SIGNATURES: tuple[tuple[str, str, str], ...] = (
     (SANITIZER, "Sanitizer", r"(ERROR|WARNING): \w+Sanitizer: (?!ABRT)"),
@@ -46,7 +49,8 @@ _PYTHON_HANDLERS = (
 _PYTHON_BUG = re.compile(r"^(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b")
 _PYTHON_EXCEPTION = re.compile(r"^[A-Za-z_][\w.]*(: |$)")
 _PYTHON_CHAIN = ("During handling of the above", "The above exception was the direct cause")
-_TRACEBACK_LINES, _HEADER_LINES = 200, 6
+_TRACEBACK_LINES = 200
+_HEADER_LINES = 6
 _REASONS = tuple(
     re.compile(pattern)
     for pattern in (
@@ -74,7 +78,8 @@ def reports(file: LogFile) -> Iterator[tuple[str, int]]:
 
 
 def _python_bug(lines: list[LogLine], start: int) -> Iterator[tuple[str, int]]:
-    """Report the traceback after ``start`` only if it shows a programming error. Connection errors are normal under faults."""
+    """Report the traceback after ``start`` only if it shows a programming error.
+    Connection errors are normal under faults."""
     texts = [line.text for line in lines[start : start + _TRACEBACK_LINES]]
     first = next(
         (position for position, text in enumerate(texts[:_HEADER_LINES]) if text.startswith("Traceback")), len(texts)

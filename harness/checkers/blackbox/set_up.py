@@ -31,7 +31,9 @@ def check(case: Case) -> CheckResult:
         start_date = note(case, "workload").get("start_date")
         if start_date and (any(map(CERTIFICATE_DATE.search, errors)) or case.logs.search(CERTIFICATE_DATE)):
             text += f"; {certificate_advice(start_date)}"
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats | {"errors": errors}, ABOUT)
+        return CheckResult(
+            NAME, Verdict.INCONCLUSIVE, text, violations=(), stats=stats | {"errors": errors}, about=ABOUT
+        )
     elsewhere = {name: files for name, disk in note(case, "disks").items() if (files := disk["writes_elsewhere"])}
     if elsewhere and any(row.kind in DISK_FAULTS and row.edge == "begin" for row in case.faults):
         name, files = next(iter(elsewhere.items()))
@@ -43,7 +45,13 @@ def check(case: Case) -> CheckResult:
     served = {call.f for call in case.calls if call.type == "ok"}
     coverage = Coverage(len(served), len({call.f for call in case.calls}), "kinds of operation")
     return CheckResult(
-        NAME, Verdict.PASS, "; ".join(remarks) or "clients are served", (), stats, ABOUT, coverage=coverage
+        name=NAME,
+        verdict=Verdict.PASS,
+        summary="; ".join(remarks) or "clients are served",
+        violations=(),
+        stats=stats,
+        about=ABOUT,
+        coverage=coverage,
     )
 
 

@@ -21,7 +21,8 @@ from harness.systems.secret_values import secrets_of
 
 
 def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
-    """Run the checkers under names that are not in ``taken``. Loads the user's code only if the run recorded any checkers."""
+    """Run the checkers under names that are not in ``taken``.
+    Loads the user's code only if the run recorded any checkers."""
     names = declared(case).checkers
     if not names:
         return
@@ -69,14 +70,18 @@ def _run(checker: Any, name: str, case: Case) -> CheckResult:
         where = "" if frame.filename == __file__ else f" at {frame.filename}, line {frame.lineno}"
         summary = f"your checker raised {type(error).__name__}{where}: {error}"
         if not violations:
-            return CheckResult(name, Verdict.ERROR, summary, (), {"traceback": traceback.format_exc()}, about)
+            return CheckResult(
+                name, Verdict.ERROR, summary, violations=(), stats={"traceback": traceback.format_exc()}, about=about
+            )
     return conclude(name, about, case, (), violations, "no violation", coverage=run.coverage)
 
 
 def _as_list(returned: Any) -> Iterable[Any]:
     if returned is None:
         return ()
-    return returned if isinstance(returned, Iterable) and not isinstance(returned, str | dict) else [returned]
+    if isinstance(returned, Iterable) and not isinstance(returned, str | dict):
+        return returned
+    return [returned]
 
 
 def _as_violation(found: object, name: str) -> Violation:
@@ -87,7 +92,9 @@ def _as_violation(found: object, name: str) -> Violation:
             f"the checker produced {found!r:.80}; yield run.violation(...) or a message for each violation, and "
             "nothing if there is none"
         )
-    return found if "/" in found.rule else replace(found, rule=f"{name}/{found.rule or 'violated'}")
+    if "/" in found.rule:
+        return found
+    return replace(found, rule=f"{name}/{found.rule or 'violated'}")
 
 
 def _checker_frame(error: BaseException) -> traceback.FrameSummary:

@@ -5,9 +5,10 @@ Rules
 * consistency/garbage-read: a read returns only values that were written, by writes that did not fail.
 * consistency/future-read: no read returns the value of a write that comes after it.
 * consistency/stale-read (read-after-write): a read reflects every write that ended before it began.
-* consistency/read-your-writes, consistency/monotonic-reads (sequential, session): a client never reads an older state than
-  it has written or read before.
-* consistency/causality (sequential, session): a read that sees an add also sees what the adding client had added or read.
+* consistency/read-your-writes, consistency/monotonic-reads (sequential, session): a client never reads an older state
+  than it has written or read before.
+* consistency/causality (sequential,
+  session): a read that sees an add also sees what the adding client had added or read.
 * consistency/lost-update (sequential): no two compare-and-sets replace the same write.
 * consistency/no-order (sequential, session): an order of the writes explains the results of all clients.
 * consistency/lost-write, consistency/not-converged: the final reads reflect the acknowledged writes, and agree.
@@ -35,7 +36,9 @@ HINT_STEPS, HINT_OPERATIONS = 300_000, 200_000
 
 def check_consistency(history: History, model: Model, level: str, steps: int) -> Result:
     """``steps`` bounds the work on each key."""
-    undecided, final_reads, unsettled_keys = None, 0, 0
+    undecided = None
+    final_reads = 0
+    unsettled_keys = 0
     session_of = _session_names(history.ops, history.failed if history.reconnects else [])
     for key, unordered in by_key(history.ops).items():
         ops = sorted(unordered, key=lambda op: op.call)
@@ -76,8 +79,11 @@ def _title(level: str) -> str:
 
 
 def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]]:
-    """Map ``id(op)`` to its session. A client's session ends after an unknown outcome, or an operation in ``breaks``."""
-    names, count, broken = {}, dict[Any, int](), set(map(id, breaks))
+    """Map ``id(op)`` to its session.
+    A client's session ends after an unknown outcome, or an operation in ``breaks``."""
+    names = {}
+    count = dict[Any, int]()
+    broken = set(map(id, breaks))
     for op in sorted([*ops, *breaks], key=lambda op: (op.call, op.index)):
         names[id(op)] = (op.process, count.setdefault(op.process, 0))
         count[op.process] += op.pending or id(op) in broken
@@ -85,7 +91,8 @@ def _session_names(ops: list[Op], breaks: list[Op]) -> dict[int, tuple[Any, int]
 
 
 def _final_reads(ops: list[Op], since: int | None) -> list[Op]:
-    """The reads from ``since`` on. If ``since`` is None, each client's last read, provided it began after all writes ended."""
+    """The reads from ``since`` on. If ``since`` is None, each client's last read,
+    provided it began after all writes ended."""
     reads = [op for op in ops if op.f == "read" and op.result is not UNKNOWN]
     if since is None:
         since = max((op.ret + 1 for op in ops if op.f != "read" and not op.pending), default=-NEVER)

@@ -1,8 +1,9 @@
 """One register at a weak consistency level.
 
-Every read has a *source*: the write whose value it returned. A compare-and-set is a read and, if it succeeded, a write; only
-`sequential` makes the two atomic. A write with an unknown outcome counts only if it is the source of a read. Given the sources,
-each level is checked in polynomial time. Where equal values leave a choice of sources, a backtracking search tries them.
+Every read has a *source*: the write whose value it returned. A compare-and-set is a read and, if it succeeded, a write;
+only `sequential` makes the two atomic. A write with an unknown outcome counts only if it is the source of a read. Given
+the sources, each level is checked in polynomial time. Where equal values leave a choice of sources, a backtracking
+search tries them.
 """
 
 from __future__ import annotations
@@ -28,13 +29,15 @@ class OutOfSteps(Exception):
 
 
 class RegisterHistory:
-    """``ops`` are in call order, and each session lists indexes into ``ops``. Checks raise RuleViolation or OutOfSteps."""
+    """``ops`` are in call order, and each session lists indexes into ``ops``.
+    Checks raise RuleViolation or OutOfSteps."""
 
     def __init__(self, ops: list[Op], sessions: list[list[int]], init: Any, steps: int) -> None:
         self.ops, self.sessions, self.init, self.steps = ops, sessions, init, steps
         self.wrote: dict[int, Any] = {INITIAL: init}
         self.read: dict[int, Any] = {}
-        """Position -> the value read; ``Not`` for a failed compare-and-set that did not return the value that it found."""
+        """Position -> the value read;
+        ``Not`` for a failed compare-and-set that did not return the value that it found."""
         for position, op in enumerate(ops):
             if op.f == "cas":
                 expected, new = op.value
@@ -80,7 +83,8 @@ class RegisterHistory:
     def check_reads(self, *, fresh: bool) -> None:
         """Check that every read has a source.
 
-        With ``fresh``, the source must have begun before the read ended, and not have been replaced when the read began.
+        With ``fresh``, the source must have begun before the read ended,
+        and not have been replaced when the read began.
         """
         ops = self.ops
         done = sorted((ops[write] for write in self._writes[1:] if not ops[write].pending), key=lambda op: op.ret)
@@ -113,7 +117,8 @@ class RegisterHistory:
             raise RuleViolation("stale-read", why, *([] if write == INITIAL else [ops[write]]), newer, op)
 
     def search(self, test: Callable[[Sources], None]) -> None:
-        """Find a source for every read such that ``test`` passes. ``test`` must accept every subset of a valid assignment."""
+        """Find a source for every read such that ``test`` passes.
+        ``test`` must accept every subset of a valid assignment."""
         choices: list[Iterator[Sources]] = [iter([{}])]
         first: RuleViolation | None = None
         while choices:
@@ -152,14 +157,16 @@ class RegisterHistory:
         return undecided
 
     def _choices(self, sources: Sources, read: int) -> Iterator[Sources]:
-        """Extend ``sources`` by each candidate write for this read, starting with the one its client last saw or wrote."""
+        """Extend ``sources`` by each candidate write for this read,
+        starting with the one its client last saw or wrote."""
         session = next(session for session in self.sessions if read in session)
         seen = (one if one in self.wrote else sources.get(one) for one in reversed(session[: session.index(read)]))
         last = next((item for item in seen if item is not None), INITIAL)
         return (sources | {read: write} for write in sorted(self.sources(read), key=lambda one: one != last))
 
     def _sessions(self, sources: Sources) -> list[list[int]]:
-        """The sessions without the reads that have no source yet, and without the writes that need not have happened."""
+        """The sessions without the reads that have no source yet,
+        and without the writes that need not have happened."""
         writes = {write for write in self._writes[1:] if not self.ops[write].pending}
         kept = writes.union(sources, sources.values())
         return [[position for position in session if position in kept] for session in self.sessions]
@@ -172,7 +179,8 @@ class RegisterHistory:
         return RuleViolation(rule, f"{show(second)} saw an older value than the earlier {show(first)}", first, second)
 
     def check_sequential(self, sources: Sources) -> None:
-        """Check sequential consistency: compare-and-sets link writes into chains, which all sessions must see in one order."""
+        """Check sequential consistency: compare-and-sets link writes into chains,
+        which all sessions must see in one order."""
         successor: dict[int, int] = {}
         for swap, write in sources.items():
             if swap in self.wrote and (other := successor.setdefault(write, swap)) != swap:
@@ -200,7 +208,8 @@ class RegisterHistory:
             raise RuleViolation("no-order", f"no single order of the writes fits all clients: {orders}", *chain(*pairs))
 
     def check_sessions(self, sources: Sources) -> None:
-        """Check the session guarantees. Each session orders the writes itself: each as late as possible, after its causes."""
+        """Check the session guarantees.
+        Each session orders the writes itself: each as late as possible, after its causes."""
         sessions = self._sessions(sources)
         causes = {read: {write} for read, write in sources.items()}
         for earlier, later in chain.from_iterable(map(pairwise, sessions)):

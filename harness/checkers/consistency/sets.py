@@ -15,7 +15,8 @@ class SetHistory:
     """``ops`` are ordered by their calls, and each session lists indexes into ``ops``. Checks raise RuleViolation."""
 
     def __init__(self, ops: list[Op], sessions: list[list[int]], init: frozenset[Any]) -> None:
-        self.ops, self.sessions = ops, sessions
+        self.ops = ops
+        self.sessions = sessions
         self._adds = [op for op in ops if op.f == "add"]
         self._elements = list(dict.fromkeys([*init, *(op.value for op in self._adds)]))
         self._number = {element: number for number, element in enumerate(self._elements)}
@@ -42,7 +43,8 @@ class SetHistory:
 
     def _expect_acknowledged_adds(self, reads: list[Op], rule: str) -> None:
         done = sorted((add for add in self._adds if not add.pending), key=lambda add: add.ret)
-        returns, added = [add.ret for add in done], [0, *accumulate(map(self._bit, done), or_)]
+        returns = [add.ret for add in done]
+        added = [0, *accumulate(map(self._bit, done), or_)]
         for read in reads:
             if lacking := added[bisect_left(returns, read.call)] & ~self._read[id(read)]:
                 add = next(add for add in done if self._bit(add) & lacking)
@@ -57,14 +59,16 @@ class SetHistory:
         self._expect_acknowledged_adds(self._reads if fresh else [], "stale-read")
         calls = [add.call for add in self._adds]
         begun = list(accumulate(map(self._bit, self._adds), or_, initial=self._init))
-        for read in self._reads if fresh else ():
-            if early := self._read[id(read)] & ~begun[bisect_right(calls, read.ret)]:
-                add = next(add for add in self._adds if self._bit(add) & early)
-                why = f"{_read_name(read)} has the element of {show(add)}, which began later"
-                raise RuleViolation("future-read", why, read, add)
+        if fresh:
+            for read in self._reads:
+                if early := self._read[id(read)] & ~begun[bisect_right(calls, read.ret)]:
+                    add = next(add for add in self._adds if self._bit(add) & early)
+                    why = f"{_read_name(read)} has the element of {show(add)}, which began later"
+                    raise RuleViolation("future-read", why, read, add)
 
     def check_sessions(self) -> None:
-        """Check that each read contains what its session saw or added before, and the causal dependencies of its elements."""
+        """Check that each read contains what its session saw or added before,
+        and the causal dependencies of its elements."""
         causes: dict[int, list[tuple[int, Op]]] = {}
         """Element -> each of its adds, with what that add's session had seen or added before."""
         newly_seen: list[tuple[Op, int]] = []
@@ -104,7 +108,8 @@ class SetHistory:
         for small, large in pairwise(sorted(self._reads, key=lambda read: self._read[id(read)].bit_count())):
             one, two = self._read[id(small)], self._read[id(large)]
             if one & ~two:
-                first, second = self._name(one & ~two), self._name(two & ~one)
+                first = self._name(one & ~two)
+                second = self._name(two & ~one)
                 why = f"{_read_name(small)} has {first} but not {second}, and {_read_name(large)} has {second} but not {first}"
                 raise RuleViolation("no-order", why, small, large)
 

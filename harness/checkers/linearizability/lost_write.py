@@ -25,9 +25,11 @@ def as_lost_write(result: Result, history: History) -> Result:
         first = missing[0]
         swap = next((op for op in missing if _written(op) is not UNKNOWN), None)
         if swap is not None:
-            proof, why = swap, f"{show(swap)} then replaced the older value"
+            proof = swap
+            why = f"{show(swap)} then replaced the older value"
         elif missing[-1] is ops[-1] and (len(missing) > 1 or any(_seen(op) == _written(write) for op in ops)):
-            proof, why = missing[-1], "the last read of the key still lacks it"
+            proof = missing[-1]
+            why = "the last read of the key still lacks it"
         else:
             continue
         found = "no value" if _seen(first) is None else f"the older {show_value(_seen(first))}"

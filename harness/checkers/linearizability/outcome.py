@@ -92,8 +92,10 @@ def op_dict(op: Op) -> dict[str, Any]:
 
 
 def to_json_value(value: Any) -> Any:
-    if isinstance(value, (tuple, frozenset)):
-        return [to_json_value(item) for item in (sorted(value, key=repr) if isinstance(value, frozenset) else value)]
+    if isinstance(value, frozenset):
+        value = tuple(sorted(value, key=repr))
+    if isinstance(value, tuple):
+        return [to_json_value(item) for item in value]
     if value is UNKNOWN:
         return "unknown"
     try:

@@ -14,7 +14,9 @@ NOT_SIMULATED = "it gives numbers and no verdict"
 
 def availability_of(case: Case) -> Availability:
     """The availability up to the final heal. An operation that never ended counts as waiting until the end."""
-    began, ended, healed = case.started_ns, case.ended_ns, case.healed_ns
+    began = case.started_ns
+    ended = case.ended_ns
+    healed = case.healed_ns
     operations = (
         (call.intended_ns - began, (ended if call.ret_ns is None else call.ret_ns) - began, call.type == "ok")
         for call in case.calls
@@ -24,7 +26,9 @@ def availability_of(case: Case) -> Availability:
 
 
 def check(case: Case) -> CheckResult:
-    began, ended, healed = case.started_ns, case.ended_ns, case.healed_ns
+    began = case.started_ns
+    ended = case.ended_ns
+    healed = case.healed_ns
     operations = (
         (op.intended_ns - began, (op.ret_ns or ended) - began, op.type == "ok", kind_of(op.f, op.value) in READS)
         for op in case.calls

@@ -1,12 +1,12 @@
 """Evidence: did each planned fault take effect, and did operations succeed while faults were active?
 
-A pass means something only if they did. The run is INCONCLUSIVE if a planned fault did not begin, is unsupported, failed or
-affected nothing, or if no operation succeeded during any fault. A link fault took effect if it touched a message; any other
-fault, if its target was running.
+A pass means something only if they did. The run is INCONCLUSIVE if a planned fault did not begin, is unsupported,
+failed or affected nothing, or if no operation succeeded during any fault. A link fault took effect if it touched a
+message; any other fault, if its target was running.
 
 A fault without effect is excused in three cases: other faults had already taken down all its targets or dropped all its
-messages; it belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire only if
-there is a bug (``triggers.SIMULATOR_ONLY``).
+messages; it belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire
+only if there is a bug (``triggers.SIMULATOR_ONLY``).
 """
 
 from bisect import bisect_left, bisect_right
@@ -30,7 +30,8 @@ NAME = "evidence"
 ABOUT = "Every planned fault took effect, and operations succeeded while faults were active."
 
 MIN_WINDOW_NS = 50_000_000
-"""The shortest period in which operations count as during a fault, even if it is undone at once (kill, then restart)."""
+"""The shortest period in which operations count as during a fault, even if it is undone at once (kill,
+then restart)."""
 DISABLING_KINDS = frozenset(kind.name for kind in KINDS.values() if kind.leaves != "running")
 
 
@@ -47,7 +48,8 @@ def fault_results(case: Case) -> tuple[FaultResult, ...]:
 
 
 def _mark_overshadowed(result: FaultResult, results: list[FaultResult]) -> FaultResult:
-    """Add ``overshadowed_by`` to the evidence if other faults had disabled all its targets or dropped all its messages."""
+    """Add ``overshadowed_by`` to the evidence if other faults had disabled all its targets or dropped all its
+    messages."""
     if result.begin_ns is None or any(key in result.evidence for key in NOT_LANDED):
         return result
     dropped_by = result.evidence.get("taken_by")
@@ -168,7 +170,14 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     if missing:
         first = missing[0]
         text = f"{len(missing)} of {len(faults)} planned faults had no effect; fault {first.index} ({first.kind})"
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, f"{text}: {_why_no_effect(first)}", (), stats, ABOUT)
+        return CheckResult(
+            NAME,
+            Verdict.INCONCLUSIVE,
+            summary=f"{text}: {_why_no_effect(first)}",
+            violations=(),
+            stats=stats,
+            about=ABOUT,
+        )
     if not stats["ok_inside"] and len(case.roster.names) > 1:  # a single node cannot serve while it is down
         text = "no operation succeeded while a fault was active"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats, ABOUT)

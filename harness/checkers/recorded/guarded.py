@@ -11,7 +11,8 @@ from harness.workloads.guarded import GUARDED
 
 
 class Guarded(Model):
-    """``op.key`` names the group of store keys that the command uses. A state is those keys and their values as JSON."""
+    """``op.key`` names the group of store keys that the command uses.
+    A state is those keys and their values as JSON."""
 
     name = GUARDED
     keyed = True

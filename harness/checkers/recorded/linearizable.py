@@ -1,8 +1,8 @@
 """Linearizability of the client history alone, without the nodes' logs.
 
-A violation here is one that a user could have noticed. Registers with unique values are checked quickly however long the
-history is. Operations that clients reported as failed count as not done; if the verdict depends on that, the explanation
-says so.
+A violation here is one that a user could have noticed. Registers with unique values are checked quickly however long
+the history is. Operations that clients reported as failed count as not done; if the verdict depends on that, the
+explanation says so.
 
 Rules
 -----
@@ -68,7 +68,8 @@ def _multi_key_histories(calls: Iterable[Call]) -> dict[str, History]:
     """The commands on several keys, by the name of their model."""
     found: dict[str, History] = {}
     for call in calls:
-        group, result = group_of(call.value), call.result if call.type == "ok" else None
+        group = group_of(call.value)
+        result = call.result if call.type == "ok" else None
         model, f, value, returned = (GUARDED, call.f, call.value, result) if group else as_operation(call.value, result)
         history = found.setdefault(model, History([], [], times_are_ns=True))
         _add(history, replace(call, f=f, value=value), group, freeze(returned))

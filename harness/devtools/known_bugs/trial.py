@@ -30,8 +30,8 @@ from nemesis.plan import load_plan
 from reports.wording import count
 
 REAL_TIME_RUNS = 10
-"""The maximum number of runs in a real-time trial of a bug. Only one in three generated runs can lose the files of a node's
-first start, which several bugs need, so a trial must have room for more than one such run."""
+"""The maximum number of runs in a real-time trial of a bug. Only one in three generated runs can lose the files of a
+node's first start, which several bugs need, so a trial must have room for more than one such run."""
 BUDGET, BUDGET_S = 40, 2400
 """The limits of a shrink in real time: runs, and seconds of load."""
 TRIES = 3
@@ -86,8 +86,12 @@ def run_trial(row: Row, seed: int, version: str, store: Path, deadline: float = 
 
 def _search(row: Row, number: int, version: str, store: Path, deadline: float) -> tuple[Trial, Path]:
     """Run plans until one reproduces the row, or until the row's budget is used up."""
-    size = SEEDS_PER_TRIAL if row.search_s else 1 if row.kind == "control" else REAL_TIME_RUNS
-    first_seed = number * size if row.search_s else (number - 1) * size + 1
+    if row.search_s:
+        size = SEEDS_PER_TRIAL
+        first_seed = number * size
+    else:
+        size = 1 if row.kind == "control" else REAL_TIME_RUNS
+        first_seed = (number - 1) * size + 1
     began_s = sum(os.times()[:4])
     backend_s = 0.0
     load_s = 0.0
@@ -142,16 +146,15 @@ def found(row: Row, results: Results, run: Path) -> list[Violation]:
 
 def seen_ns(results: Results, violation: Violation) -> int:
     """When the last operation of the counterexample ended, relative to the start of the run."""
-    return max(
-        (end_ns for one in violation.operations if (end_ns := times_ns(one, results.started_ns)[1])),
-        default=violation.time_ns,
-    )
+    spans = (times_ns(operation, results.started_ns) for operation in violation.operations)
+    return max((end_ns for _, end_ns in spans if end_ns), default=violation.time_ns)
 
 
 def find_smallest(
     row: Row, seed: int, run: Path | None, progress: Callable[[str], None], deadline: float = math.inf
 ) -> Smallest | None:
-    """Shrink ``run``, or else repeat trial ``seed`` and shrink its last run. Returns None if that does not reproduce the row.
+    """Shrink ``run``, or else repeat trial ``seed`` and shrink its last run.
+    Returns None if that does not reproduce the row.
 
     Raises OutOfTime if ``deadline`` cuts the shrink short.
     """

@@ -17,7 +17,11 @@ from harness.lines.java.class_file import (
 )
 
 CODE_BYTES_MAX = 65_535
-_IINC, _TABLESWITCH, _LOOKUPSWITCH, _WIDE = 0x84, 0xAA, 0xAB, 0xC4
+_IINC = 0x84
+_TABLESWITCH = 0xAA
+_LOOKUPSWITCH = 0xAB
+_WIDE = 0xC4
+
 _SHORT_JUMPS = frozenset([*range(0x99, 0xA9), 0xC6, 0xC7])  # if*, goto, jsr
 _LONG_JUMPS = frozenset([0xC8, 0xC9])  # goto_w, jsr_w
 _LENGTHS = {
@@ -32,8 +36,14 @@ _LENGTHS = {
 }
 
 # The kinds of stack map frame, and the verification types that have an operand.
-_ONE_ITEM, _RESERVED, _ONE_ITEM_EXTENDED, _SAME_EXTENDED, _FULL = 64, 128, 247, 251, 255
-_OBJECT, _UNINITIALIZED = 7, 8
+_ONE_ITEM = 64
+_RESERVED = 128
+_ONE_ITEM_EXTENDED = 247
+_SAME_EXTENDED = 251
+_FULL = 255
+
+_OBJECT = 7
+_UNINITIALIZED = 8
 
 
 class Jump(NamedTuple):

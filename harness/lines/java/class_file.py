@@ -5,7 +5,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 MAGIC = b"\xca\xfe\xba\xbe"
-UTF8, INTEGER, LONG, DOUBLE, CLASS, METHOD, NAME_AND_TYPE = 1, 3, 5, 6, 7, 10, 12
+UTF8 = 1
+INTEGER = 3
+LONG = 5
+DOUBLE = 6
+CLASS = 7
+METHOD = 10
+NAME_AND_TYPE = 12
+
 _CONSTANT_BYTES = {
     3: 4,
     4: 4,

@@ -20,7 +20,8 @@ from harness.lines.java.class_file import (
     pack_numbers,
 )
 
-_LDC_W, _INVOKESTATIC = 0x13, 0xB8
+_LDC_W = 0x13
+_INVOKESTATIC = 0xB8
 _PROBE = struct.Struct(">BHBH2x")
 """ldc_w ID; invokestatic hit; nop; nop"""
 _ID = struct.Struct(">BI")
@@ -93,7 +94,8 @@ def _add_hit_method(owner: ClassFile) -> int:
 def _places(code: Code) -> dict[int, int]:
     """Offset -> line number for each probe, in order.
 
-    A statement of several lines often returns to its first one. That needs no second probe, unless a jump leads there."""
+    A statement of several lines often returns to its first one.
+    That needs no second probe, unless a jump leads there."""
     starts = code.line_starts()
     targets = code.targets()
     handlers = {handler.target for handler in code.handlers}

@@ -4,7 +4,8 @@ The check works on an incomplete record too, since two rows that differ are alwa
 value is right, and does not require that anything was learned.
 
 Rules
-* agreement/two-values: all learners, also after restarts, learn and apply one value for each slot (Paxos Made Simple 2.1).
+* agreement/two-values: all learners, also after restarts,
+  learn and apply one value for each slot (Paxos Made Simple 2.1).
 """
 
 from __future__ import annotations
@@ -32,7 +33,8 @@ NOT_SIMULATED = "the oracle ``decisions`` sees every learned value when it is le
 def disagreements(slot: Ints, value: Ints) -> Ints:
     """The indexes of the rows whose value id differs from the one learned first in that slot.
 
-    ``slot`` and ``value`` are parallel columns, in the order of learning. The time is linear unless slots are very sparse.
+    ``slot`` and ``value`` are parallel columns, in the order of learning.
+    The time is linear unless slots are very sparse.
     """
     import numpy as np
 
@@ -47,7 +49,8 @@ def disagreements(slot: Ints, value: Ints) -> Ints:
 
 
 def columns(case: Case) -> tuple[Ints, Ints, list[tuple[Learner, AgentEvent]]]:
-    """The slot, value id and source of every ``chosen`` and ``applied`` row, in order of time. Equal values get equal ids."""
+    """The slot, value id and source of every ``chosen`` and ``applied`` row, in order of time.
+    Equal values get equal ids."""
     import numpy as np
 
     rows = [

@@ -1,12 +1,12 @@
 """Applied order: agents apply the chosen values slot by slot, with the same results as all others.
 
-Each incarnation applies consecutive slots, starting from its recovered state (``started.commit``) or from a snapshot that
-it installed. An older snapshot never replaces newer state. Checksums of results are equal at equal slots, and so are
-checksums of states (``snapshot``, ``installed``, ``stopped``).
+Each incarnation applies consecutive slots, starting from its recovered state (``started.commit``) or from a snapshot
+that it installed. An older snapshot never replaces newer state. Checksums of results are equal at equal slots, and so
+are checksums of states (``snapshot``, ``installed``, ``stopped``).
 
 Rules
-* applied-order/gap, applied-order/repeated, applied-order/installed-backwards: slots are applied one after the other, each
-  once, and no older snapshot replaces newer state (Paxos Made Simple 3).
+* applied-order/gap, applied-order/repeated, applied-order/installed-backwards: slots are applied one after the other,
+  each once, and no older snapshot replaces newer state (Paxos Made Simple 3).
 * applied-order/not-chosen: a node applies the value that was chosen for the slot.
 * applied-order/outcomes-differ, applied-order/states-differ: equal slots give equal results and states.
 """
@@ -51,7 +51,8 @@ def check(case: Case) -> CheckResult:
 
 
 def _misapplied(case: Case, rows: list[AgentEvent]) -> Iterator[tuple[AgentEvent, str, str]]:
-    """Yield (row, rule, description) per violation of one incarnation. Slots replayed in recovery may precede ``started``."""
+    """Yield (row, rule, description) per violation of one incarnation.
+    Slots replayed in recovery may precede ``started``."""
     position: int | None = None
     for row in rows:
         if row.kind == "started":
@@ -102,7 +103,8 @@ def _compare_states(case: Case, damaged: DamagePeriods) -> tuple[int, list[Viola
             if row.kind in ("snapshot", "installed", "restored"):
                 slot, digest = row.slot, row.extra
             elif row.kind == "stopped" and isinstance(row.extra, dict):
-                slot, digest = int(row.extra.get("commit", 0)), row.extra.get("state_digest")
+                slot = int(row.extra.get("commit", 0))
+                digest = row.extra.get("state_digest")
             else:
                 continue
             if digest is None or damaged.has(learner, row.time_ns):
@@ -112,7 +114,8 @@ def _compare_states(case: Case, damaged: DamagePeriods) -> tuple[int, list[Viola
             if known != digest:
                 sentence = f"after slot {slot} the state of {_who(learner)} differs from that of {_who(first)} "
                 sentence += f"(reported when it {_HOW[row.kind]})"
-                agents, values = (first[0], learner[0]), (repr(known), repr(digest))
+                agents = (first[0], learner[0])
+                values = (repr(known), repr(digest))
                 rule = "applied-order/states-differ"
                 found.append(Violation(rule, sentence, row.time_ns, slot, agents=agents, values=values))
     return compared, found

@@ -1,12 +1,13 @@
 """Checks that the record of a run is complete, so that the other checkers can rely on it.
 
-An agent's (node's) file may end in a torn block: the agent was killed before anybody acted on that block. Clients are not
-killed before a run ends, so their files must be whole. Missing or damaged files, invocations and completions that do not match,
-a slot missing from every log, or a trace truncated at its size limit make the run INCONCLUSIVE, since they say nothing about
-the system under test. A simulated run cannot lose records, so there these problems are violations.
+An agent's (node's) file may end in a torn block: the agent was killed before anybody acted on that block. Clients are
+not killed before a run ends, so their files must be whole. Missing or damaged files, invocations and completions that
+do not match, a slot missing from every log, or a trace truncated at its size limit make the run INCONCLUSIVE, since
+they say nothing about the system under test. A simulated run cannot lose records, so there these problems are
+violations.
 
-All writers read one clock, so their files are merged by time. Causes must then precede their effects: no vote is earlier
-than the proposal it is for, and no command is chosen before its client sent it.
+All writers read one clock, so their files are merged by time. Causes must then precede their effects: no vote is
+earlier than the proposal it is for, and no command is chosen before its client sent it.
 
 Rules
 * client/seq-reused: a client gives each operation its own number.
@@ -44,13 +45,24 @@ def check(case: Case) -> CheckResult:
     problems = [problem for part in case.problems.values() for problem in part]
     if problems and case.deterministic:
         violations = tuple(problems_as_violations(case))
-        return CheckResult(NAME, Verdict.FAIL, problems[0], violations[:MAX_VIOLATIONS], counts, ABOUT)
+        return CheckResult(
+            NAME, Verdict.FAIL, summary=problems[0], violations=violations[:MAX_VIOLATIONS], stats=counts, about=ABOUT
+        )
     if problems:
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
         stats = counts | {"problems": problems[:20]}
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, f"{problems[0]}{more}", (), stats, ABOUT)
+        return CheckResult(
+            NAME, Verdict.INCONCLUSIVE, summary=f"{problems[0]}{more}", violations=(), stats=stats, about=ABOUT
+        )
     if not case.calls:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "the history holds no operation", (), counts, ABOUT)
+        return CheckResult(
+            NAME,
+            Verdict.INCONCLUSIVE,
+            summary="the history holds no operation",
+            violations=(),
+            stats=counts,
+            about=ABOUT,
+        )
     summary = f"{counts['operations']} operations, {counts['slots']} slots, {counts['incarnations']} incarnations"
     coverage = all_of(len(case.calls), "operations")
     return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage)

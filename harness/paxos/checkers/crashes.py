@@ -1,10 +1,11 @@
 """Crashes: a node exits only when it is asked to, or when a fault of the plan broke its disk.
 
 * It is a violation if a node exits because it detected a safety error, or its code raises an exception.
-* Damage that an agent finds in its log is a violation too, unless the plan damaged that log. Kills and power cuts must not
-  cause it.
-* A disk that failed without a planned fault, and an external kill (such as by the out-of-memory killer), say nothing about
-  the tested system: INCONCLUSIVE. (In the simulator, disks fail only as planned, so an unplanned disk error is a violation.)
+* Damage that an agent finds in its log is a violation too, unless the plan damaged that log.
+  Kills and power cuts must not cause it.
+* A disk that failed without a planned fault, and an external kill (such as by the out-of-memory killer), say nothing
+  about the tested system: INCONCLUSIVE. (In the simulator, disks fail only as planned, so an unplanned disk error is a
+  violation.)
 
 Rules
 * crash/protocol-violation: no node detects a safety violation, such as two chosen values in one slot.
@@ -48,7 +49,14 @@ def check(case: Case) -> CheckResult:
     outside = failed_disks(case) + killed_by_others(case)
     stats: dict[str, Any] = {"by_planned_disk_faults": planned}
     if outside and not violations:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, outside[0], (), stats | {"others": outside[1:20]}, ABOUT)
+        return CheckResult(
+            NAME,
+            Verdict.INCONCLUSIVE,
+            summary=outside[0],
+            violations=(),
+            stats=stats | {"others": outside[1:20]},
+            about=ABOUT,
+        )
     summary = "no node exited on its own" + (f", except {planned} after planned disk faults" if planned else "")
     coverage = all_of(len(case.roster.names), "nodes")
     return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage=coverage)
@@ -68,7 +76,8 @@ def failed_disks(case: Case) -> list[str]:
 
 
 def without_memory(case: Case) -> set[str]:
-    """Agents that end the run not voting because they lost durable state, provided that a fault really damaged their disk."""
+    """Agents that end the run not voting because they lost durable state,
+    provided that a fault really damaged their disk."""
     last: dict[str, tuple[int, bool]] = {}
     for (name, incarnation), rows in case.trace.items():
         if incarnation > last.get(name, (-1, False))[0]:
@@ -83,7 +92,8 @@ def hit_by(case: Case, *kinds: str) -> set[str]:
 
 def lost_majority(case: Case) -> list[str]:
     """Return a message if so many voters lost their disks that no quorum is left. Chosen values may then be lost."""
-    names, abstaining = case.roster.names, without_memory(case)
+    names = case.roster.names
+    abstaining = without_memory(case)
     known = max((slot for name, slot in final_positions(case).items() if name not in abstaining), default=0)
     lost = [names[one] for one in electorate_of(case).left_without_quorum(known + 1, [*map(names.index, abstaining)])]
     why = "lost their disks, and the other voters are fewer than a quorum: nothing can be chosen"

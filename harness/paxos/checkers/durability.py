@@ -1,9 +1,10 @@
 """Durability: every acknowledged write is in the agreed log, and is still there after power cuts.
 
-At the end of a run the power of all agents is cut and they restart. What each one recovered (``started.commit``), installed and
-applied since then shows which writes survived. An acknowledged write must be covered by the final state of a majority of the
-learners. If a disk was really full, or a majority of the disks was lost, the result is inconclusive. The check does not
-distinguish a lost write from one that is not relearned in time: clients cannot read either.
+At the end of a run the power of all agents is cut and they restart. What each one recovered (``started.commit``),
+installed and applied since then shows which writes survived. An acknowledged write must be covered by the final state
+of a majority of the learners. If a disk was really full, or a majority of the disks was lost, the result is
+inconclusive. The check does not distinguish a lost write from one that is not relearned in time: clients cannot read
+either.
 
 Rules
 * durability/acknowledged-not-chosen: a write that was acknowledged is in a slot of the log.
@@ -60,4 +61,6 @@ def check(case: Case) -> CheckResult:
     summary = f"{len(acknowledged)} acknowledged writes are all present {how}"
     coverage = all_of(len(acknowledged), "acknowledged writes")
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
-    return result if len(lost) < len(violations) else excused(result, lost_majority(case) + failed_disks(case))
+    if len(lost) < len(violations):
+        return result
+    return excused(result, lost_majority(case) + failed_disks(case))

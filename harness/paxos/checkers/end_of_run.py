@@ -1,11 +1,12 @@
 """The checks at the end of a simulated run. They work on the in-memory record and cost almost nothing.
 
-The oracles see single steps; these checkers see the whole run. They compare replies with the agreed log (witness, local reads)
-and check exactly-once execution, sessions, validity, durability and liveness. They are the same checkers as for recorded runs,
-applied to a ``Case`` built in memory. It lists only each slot's first learner, since the oracles compare learners.
+The oracles see single steps; these checkers see the whole run. They compare replies with the agreed log (witness, local
+reads) and check exactly-once execution, sessions, validity, durability and liveness. They are the same checkers as for
+recorded runs, applied to a ``Case`` built in memory. It lists only each slot's first learner, since the oracles compare
+learners.
 
-Two checks are skipped: ``evidence`` (that faults took effect), because a plan need not have faults, and linearizability, which
-runs only if reads bypass the log.
+Two checks are skipped: ``evidence`` (that faults took effect), because a plan need not have faults, and
+linearizability, which runs only if reads bypass the log.
 """
 
 from collections.abc import Mapping
@@ -26,7 +27,8 @@ CHECKS = SIMULATED
 
 
 class Ledger:
-    """Collects what the final checks need. ``handlers`` see every event, and ``first`` only the first event of each slot."""
+    """Collects what the final checks need.
+    ``handlers`` see every event, and ``first`` only the first event of each slot."""
 
     def __init__(self, names: Mapping[int, str], learners: frozenset[int]) -> None:
         self.names = names

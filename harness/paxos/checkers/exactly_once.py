@@ -1,8 +1,8 @@
 """Exactly once: however often a command is chosen, it is executed once.
 
-A retry may be chosen in a second slot. The session table must make learners skip it there, and the ``applied`` row lists
-skipped commands. Two things can go wrong: a command is executed twice, or a command is skipped although it was never executed
-(its client reused a sequence number, so a new operation is lost).
+A retry may be chosen in a second slot. The session table must make learners skip it there, and the ``applied`` row
+lists skipped commands. Two things can go wrong: a command is executed twice, or a command is skipped although it was
+never executed (its client reused a sequence number, so a new operation is lost).
 
 Rules
 * exactly-once/executed-twice: a command is executed in one slot only (Ongaro's thesis 6.3).
@@ -52,9 +52,11 @@ def _executed_twice(case: Case, operation: OperationName, where: list[Place]) ->
         executions += [(slot, index, *first) for first in rows[:1]]
     if len(executions) < 2:
         return None
-    first_slot, (slot, index, (agent, incarnation), row) = executions[0][0], executions[1]
+    first_slot = executions[0][0]
+    (slot, index, (agent, incarnation), row) = executions[1]
     command = case.log[slot].value[index]
-    text, again = brief((command,)), f"by {agent} (incarnation {incarnation}) again in slot {slot}"
+    text = brief((command,))
+    again = f"by {agent} (incarnation {incarnation}) again in slot {slot}"
     return Violation(
         rule="exactly-once/executed-twice",
         sentence=f"{text} was executed twice: in slot {first_slot}, and {again}",

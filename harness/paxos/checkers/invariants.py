@@ -1,9 +1,11 @@
-"""Checks the Paxos invariants on a recorded trace, by replaying it in time order through the oracles (``all_oracles.py``).
+"""Checks the Paxos invariants on a recorded trace,
+by replaying it in time order through the oracles (``all_oracles.py``).
 
-The oracles name the step that broke safety, often long before a client could notice. If a trace is missing or was truncated at
-its size limit, the events before that point are checked. Finding no violation is then INCONCLUSIVE.
+The oracles name the step that broke safety, often long before a client could notice. If a trace is missing or was
+truncated at its size limit, the events before that point are checked. Finding no violation is then INCONCLUSIVE.
 
-Some rules can be checked only during a simulation. The simulator writes their violations to the record, and they are read here.
+Some rules can be checked only during a simulation.
+The simulator writes their violations to the record, and they are read here.
 """
 
 import msgspec
@@ -41,7 +43,8 @@ def check(case: Case) -> CheckResult:
         if until is None or row.time_ns < until
     ]
     rows.sort(key=lambda item: item[:2])  # stable: each file keeps its order, and steps precede their decisions
-    cut_ns, situations = None if case.final_cut is None else case.final_cut[0], None
+    cut_ns = None if case.final_cut is None else case.final_cut[0]
+    situations = None
     for time_ns, _, agent, incarnation, row in rows:
         if situations is None and cut_ns is not None and time_ns >= cut_ns:
             situations = list(oracles.situations.all_reached())
@@ -49,7 +52,8 @@ def check(case: Case) -> CheckResult:
     if situations is None:
         situations = list(oracles.situations.all_reached())
     stats = {"events": len(rows), "judged_until_ns": until, "situations": situations}
-    found, problems = tuple(oracles.violations[:MAX_VIOLATIONS]), case.problems["trace"]
+    found = tuple(oracles.violations[:MAX_VIOLATIONS])
+    problems = case.problems["trace"]
     notes = [row.evidence for row in case.faults if (row.fault, row.kind) == (-1, SEEN)]
     by_simulator = msgspec.convert(notes, list[Violation])
     # If a trace is missing or damaged (not just at its size limit), promises and votes seem to disappear.
@@ -59,7 +63,14 @@ def check(case: Case) -> CheckResult:
         return CheckResult(NAME, Verdict.FAIL, found[0].sentence, found, stats, ABOUT)
     if problems:
         text = f"the trace is incomplete ({problems[0]})"
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, text, (), stats | {"suspicions": [v.rule for v in found]}, ABOUT)
+        return CheckResult(
+            NAME,
+            Verdict.INCONCLUSIVE,
+            text,
+            violations=(),
+            stats=stats | {"suspicions": [v.rule for v in found]},
+            about=ABOUT,
+        )
     summary = f"{len(rows)} events obey every rule that can be checked in a record"
     coverage = all_of(len(rows), "traced events")
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)

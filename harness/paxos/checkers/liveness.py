@@ -1,26 +1,28 @@
 """Liveness: after the final heal, within ``plan.settle_ns``, every client gets answers and all learners catch up.
 
-* *Progress*: each client that sent a request after the heal got at least one answer in time. An operation on an expired session
-  is excused; ``sessions`` checks whether the expiry was legal. If the history cannot distinguish the clients of one process,
-  the count of clients that made progress is taken from the run's ``settled`` event.
-* *Convergence*: after its last restart every learner has applied all slots chosen before the heal, and all acknowledged ones.
-* *Settled leadership* (only in the simulator, which has no scheduling noise): from ``SETTLED_TIMEOUTS`` election timeouts after
-  the heal, the leader no longer changes, and no operation times out. No undecided slot (*gap*) is left below a decided one, and
-  logs are compacted as the snapshots allow.
+* *Progress*: each client that sent a request after the heal got at least one answer in time. An operation on an expired
+  session is excused; ``sessions`` checks whether the expiry was legal. If the history cannot distinguish the clients of
+  one process, the count of clients that made progress is taken from the run's ``settled`` event.
+* *Convergence*: after its last restart every learner has applied all slots chosen before the heal,
+  and all acknowledged ones.
+* *Settled leadership* (only in the simulator, which has no scheduling noise): from ``SETTLED_TIMEOUTS`` election
+  timeouts after the heal, the leader no longer changes, and no operation times out. No undecided slot (*gap*) is left
+  below a decided one, and logs are compacted as the snapshots allow.
 
-The result is INCONCLUSIVE if the test machine failed (a disk that is really full, an external kill), or if faults destroyed
-the disks of a majority of the voters.
+The result is INCONCLUSIVE if the test machine failed (a disk that is really full, an external kill), or if faults
+destroyed the disks of a majority of the voters.
 
-If the power of all agents is cut at the end, the time for convergence counts from their restart. Learners whose log was damaged
-by a planned fault may refuse to start, and are excused.
+If the power of all agents is cut at the end, the time for convergence counts from their restart. Learners whose log was
+damaged by a planned fault may refuse to start, and are excused.
 
 Rules
 * liveness/no-progress: after the heal every client gets an answer in time.
 * liveness/writes-stuck: after the heal writes succeed again, not only reads.
-* liveness/not-converged, liveness/down: every agent comes back, and every learner catches up with the others, before the
-  final power cut and after it.
+* liveness/not-converged, liveness/down: every agent comes back, and every learner catches up with the others, before
+  the final power cut and after it.
 * liveness/unsettled: in the simulator, the leader stops changing soon after the heal.
-* liveness/given-up: in the simulator, operations stop timing out soon after the heal. A single late timeout is a violation.
+* liveness/given-up: in the simulator, operations stop timing out soon after the heal.
+  A single late timeout is a violation.
 * liveness/gap: in the simulator, every slot below a decided one is decided.
 * liveness/log-not-cut: in the simulator, logs are compacted as far as the snapshots allow.
 * liveness/not-rejoined: in the simulator, a replica that lost its disk is readmitted after the faults are healed.
@@ -94,7 +96,14 @@ def check(case: Case) -> CheckResult:
         "first_answer_ns": _first_answers(asked, healed),
     }
     if not asked and not violations:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, "no client sent a request after the heal", (), stats, ABOUT)
+        return CheckResult(
+            NAME,
+            Verdict.INCONCLUSIVE,
+            summary="no client sent a request after the heal",
+            violations=(),
+            stats=stats,
+            about=ABOUT,
+        )
     summary = f"every client made progress and all learners converged within {bound / 1e9:g} s of the heal"
     coverage = all_of(len(asked), "clients")
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
@@ -102,7 +111,8 @@ def check(case: Case) -> CheckResult:
 
 
 def _gap(case: Case) -> Iterable[Violation]:
-    """Report a slot that is in no log although a later slot is decided. If the record is complete, it was never decided."""
+    """Report a slot that is in no log although a later slot is decided.
+    If the record is complete, it was never decided."""
     if case.holes:
         slot, highest = case.holes[0], max(case.log)
         sentence = f"slot {slot} was never decided, though slot {highest} was: no later slot can be applied"
@@ -139,11 +149,12 @@ def _late_timeouts(case: Case, timeouts: list[Operation], healed: int) -> Iterab
     """An operation that timed out after the leadership had time to settle, even if others succeeded."""
     settled = healed + SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns
     ended = {(row.process, row.seq): row.time_ns for row in timeouts if row.time_ns > settled}
-    for call in case.calls if ended else ():
-        ended_ns = ended.get((call.process, call.seq))
-        if ended_ns is not None and call.f in KNOWN and call.call_ns <= healed + case.plan.settle_ns:
-            sentence = f"{call.name} got no reply and timed out {(ended_ns - healed) / 1e9:.3f} s after the heal"
-            yield Violation("liveness/given-up", sentence, ended_ns, key=call.key, operations=(call.as_dict(),))
+    if ended:
+        for call in case.calls:
+            ended_ns = ended.get((call.process, call.seq))
+            if ended_ns is not None and call.f in KNOWN and call.call_ns <= healed + case.plan.settle_ns:
+                sentence = f"{call.name} got no reply and timed out {(ended_ns - healed) / 1e9:.3f} s after the heal"
+                yield Violation("liveness/given-up", sentence, ended_ns, key=call.key, operations=(call.as_dict(),))
 
 
 def _calls_after(case: Case, healed: int) -> CallsByClient:
@@ -210,8 +221,9 @@ def _unexcused(case: Case, calls: list[Call], excusable: set[CallId], deadline: 
 
 
 def _excusable(case: Case, timeouts: list[Operation], healed: int) -> set[CallId]:
-    """Operations whose session had expired, perhaps displaced by sessions that other clients abandoned. In the simulator,
-    also those abandoned while the leadership was settling, since their client may send no further request."""
+    """Operations whose session had expired, perhaps displaced by sessions that other clients abandoned. In the
+    simulator, also those abandoned while the leadership was settling, since their client may send no further
+    request."""
     rows = [row for row in case.operations if row.type == "info" and row.error == EXPIRED]
     if case.deterministic:
         settled = healed + min(SETTLED_TIMEOUTS * case.plan.timing.election_timeout_ns, case.plan.settle_ns // 2)
@@ -268,8 +280,8 @@ def _behind(name: str, sentence: str, time_ns: int, slot: int, positions: dict[s
 
 
 def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
-    """Logs that keep growing although snapshots allow compaction. The check leaves slack for snapshots that are not durable
-    yet, and for slots that acceptors in separate processes keep for lagging learners."""
+    """Logs that keep growing although snapshots allow compaction. The check leaves slack for snapshots that are not
+    durable yet, and for slots that acceptors in separate processes keep for lagging learners."""
     limits, roster = case.plan.limits, case.roster
     if not limits.snapshot_every or not case.positions_before_cut:
         return

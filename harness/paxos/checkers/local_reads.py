@@ -1,8 +1,8 @@
 """Local reads: they may be stale, but return a state that existed, and never an older one than the client saw before.
 
-One learner answers a local read from its own state, and says up to which slot it had applied. So the answer can be checked
-exactly: it is the value that the agreed log gives after that slot, and for each client these slots never decrease. The age
-of an answer is not checked, since the system promises nothing about it.
+One learner answers a local read from its own state, and says up to which slot it had applied. So the answer can be
+checked exactly: it is the value that the agreed log gives after that slot, and for each client these slots never
+decrease. The age of an answer is not checked, since the system promises nothing about it.
 
 Rules
 * local-reads/value-differs: the value is the one that the log gives at the slot number in the reply.

@@ -1,7 +1,7 @@
 """The checkers of the built-in Paxos, in the order in which they run.
 
-They check recorded runs, and the in-memory record at the end of a simulated run. A checker that does not run in the simulator
-gives the reason in ``NOT_SIMULATED``.
+They check recorded runs, and the in-memory record at the end of a simulated run. A checker that does not run in the
+simulator gives the reason in ``NOT_SIMULATED``.
 """
 
 from collections import Counter

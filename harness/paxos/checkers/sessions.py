@@ -1,9 +1,10 @@
 """Sessions: a command is refused as expired only if its session has been evicted, and is not executed afterwards.
 
-There are at most ``limits.max_sessions`` sessions. The least recently used one, in log order, is evicted. So the number of
-other sessions used since a client's last command shows whether that client's session must still exist or must have been
-evicted, from the log alone. Where it is unclear whether a skipped command counts as a use, the check decides in the system's
-favour. A command is attributed to the session that its client used last, or to the only one that the client opened.
+There are at most ``limits.max_sessions`` sessions. The least recently used one, in log order, is evicted. So the number
+of other sessions used since a client's last command shows whether that client's session must still exist or must have
+been evicted, from the log alone. Where it is unclear whether a skipped command counts as a use, the check decides in
+the system's favour. A command is attributed to the session that its client used last, or to the only one that the
+client opened.
 
 Rules
 * sessions/opened-twice: a request to open a session creates only one, even if it is retried.

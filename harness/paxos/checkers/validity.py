@@ -1,11 +1,11 @@
 """Validity: only commands that clients requested are chosen, unaltered, and not before they were requested.
 
-No-ops are allowed, and so are batches up to the plan's size limit. The check needs the whole history, since a command that
-nobody asked for looks like one whose invocation is missing from the history.
+No-ops are allowed, and so are batches up to the plan's size limit. The check needs the whole history, since a command
+that nobody asked for looks like one whose invocation is missing from the history.
 
 Rules
-* validity/not-requested, validity/altered, validity/too-early: every chosen command was requested by a client, with the same
-  content, before it was chosen (Paxos Made Simple 2.1).
+* validity/not-requested, validity/altered, validity/too-early: every chosen command was requested by a client, with the
+  same content, before it was chosen (Paxos Made Simple 2.1).
 * validity/batch-too-long: a slot holds at most ``limits.batch_commands`` commands.
 """
 

@@ -1,16 +1,19 @@
 """Witness: the agreed log proves that the history is linearizable, if replaying it gives the answers that clients got.
 
-Replaying the log on the model must give every client its answer, and the log's order must respect real time: an operation
-that ended before another began comes before it. This takes linear time. A pass proves linearizability. A failure means that
-the log is not a legal order; ``linearizable``, which sees only the history, says whether clients could notice. If leaders
-may answer reads from their state, reads need not be in the log, and only ``linearizable`` checks them.
+Replaying the log on the model must give every client its answer, and the log's order must respect real time: an
+operation that ended before another began comes before it. This takes linear time. A pass proves linearizability. A
+failure means that the log is not a legal order; ``linearizable``, which sees only the history, says whether clients
+could notice. If leaders may answer reads from their state, reads need not be in the log, and only ``linearizable``
+checks them.
 
 Rules
 * witness/answer-without-slot: every operation that got a reply is in the agreed log.
-* witness/answer-differs: replaying the log in order gives the result that the client got. A read that was retried may have
-  been chosen in several slots, and is answered from one of them. Corrupted memory excuses an answer (``memory_damage.py``).
+* witness/answer-differs: replaying the log in order gives the result that the client got. A read that was retried may
+  have been chosen in several slots, and is answered from one of them. Corrupted memory excuses an answer
+  (``memory_damage.py``).
 * witness/failed-but-executed: an operation that was reported as failed is not executed.
-* witness/real-time-order: an operation that ended before another began comes before it in the log (Herlihy and Wing 1990).
+* witness/real-time-order: an operation that ended before another began comes before it in the log (Herlihy and Wing
+  1990).
 """
 
 from collections.abc import Iterable
@@ -38,7 +41,8 @@ def check(case: Case) -> CheckResult:
 
 
 def _missing(case: Case) -> Iterable[Violation]:
-    """Find ``ok`` operations that no slot executed (except writes: see ``durability``), and failed ones that were executed."""
+    """Find ``ok`` operations that no slot executed (except writes: see ``durability``),
+    and failed ones that were executed."""
     execution_of = case.execution_of
     for call in case.calls:
         if call.f not in KNOWN or _needs_no_slot(case, call):
@@ -72,7 +76,8 @@ def _replay(case: Case) -> Iterable[Violation]:
 
 
 def _needs_no_slot(case: Case, call: Call) -> bool:
-    """Whether the call is a read that the leader may have answered from its state, even if a retry of it is in the log."""
+    """Whether the call is a read that the leader may have answered from its state,
+    even if a retry of it is in the log."""
     return call.f == "read" and case.plan.cluster.reads != "log"
 
 

@@ -53,7 +53,9 @@ def todays_image(image: Image) -> Image:
 
 def deferred_text(project: Project, template: str) -> str:
     value = project.expand(template)
-    return DeferredText(value, f"variables({template!r})") if variable_names(template) else value
+    if variable_names(template):
+        return DeferredText(value, f"variables({template!r})")
+    return value
 
 
 def deferred_words(project: Project, command: str | list[str] | None) -> list[str] | None:

@@ -28,7 +28,8 @@ MESSAGE_BYTES_MAX = 1 << 16
 
 Moment = Literal["appended", "synced"]
 MOMENTS: tuple[Moment, ...] = ("appended", "synced")
-"""The events that a trigger can wait for: an unsynced write, and a finished sync that has not returned to its caller yet."""
+"""The events that a trigger can wait for: an unsynced write,
+and a finished sync that has not returned to its caller yet."""
 
 
 class DiskGone(HarnessFault):
@@ -110,7 +111,8 @@ class DiskControl:
         self.ask("power_off")
 
     def power_cut(self, unsynced: str, seed: str) -> Evidence:
-        """Undo unsynced changes in the mode ``unsynced`` (lost, torn, garbled, scattered, kept), and restore the power."""
+        """Undo unsynced changes in the mode ``unsynced`` (lost, torn, garbled, scattered, kept),
+        and restore the power."""
         return dict(self.ask("power_cut", unsynced, seed))
 
     def wipe(self) -> Evidence:
@@ -125,16 +127,16 @@ class DiskControl:
         self.ask("set_full", on)
 
     def sync_error(self, on: bool) -> None:
-        """The next sync fails with EIO, and its pages are not written. Every other descriptor that is open on the file gets
-        the error at its next sync; later syncs succeed. See ``failed_pages.py``."""
+        """The next sync fails with EIO, and its pages are not written. Every other descriptor that is open on the file
+        gets the error at its next sync; later syncs succeed. See ``failed_pages.py``."""
         self.ask("sync_error", on)
 
     def slow_sync(self, delay_ns: int) -> None:
         self.ask("slow_sync", delay_ns)
 
     def counts(self) -> dict[str, int]:
-        """Return the totals of writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed and holds_expired,
-        and the current unsynced_bytes and unsynced_names."""
+        """Return the totals of writes, written_bytes, syncs, appends_refused, syncs_failed, syncs_slowed and
+        holds_expired, and the current unsynced_bytes and unsynced_names."""
         return dict(self.ask("counts"))
 
     def close(self, within_s: float = CLOSE_S) -> bool:

@@ -44,7 +44,8 @@ class Inode:
     lookups: int = 0
     """Its FUSE node id and lookup count."""
     fsync_seq: int = 0
-    """The sequence number of the disk's latest name change when this inode was last modified. fsync commits names up to it."""
+    """The sequence number of the disk's latest name change when this inode was last modified. fsync commits names up to
+    it."""
     fdatasync_seq: int = 0
     """Like ``fsync_seq``, but for changes of its names, size or blocks only: what ``fdatasync`` commits."""
     reserved: list[tuple[int, int]] = field(default_factory=list)

@@ -1,4 +1,5 @@
-"""Import a plain folder into a disk, and export it afterwards, so that users find the program's files under their names.
+"""Import a plain folder into a disk, and export it afterwards,
+so that users find the program's files under their names.
 
 If the disk server is killed before the export, the files stay in ``STORE``, named by their inode numbers.
 """
@@ -15,7 +16,8 @@ STORE = ".torture-disk"
 
 
 def import_folder(folder: Path, uid: int, gid: int) -> Volume:
-    """Import the folder as synced data. Raises FileExistsError if a killed server never exported its files from ``STORE``."""
+    """Import the folder as synced data.
+    Raises FileExistsError if a killed server never exported its files from ``STORE``."""
     store = folder / STORE
     if store.exists():
         raise FileExistsError(f"{store} was left by a disk server that was killed; remove it, or use another directory")

@@ -1,4 +1,5 @@
-"""The messages of the FUSE protocol (version 7.31) that the server uses, with the numbers and layouts of ``linux/fuse.h``.
+"""The messages of the FUSE protocol (version 7.31) that the server uses,
+with the numbers and layouts of ``linux/fuse.h``.
 
 A request is a ``REQUEST`` header and a body; an answer is an ``ANSWER`` header and a body. Numbers are in native byte
 order. The docstring of each layout lists its fields.
@@ -90,16 +91,18 @@ class Notice(IntEnum):
 INIT = Struct("=IIII")
 """major, minor, max readahead, feature flags"""
 INIT_ANSWER = Struct("=IIIIHHIIHHI28x")
-"""major, minor, max readahead, feature flags, max background requests, congestion threshold, max write size, time granularity
-in ns, max pages per request, map alignment, more feature flags"""
+"""major, minor, max readahead, feature flags, max background requests, congestion threshold, max write size, time
+granularity in ns, max pages per request, map alignment, more feature flags"""
 ENTRY = Struct("=QQQQII")
 """node, generation, cache timeouts of the name and of the attributes (seconds, then nanoseconds); ATTRIBUTES follow"""
 ATTRIBUTES_HEAD = Struct("=QII")
 """cache timeout of the attributes (seconds, nanoseconds), padding; ATTRIBUTES follow"""
 ATTRIBUTES = Struct("=QQQQQQIIIIIIIIII")
-"""inode, size, 512-byte blocks, atime, mtime, ctime, their nanoseconds, mode, links, uid, gid, device, block size, flags"""
+"""inode, size, 512-byte blocks, atime, mtime, ctime, their nanoseconds, mode, links, uid, gid, device, block size,
+flags"""
 SETATTR = Struct("=IIQQQQQQIIIIIIII")
-"""valid, padding, handle, size, lock owner, atime, mtime, ctime, nanoseconds of these, mode, unused, uid, gid, unused"""
+"""valid, padding, handle, size, lock owner, atime, mtime, ctime, nanoseconds of these, mode, unused, uid, gid,
+unused"""
 OPENED = Struct("=QII")
 """handle, flags, padding; RELEASE and FSYNC requests start with the same fields"""
 KEEP_CACHE = 2

@@ -1,12 +1,13 @@
 """The server of one disk. It handles requests from the kernel and commands from the harness.
 
 Rules
-* One thread handles the requests in the kernel's order. A request that must wait (for a trigger, or a slow sync) is answered
-  later.
-* There is no writeback cache, so each write arrives here before ``write`` returns. Data written through a shared mapping
-  arrives at msync, munmap or exit. It fires no trigger, because a killed process cannot exit until that data is written.
-* A trigger blocks (*holds*) the disk for at most ``HOLD_S``. If the harness has not answered by then, it may itself be waiting
-  for this disk. So the disk continues, and does not block again until the next command from the harness.
+* One thread handles the requests in the kernel's order.
+  A request that must wait (for a trigger, or a slow sync) is answered later.
+* There is no writeback cache, so each write arrives here before ``write`` returns. Data written through a shared
+  mapping arrives at msync, munmap or exit. It fires no trigger, because a killed process cannot exit until that data is
+  written.
+* A trigger blocks (*holds*) the disk for at most ``HOLD_S``. If the harness has not answered by then, it may itself be
+  waiting for this disk. So the disk continues, and does not block again until the next command from the harness.
 * The server never opens a file on its own mount. The kernel handles locks (flock and POSIX).
 * The server exits when the control socket closes. The kernel then fails all pending requests, so that no process hangs.
 """
@@ -59,8 +60,8 @@ class _Held(NamedTuple):
 
 
 def serve(fuse_fd: int, backing: Path, control: socket.socket, uid: int = 0, gid: int = 0) -> None:
-    """Answer the kernel until the control socket closes. The files in ``backing`` are imported first, and exported at the
-    end. ``uid`` and ``gid`` are their owner, in the namespace that mounted the disk."""
+    """Answer the kernel until the control socket closes. The files in ``backing`` are imported first, and exported at
+    the end. ``uid`` and ``gid`` are their owner, in the namespace that mounted the disk."""
     gc.disable()  # there are no reference cycles, and each collection would scan the whole disk
     server = Server(fuse_fd, backing, control, uid, gid)
     try:
@@ -179,7 +180,8 @@ class Server:
         self.reply(unique, b"", number)
 
     def reply(self, unique: int, body: bytes, error: int = 0) -> None:
-        """Send the reply. If the operation matched watched sites, first hold the reply at each one until ``release_hold``."""
+        """Send the reply. If the operation matched watched sites,
+        first hold the reply at each one until ``release_hold``."""
         while self._reached:
             if self._holds_at(site := self._reached.pop(0)) and not error and self.held is None:
                 self._hold(wire.DiskEvent(site, unique, ""), unique, lambda: self.reply(unique, body))
@@ -239,7 +241,9 @@ class Server:
             raise OSError(errno.EIO, "writeback failed since this descriptor was last synced")
         self.counts["syncs"] += 1
         reply = protocol.IOCTL_DONE if sync.whole_disk else b""
-        return self.hold("synced", self.counts["syncs"], sync.inode, reply) if self._holds_at("synced") else reply
+        if self._holds_at("synced"):
+            return self.hold("synced", self.counts["syncs"], sync.inode, reply)
+        return reply
 
     def _fail(self, sync: _Sync) -> None:
         self.fail_sync = False
@@ -301,7 +305,8 @@ class Server:
         return self.harness_responds and kind in self.watched
 
     def hold(self, kind: wire.Moment, number: int, inode: Inode, reply: bytes, synced: bool = False) -> Reply:
-        """Report the event, and answer the request at ``release_hold``. With ``synced``, sync the file before the answer."""
+        """Report the event, and answer the request at ``release_hold``.
+        With ``synced``, sync the file before the answer."""
         unique = self.unique
 
         def answer() -> None:
@@ -410,7 +415,8 @@ class Server:
         }
 
     def close(self) -> None:
-        """Stop the server. The harness gets two replies: one immediately, and one after the files have been exported."""
+        """Stop the server. The harness gets two replies: one immediately,
+        and one after the files have been exported."""
         self.ended = self.close_requested = True
 
     _commands: dict[str, Callable[..., Any]] = {  # noqa: RUF012

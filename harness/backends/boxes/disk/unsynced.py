@@ -1,6 +1,7 @@
 """What remains of a file's unsynced data after a power cut.
 
-Before a sync, the kernel may or may not have written any given page to the disk. These modes model the possible outcomes:
+Before a sync, the kernel may or may not have written any given page to the disk.
+These modes model the possible outcomes:
 
     lost       the file as it was synced
     torn       the file as it was at some point after the last sync, with the write at that point incomplete
@@ -32,12 +33,14 @@ class Change:
         self.number = 0
         """Its sequence number among all changes of the disk."""
         self.last_name = 0
-        """The last directory change that precedes this change in the journal. This change survives only if that one does."""
+        """The last directory change that precedes this change in the journal.
+        This change survives only if that one does."""
         self.offset = offset
         self.length = length
         """The number of bytes written; 0 for a change of size."""
         self.old = old
-        """The previous bytes from ``offset`` on. The rest of the changed range was zeros or beyond the end of the file."""
+        """The previous bytes from ``offset`` on.
+        The rest of the changed range was zeros or beyond the end of the file."""
         self.size = size
         """The file's size before the change."""
         self.last = offset
@@ -96,8 +99,8 @@ def undo(fd: int, changes: list[Change]) -> None:
 
 
 def outside(changes: list[Change], start: int, end: int) -> list[Change]:
-    """Return the changes that stay unsynced after a sync of bytes ``start`` to ``end``. Such a sync also commits truncations,
-    and any growth of the file that is needed to hold those bytes."""
+    """Return the changes that stay unsynced after a sync of bytes ``start`` to ``end``. Such a sync also commits
+    truncations, and any growth of the file that is needed to hold those bytes."""
     first = max((index + 1 for index, change in enumerate(changes) if not change.length), default=0)
     size = changes[first - 1].offset if first else 0
     for change in changes[first:]:
@@ -142,8 +145,8 @@ def _garble(fd: int, change: Change, kept: int, draw: Draw) -> int:
 
 
 def _scatter(fd: int, size: int, changes: list[Change], draw: Draw) -> Loss:
-    """Keep a random version of each sector. Truncated blocks cannot reappear, so first pick a random point in the changes, and
-    scatter only the writes between the two size changes that surround that point."""
+    """Keep a random version of each sector. Truncated blocks cannot reappear, so first pick a random point in the
+    changes, and scatter only the writes between the two size changes that surround that point."""
     moment = below(draw, len(changes) + 1)
     resized = [number for number, change in enumerate(changes) if not change.length]
     first = max((number + 1 for number in resized if number < moment), default=0)

@@ -1,19 +1,20 @@
 """The files, directories and names of one disk, and which of their changes a power cut can still undo.
 
 A change becomes durable as on ext4 and xfs; POSIX promises less:
-* *Contents and size of a file*: when that file is synced. A sync covers only the changes made before it began. As on btrfs,
-  a sync of another file does not commit a truncation, although it may on ext4 and xfs.
-* *Names* (create, link, rename, unlink, mkdir, …): in order, as with a single journal. Syncing a file or directory commits all
-  name changes on the disk that precede its last modification. A new file that was synced therefore keeps its name and its
-  parent directories. A rename is committed by a sync of its directory, or of any file that was written later. A rename does not
-  sync the renamed file (although ext4 usually does if it replaces a file). For ``fdatasync``, an overwrite in place does not
-  count as a modification, because it needs no journal commit. A file's new size or new blocks survive only if all earlier name
-  changes do.
+* *Contents and size of a file*: when that file is synced. A sync covers only the changes made before it began. As on
+  btrfs, a sync of another file does not commit a truncation, although it may on ext4 and xfs.
+* *Names* (create, link, rename, unlink, mkdir, …): in order, as with a single journal. Syncing a file or directory
+  commits all name changes on the disk that precede its last modification. A new file that was synced therefore keeps
+  its name and its parent directories. A rename is committed by a sync of its directory, or of any file that was written
+  later. A rename does not sync the renamed file (although ext4 usually does if it replaces a file). For ``fdatasync``,
+  an overwrite in place does not count as a modification, because it needs no journal commit. A file's new size or new
+  blocks survive only if all earlier name changes do.
 * *Mode*: in order with the names. ``fdatasync`` alone does not commit it.
 * *Owner and times*: immediately.
 * *Any change* after ``EXPIRE_NS``, because the kernel has written it back by then.
-* *The oldest changes*, when the undo log exceeds ``OLD_BYTES_MAX``, ``NAMES_MAX`` or ``REMOVED_BYTES_MAX``. A real kernel may
-  write them at any time; ``written_back`` counts them. Appends have no limit, because undoing one needs only the old size.
+* *The oldest changes*, when the undo log exceeds ``OLD_BYTES_MAX``, ``NAMES_MAX`` or ``REMOVED_BYTES_MAX``. A real
+  kernel may write them at any time; ``written_back`` counts them. Appends have no limit, because undoing one needs only
+  the old size.
 
 A file's data is stored in the backing directory under its inode number. Names, sizes and modes are kept in memory.
 """
@@ -53,8 +54,12 @@ NAME_BYTES_MAX = 255
 TOP = 1
 """The inode number of the root directory."""
 
-_PUNCH_HOLE, _KEEP_SIZE, _ZERO_RANGE = 0x02, 0x01, 0x10
-_NO_REPLACE, _EXCHANGE = 1, 2
+_PUNCH_HOLE = 0x02
+_KEEP_SIZE = 0x01
+_ZERO_RANGE = 0x10
+
+_NO_REPLACE = 1
+_EXCHANGE = 2
 _ZEROS = bytes(1 << 20)
 
 
@@ -84,7 +89,8 @@ class Volume:
         self.refused = 0
         """The number of changes refused because the disk was full."""
         self.failures_left = self.operations_failed = self._failures_requested = 0
-        """Injected EIO failures: how many remain, how many have happened, and the total that the active faults request."""
+        """Injected EIO failures: how many remain, how many have happened,
+        and the total that the active faults request."""
         self.written_back = 0
         """The number of changes that became durable without a sync, because too much was unsynced."""
         self._last_inode = TOP
@@ -121,7 +127,8 @@ class Volume:
     # -- names --------------------------------------------------------------------------------------------------------
 
     def find(self, folder: Inode, name: bytes) -> Inode:
-        if (inode := folder.entries.get(name)) is None:
+        inode = folder.entries.get(name)
+        if inode is None:
             raise FileNotFoundError(errno.ENOENT, "no such name")
         return inode
 
@@ -153,7 +160,8 @@ class Volume:
         self._observe_entry("remove", folder, name)
 
     def rename(self, folder: Inode, name: bytes, new_folder: Inode, new_name: bytes, flags: int = 0) -> None:
-        inode, existing = self.find(folder, name), new_folder.entries.get(new_name)
+        inode = self.find(folder, name)
+        existing = new_folder.entries.get(new_name)
         if flags & ~(_NO_REPLACE | _EXCHANGE):
             raise OSError(errno.EINVAL, "unknown way to rename")
         if flags & _EXCHANGE:
@@ -270,7 +278,8 @@ class Volume:
         return os.pread(inode.fd if inode.fd >= 0 else self._open_backing(inode), size, offset)
 
     def write(self, inode: Inode, offset: int, data: memoryview | bytes, through: int = -1) -> int:
-        """``through``: the program's own descriptor for the file, if any. Writing through it lets inotify report the write."""
+        """``through``: the program's own descriptor for the file, if any.
+        Writing through it lets inotify report the write."""
         if self.full:
             data = data[: self._room_for_write(inode, offset, len(data))]
         return self.write_accepted(inode, offset, data, through)
@@ -408,8 +417,8 @@ class Volume:
     def begin_sync(
         self, inode: Inode | None, data_only: bool = False, start: int = 0, end: int = END_OF_FILE
     ) -> Coverage:
-        """Start an fsync(2) of ``inode``, or a syncfs(2) if it is None. ``data_only`` selects fdatasync(2). ``start`` and
-        ``end`` limit the sync to those pages, as for msync(2) and O_DSYNC."""
+        """Start an fsync(2) of ``inode``, or a syncfs(2) if it is None. ``data_only`` selects fdatasync(2). ``start``
+        and ``end`` limit the sync to those pages, as for msync(2) and O_DSYNC."""
         self._last_covered = self._last_change
         if inode is None:
             return Coverage(list(self._unsynced), self._last_change, self._name_seq)
@@ -481,7 +490,8 @@ class Volume:
     # -- I/O errors ---------------------------------------------------------------------------------------------------
 
     def fail_operations(self, count: int) -> None:
-        """Inject EIO failures. ``count`` is the total over all active faults; an increase is added to ``failures_left``."""
+        """Inject EIO failures. ``count`` is the total over all active faults;
+        an increase is added to ``failures_left``."""
         self.failures_left = min(count, self.failures_left + max(0, count - self._failures_requested))
         self._failures_requested = count
 

@@ -1,8 +1,8 @@
 """Sequential models: how each object behaves when operations run one at a time.
 
-A model is a small class with ``init`` (the initial state, hashable) and ``step(state, op)``, which returns the state after
-``op``, or ``Illegal(why)`` if the object cannot answer ``op.result`` in that state. ``op.result`` is ``UNKNOWN`` where no
-answer was recorded: then any answer is right. For instance a counter::
+A model is a small class with ``init`` (the initial state, hashable) and ``step(state, op)``, which returns the state
+after ``op``, or ``Illegal(why)`` if the object cannot answer ``op.result`` in that state. ``op.result`` is ``UNKNOWN``
+where no answer was recorded: then any answer is right. For instance a counter::
 
     class Counter(Model):
         init = 0

@@ -24,7 +24,8 @@ def transfer(op: Op) -> tuple[str, str, Any]:
     if isinstance(op.value, tuple) and len(op.value) == 3 and not is_map(op.value):
         source, target, amount = op.value
     else:
-        source, target = field(op.value, "from", "source"), field(op.value, "to", "target")
+        source = field(op.value, "from", "source")
+        target = field(op.value, "to", "target")
         amount = field(op.value, "amount")
     if source is None or target is None or amount is None:
         raise ValueError(f"operation {op.index}: a transfer needs from, to and amount, found {show_value(op.value)}")
@@ -32,7 +33,9 @@ def transfer(op: Op) -> tuple[str, str, Any]:
 
 
 def _unreadable(op: Op) -> str:
-    return "a read must return the balances" if op.f == "read" and not balances(op.result) else ""
+    if op.f == "read" and not balances(op.result):
+        return "a read must return the balances"
+    return ""
 
 
 class Bank(InvariantModel):

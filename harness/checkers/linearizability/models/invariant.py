@@ -12,7 +12,10 @@ class RuleViolation(Exception):
 
     def __init__(self, rule: str, why: str, *ops: Op, key: Any = None) -> None:
         super().__init__(why)
-        self.rule, self.why, self.ops, self.key = rule, why, ops, key
+        self.rule = rule
+        self.why = why
+        self.ops = ops
+        self.key = key
 
 
 class InvariantModel(Model):

@@ -9,7 +9,8 @@ from harness.checkers.linearizability.models.invariant import InvariantModel, Ru
 
 def term_and_leader(answer: Any) -> tuple[Any, Any]:
     """The (term, leader) in a reply, which is a list of two or a map."""
-    term, leader = field(answer, "term", "epoch", "ballot", "view"), field(answer, "leader", "node", "id", "name")
+    term = field(answer, "term", "epoch", "ballot", "view")
+    leader = field(answer, "leader", "node", "id", "name")
     if term is None and isinstance(answer, tuple) and len(answer) == 2 and not is_map(answer):
         return answer
     return term, leader

@@ -33,7 +33,9 @@ class OwnedLock(Model):
     def step(self, state: Any, op: Op) -> Any:
         who = owner(op)
         if op.f == "acquire":
-            return who if state is None else Illegal(f"{show_value(who)} cannot acquire a lock {held_by(state)}")
+            if state is None:
+                return who
+            return Illegal(f"{show_value(who)} cannot acquire a lock {held_by(state)}")
         if op.f != "release":
             return Illegal(f"a lock does not support the function {op.f!r}")
         if state == who:

@@ -6,8 +6,8 @@ Rules
 * *lost*: a value has an offset, polls went past it, and none returned it.
 * *skipped*: a poll omitted an offset that holds a value, within its result, after its start offset, or since its
   client's previous poll.
-* *backwards*: a client polled an offset again. After ``assign`` a client starts afresh. With ``subscribe`` the broker may
-  reassign clients, so *skipped* and *backwards* do not apply between polls.
+* *backwards*: a client polled an offset again. After ``assign`` a client starts afresh. With ``subscribe`` the broker
+  may reassign clients, so *skipped* and *backwards* do not apply between polls.
 * *send-order*: a send that began after another had returned got a lower offset.
 """
 
@@ -75,7 +75,8 @@ class Log(InvariantModel):
 
 def _reconstruct(history: History) -> dict[Any, _Log]:
     """The logs according to all sends and polls. Raises RuleViolation on a contradiction."""
-    sent, failed = _sent(history.ops), _sent(history.failed)
+    sent = _sent(history.ops)
+    failed = _sent(history.failed)
     logs: dict[Any, _Log] = {}
     for op in history.ops:
         for key, offset, value in _sends(op):

@@ -17,7 +17,8 @@ def permits(op: Op) -> int:
 
 
 class Semaphore(Model):
-    """No more permits are held than exist, and any client may release them. Without ``--init``, their number is inferred."""
+    """No more permits are held than exist, and any client may release them.
+    Without ``--init``, their number is inferred."""
 
     name = "semaphore"
     about = "acquire and release (of one permit, or of a number of them); --init gives the number of permits"
@@ -41,7 +42,9 @@ class Semaphore(Model):
             return state + count
         if op.f != "release":
             return Illegal(f"a semaphore does not support the function {op.f!r}")
-        return state - count if state >= count else Illegal(f"cannot release {count}: {state} permits are held")
+        if state >= count:
+            return state - count
+        return Illegal(f"cannot release {count}: {state} permits are held")
 
     def check_history(self, history: History) -> Result | None:
         if any(permits(op) != 1 for op in history.ops):
@@ -60,9 +63,11 @@ class Semaphore(Model):
 
     def _violation(self, key: Any, op: Op, most: int) -> Result:
         if op.f == "acquire":
-            rule, why = "too-many-permits", f"all {most} permits were already held"
+            rule = "too-many-permits"
+            why = f"all {most} permits were already held"
         else:
-            rule, why = "nothing-to-release", "a release succeeded while no permit was held"
+            rule = "nothing-to-release"
+            why = "a release succeeded while no permit was held"
         return Result.violation(self.name, rule, key, why, (op,))
 
 
@@ -75,7 +80,8 @@ def fewest_permits(ops: list[Op]) -> int:
 
 
 def first_impossible(ops: list[Op], most: int) -> Op | None:
-    """The first single-permit operation that cannot have taken effect by its return, given ``most`` permits; None if all can.
+    """The first single-permit operation that cannot have taken effect by its return, given ``most`` permits;
+    None if all can.
 
     Operations take effect as late as possible: at their return, or when a returning one needs them, earliest deadline
     first.

@@ -11,7 +11,8 @@ amount = Counter.amount
 
 
 class StaleCounter(InvariantModel):
-    """Each client's last read after all changes must equal the sum of the acknowledged changes plus some pending ones."""
+    """Each client's last read after all changes must equal the sum of the acknowledged changes plus some pending
+    ones."""
 
     name = "stale-counter"
     about = "an eventually consistent counter: each client's final read must return the sum"
@@ -38,7 +39,9 @@ class StaleCounter(InvariantModel):
                     more = f" (and {len(pending)} changes had no answer)" if pending else ""
                     why = f"after the last change it read {op.result}, but the acknowledged changes sum to {total}"
                     raise RuleViolation("wrong-sum", why + more, op, key=key)
-        return (f"{last_reads} reads after the last change return the sum", {}) if last_reads else None
+        if last_reads:
+            return (f"{last_reads} reads after the last change return the sum", {})
+        return None
 
 
 MAX_SUMS = 100_000

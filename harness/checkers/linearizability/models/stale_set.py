@@ -1,7 +1,7 @@
 """An eventually consistent set, as with gossip or broadcast: every element must be seen in the end.
 
-An element is *known* once its add, or a read that contains it, has returned. It is *late* if a later read lacks it. It is
-*lost* if, in addition, no read that is concurrent with or later than that read contains it.
+An element is *known* once its add, or a read that contains it, has returned. It is *late* if a later read lacks it. It
+is *lost* if, in addition, no read that is concurrent with or later than that read contains it.
 """
 
 from typing import Any
@@ -25,7 +25,8 @@ class StaleSet(InvariantModel):
             failed = {op.value: op for op in history.failed if op.key == key and op.f == "add"}
             known = _known(key, [op for op in ops if op.f == "add"], completed_reads, failed)
             _find_lost(key, known, completed_reads, late)
-            elements, reads = elements + len(known), reads + len(completed_reads)
+            elements = elements + len(known)
+            reads = reads + len(completed_reads)
         if not reads:
             return None
         stats: dict[str, Any] = {"elements": elements, "late_elements": len(late)}
@@ -50,7 +51,8 @@ def stable_latencies(late_ns: list[int], elements: int) -> dict[str, float]:
 
 
 def _known(key: Any, adds: list[Op], reads: list[Op], failed: dict[Any, Op]) -> dict[Any, tuple[int, Op]]:
-    """Element -> (time, operation) at which it became known. Raises RuleViolation for an element that cannot be in the set."""
+    """Element -> (time, operation) at which it became known.
+    Raises RuleViolation for an element that cannot be in the set."""
     known: dict[Any, tuple[int, Op]] = {}
     added = {op.value for op in adds}
     for op in adds:

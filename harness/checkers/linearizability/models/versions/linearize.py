@@ -20,7 +20,8 @@ from harness.checkers.linearizability.search import search
 from harness.checkers.linearizability.sequential import Illegal, Model
 from harness.workloads.version_replies import CAS, DELETE, READ, WATCHES
 
-STEPS_PER_KEY, STEPS_PER_OPERATION = 500_000, 100
+STEPS_PER_KEY = 500_000
+STEPS_PER_OPERATION = 100
 _ANY = ("any",)
 _HIDDEN = ("hidden",)
 """The version of a change that no reply shows."""
@@ -59,7 +60,9 @@ class _Key(Model):
         current = None if update.deletes else update.version
         if update.version == _HIDDEN or not self._successors:
             return _ILLEGAL if state.latest in self._followed else _State(current, state.latest)
-        return _State(current, update.version) if self._successors.get(state.latest) == update.version else _ILLEGAL
+        if self._successors.get(state.latest) == update.version:
+            return _State(current, update.version)
+        return _ILLEGAL
 
 
 def linearize(
