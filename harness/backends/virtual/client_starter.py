@@ -38,6 +38,11 @@ class ClientStarter:
         if self.pid == 0:
             _serve(far)
         far.close()
+        self._directories: list[int] = []
+
+    def pin_directories(self, run_directory: Path) -> None:
+        """Call this before the tracer confines itself, so that the clients can still write to their working directory."""
+        self._directories = [os.open(place, os.O_PATH) for place in (run_directory, ".")]
 
     def start(
         self,
@@ -45,7 +50,6 @@ class ClientStarter:
         environment: Mapping[str, str],
         call: bytes,
         queue: int,
-        directory: Path,
         fds: Sequence[int],
     ) -> int:
         """Start a process that calls the pickled function with ``queue``. ``fds`` are passed to ``become_tracee``."""
@@ -53,10 +57,7 @@ class ClientStarter:
         with os.fdopen(os.memfd_create("startup"), "w+b") as startup:
             pickle.dump((pages, kept, call), startup)
             startup.seek(0)
-            directories = [os.open(place, os.O_PATH) for place in (directory, ".")]
-            socket.send_fds(self._socket, [b"!"], [startup.fileno(), queue, *directories, *fds])
-        for fd in directories:
-            os.close(fd)
+            socket.send_fds(self._socket, [b"!"], [startup.fileno(), queue, *self._directories, *fds])
         pid = int(self._socket.recv(16))
         self._socket.recv(1)  # the intermediate parent has exited
         return pid

@@ -30,6 +30,7 @@ from harness.backends.virtual.mappings import Mappings
 from harness.backends.virtual.space import Space
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.waiting import end_short_sleeps
+from harness.images.layers import resolve_in
 from harness.images.root import Root
 from harness.record.file_operations import MAX_OPERATIONS, FileOperation
 from nemesis.draws import stream
@@ -163,9 +164,10 @@ class Disk:
         """Write the files that the system's definition supplies. They count as synced."""
         full, self.volume.full = self.volume.full, False
         for name, text in files.items():
-            (self.files / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.files / name).write_text(text, encoding="utf-8")
-            self._adopt_with_parents(Path(name))
+            path = resolve_in(self.files, name)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(text, encoding="utf-8")
+            self._adopt_with_parents(path.relative_to(self.files))
         self.volume.full = full
         if files:
             self.volume.all_synced()

@@ -15,25 +15,19 @@ from harness.backends.virtual.programs import fork_program, give_identity
 from harness.backends.virtual.sandbox import Box
 from harness.backends.virtual.seccomp import last_error, libc
 from harness.backends.virtual.supervisor import CANNOT_RUN
-from harness.backends.virtual.tracee import Process, Thread
+from harness.backends.virtual.tracee import EXEC_PREFIX, Process, Thread
 from harness.backends.virtual.x86_64 import NUMBERS
 from harness.images.accounts import find_account
 from harness.record import assertions
 from harness.systems.node_exec import Channels, ExecRequest
 
 EXEC_CALL = NUMBERS["tuxcall"]
-PREFIX = "exec:"
-"""How the names of these programs begin. The name of a node's own program cannot contain a colon."""
 
 
 def submit(channels: Channels) -> None:
     """The client's side of the call. Raises OSError."""
     if libc.syscall(EXEC_CALL, *channels) < 0:
         raise last_error()
-
-
-def is_exec(process: Process) -> bool:
-    return process.program.startswith(PREFIX)
 
 
 class _Node(NamedTuple):
@@ -70,7 +64,7 @@ class Execs:
         return 0
 
     def _start(self, node: _Node, request: ExecRequest, channels: Channels) -> None:
-        machine, name = node.machine, f"{PREFIX}{next(self._numbers)}"
+        machine, name = node.machine, f"{EXEC_PREFIX}{next(self._numbers)}"
         environment = node.program.environment | request.environment
         environment.pop(assertions.VARIABLE, None)
         program = node.program._replace(command=request.command, environment=environment)
@@ -102,7 +96,7 @@ class Execs:
             with suppress(OSError):  # the caller has stopped waiting
                 os.write(status, bytes([shell_code(code)]))
             os.close(status)
-        elif not is_exec(process) and all(map(is_exec, machine.processes)):
+        elif not process.from_hook and all(one.from_hook for one in machine.processes):
             _kill(list(machine.processes))
 
 

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
+from harness.backends.boxes.confinement import confine
 from harness.backends.boxes.network import CLIENTS_ADDRESS
 from harness.backends.exits import CRASHES
 from harness.backends.output import OutputLog, open_streams
@@ -26,7 +27,7 @@ from harness.backends.virtual.limits import CHECK_EVERY_NS, check_limits
 from harness.backends.virtual.machine import Machine
 from harness.backends.virtual.messages import FOLDERS, Descriptor, DiskSetting, Ended, Program, Setup
 from harness.backends.virtual.network import Address, Network
-from harness.backends.virtual.node_exec import EXEC_CALL, Execs, is_exec
+from harness.backends.virtual.node_exec import EXEC_CALL, Execs
 from harness.backends.virtual.programs import fork_program, give_identity
 from harness.backends.virtual.scheduler import Scheduler
 from harness.backends.virtual.supervisor import Supervisor, processor_s
@@ -88,6 +89,8 @@ class Simulation:
             machine.disk = Disk(machine, home, FOLDERS / machine.name)
             machine.interfaces = box.interfaces
             machine.calls_per_turn = calls_per_turn
+        starter.pin_directories(self.directory)
+        confine([self.directory, FOLDERS])
         if setup.trace:
             self.supervisor.print_call = CallPrinter(setup.trace, lambda: self._started_ns)
         pages.map_here(shared=False)
@@ -153,7 +156,7 @@ class Simulation:
     def start_helper(self, name: str, call: bytes, queue: Descriptor) -> int:
         """Start a process on the clients' machine that calls the pickled function with ``queue``. Returns its id."""
         environment = self.setup.environment | {assertions.VARIABLE: str(sandbox.ASSERTIONS / f"{name}.1.jsonl")}
-        fork = partial(self._starter.start, self.supervisor.pages, environment, call, queue, self.directory)
+        fork = partial(self._starter.start, self.supervisor.pages, environment, call, queue)
         try:
             process = self._spawn(self.clients, name, f"{name}.log", fork, terminal=False)
         finally:
@@ -197,7 +200,7 @@ class Simulation:
 
     def _on_end(self, process: Process, code: int) -> None:
         self._execs.process_ended(process, code)
-        if is_exec(process):
+        if process.from_hook:
             return
         machine, name = process.machine, process.program
         first_pid = self._running[machine, name].first_pid
@@ -248,7 +251,7 @@ class Simulation:
         self.pause(node, name, False)
         image = self.nodes[node].image
         for process in self._processes(self.nodes[node], name):
-            if process.parent is None and not is_exec(process):
+            if process.parent is None and not process.from_hook:
                 send_signal(process, image.stop_signal if image else signal.SIGTERM)
 
     def pause(self, node: int, name: str | None, on: bool) -> None:
