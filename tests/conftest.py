@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import shutil
 import signal
 import sys
 
@@ -37,3 +38,16 @@ def _no_launcher_outlives_its_tests():
     yield
     if launcher := sys.modules.get("harness.backends.virtual.launcher"):
         launcher.stop_launchers()
+
+
+def pytest_sessionstart(session):
+    """Tests skip what a machine cannot do. In CI that would hide the loss of a whole backend, so the session fails instead."""
+    if not os.environ.get("CI") or hasattr(session.config, "workerinput"):
+        return
+    from harness.backends.boxes.machine import abilities
+    from harness.backends.virtual.support import why_not
+
+    problems = [why_not(), abilities().boxes, abilities().disks]
+    problems += [f"{name} is not installed" for name in ("cc", "gcc", "as", "go", "javac") if not shutil.which(name)]
+    if any(problems):
+        pytest.exit(f"CI needs every backend and compiler: {'; '.join(filter(None, problems))}", returncode=1)

@@ -4,20 +4,24 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "0 2 * * *"
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   checks:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 60 }}
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the compatibility tests read earlier releases
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
@@ -25,9 +29,10 @@ jobs:
           cache-dependency-path: constraints.txt
       - name: Allow user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Install servers with known bugs # .ci/run does this itself only as root
-        run: sudo apt-get update -qq && sudo apt-get install -y -qq beanstalkd gearman-job-server redis-server
       - run: .ci/run
+        if: github.event_name != 'schedule'
+      - run: .ci/install-programs && make nightly
+        if: github.event_name == 'schedule'
       - name: Keep the runs
         if: failure()
         uses: actions/upload-artifact@v4

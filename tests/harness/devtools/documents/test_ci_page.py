@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import subprocess
-import textwrap
+import sys
 from pathlib import Path
 
 import click
 import pytest
+import yaml
 
+from harness.backends.virtual.support import why_not
 from harness.cli import COMMANDS, torture
 
 ROOT = Path(__file__).parents[4]
@@ -19,7 +22,7 @@ USED = re.findall(r"torture ([a-z]+)((?: --[a-z-]+)*)", TEXT)
 
 
 def test_ci_page_has_enough_commands_to_check() -> None:
-    assert {name for name, _ in USED} >= {"run", "simulate", "report", "shrink", "matrix"}
+    assert {name for name, _ in USED} >= {"simulate", "report", "retest", "known", "matrix"}
 
 
 @pytest.mark.parametrize(("name", "options"), sorted(set(USED)))
@@ -39,24 +42,32 @@ def test_linked_files_exist() -> None:
     assert [link for link in links if not (ROOT / "docs" / link).exists()] == []
 
 
-def test_workflow_summary_steps_print_the_findings(tmp_path: Path) -> None:
-    """Of the run all, and of each of the simulator's failures one annotation, in a step of its own: ten of a step are shown."""
-    steps = re.findall(r"- name: (Show .*)\n *if: always\(\)\n *run: \|\n((?: {10}.*\n)+)", TEXT)
-    of_ones_own_system, *steps = steps
-    assert len(steps) == 2
-    assert of_ones_own_system[1] == steps[0][1]
-    for place, lines in (("latest", 10), ("campaign/latest/failure-a", 10), ("campaign/latest/failure-b", 1)):
-        folder = tmp_path / "store" / place
-        folder.mkdir(parents=True)
-        (folder / "summary.md").write_text(f"## {place}\n")
-        (folder / "annotations.txt").write_text("".join(f"::error::{place} {n}\n" for n in range(lines)))
-    told = []
-    for _, script in steps:
-        shell = ["bash", "-e", "-c", textwrap.dedent(script)]
-        environment = os.environ | {"GITHUB_STEP_SUMMARY": str(tmp_path / "summary")}
-        told.append(
-            subprocess.run(shell, cwd=tmp_path, env=environment, capture_output=True, text=True, check=True).stdout
-        )
-    assert told[0].count("::error::latest") == 10
-    assert told[1] == "::error::campaign/latest/failure-a 0\n::error::campaign/latest/failure-b 0\n"
-    assert (tmp_path / "summary").read_text().count("##") == 3
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_not()), reason="needs virtual time")
+def test_workflow_finds_a_bug_continues_past_it_and_confirms_its_fix(tmp_path: Path) -> None:
+    workflow = yaml.safe_load(re.search(r"```yaml\n(.*?)```", TEXT, re.DOTALL)[1])
+    steps = {step["name"]: step["run"] for step in workflow["jobs"]["torture"]["steps"] if "run" in step}
+    search = steps["Search"].replace("--for 5h", "--runs 1 --faults power --duration 2s --rate 20")
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    environment = os.environ | {"GITHUB_STEP_SUMMARY": "summary", "PATH": path}
+
+    def shell(script, exit_code):
+        done = subprocess.run(["bash", "-ec", script], cwd=tmp_path, env=environment, capture_output=True, text=True)
+        assert done.returncode == exit_code, done.stdout + done.stderr
+        return done.stdout
+
+    correct = (ROOT / "tests/harness/search/compacting_store.py").read_text()
+    (tmp_path / "my_store.py").write_text(correct.replace("os.fsync(file.fileno())", 'path == "log" or os.fsync(file)'))
+    (tmp_path / "known.toml").touch()
+    shell(search, 1)
+    assert shell(steps["Summarize"], 0).startswith("::error")
+    assert "1 new finding" in (tmp_path / "summary").read_text()
+
+    shell("set -- store/campaign/latest/failure-*; torture known known.toml $1; cp $1/shrunk.json .", 0)
+    assert "1 known" in shell(search, 0)
+    assert json.loads((tmp_path / "store/campaign/latest/rows.jsonl").read_text())["seed"] == 1
+
+    shell("mkdir plans; mv shrunk.json plans", 0)
+    shell(steps["Retest"], 1)
+    (tmp_path / "my_store.py").write_text(correct)
+    shell(steps["Retest"], 0)
