@@ -164,6 +164,6 @@ class _Progress:
         self._next_s = time.monotonic() + PROGRESS_S
 
     def __call__(self, so_far: PlanRetest) -> None:
-        if time.monotonic() >= self._next_s:
+        if time.monotonic() >= self._next_s and not so_far.failed:
             self._next_s = time.monotonic() + PROGRESS_S
             self._listener.step(f"{so_far.plan}: {so_far.reached} of {so_far.variations} variations reached the sites")

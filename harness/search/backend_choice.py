@@ -24,6 +24,8 @@ def search_backend(plan: Plan, record: Path | None = None, asked: str | None = N
         return named_backend(plan, asked)
     simulator = next((entry for entry in backends_for(plan) if entry.own_loop), None)
     facts = {} if record is None else read_environment(record) or read_environment(record / SHRUNK_RUN)
+    if simulator is None and not facts and plan.reproducer is not None:
+        return named_backend(plan, plan.reproducer.backend)
     return (simulator or recorded_backend(plan, facts)).name
 
 

@@ -11,7 +11,7 @@ SHORT_PLAN = 6
 """A plan of at most this many faults counts as a cause as a whole."""
 
 
-def suspected_cause(plan: Plan, attempt: Attempt) -> Cause:
+def suspected_cause(plan: Plan, attempt: Attempt, earlier_episodes: int = 0) -> Cause:
     """The faults that took effect from the episode of the failure's earliest evidence onwards."""
     if not attempt.begun and not attempt.symptoms:  # the runner does not say what happened
         return planned_cause(plan)
@@ -21,8 +21,9 @@ def suspected_cause(plan: Plan, attempt: Attempt) -> Cause:
     if len(run.suspects) <= SHORT_PLAN or not is_generated:
         suspects = run.suspects
     else:
-        # A crash leaves no earlier evidence, although the damage may have been done an episode before.
-        first = run.first_suspect_episode() - is_specific(attempt.failures[0].symptom)
+        first = run.first_suspect_episode() - earlier_episodes
+        if is_specific(attempt.failures[0].symptom):
+            first -= 1  # a crash leaves no earlier evidence, although the damage may be an episode old
         suspects = [index for episode in episodes[max(0, first) :] for index in episode if run.begun[index].landed]
     cause = cause_of(plan.faults[index] for index in suspects)
     return (*cause, FINAL_CUT) if run.needs_final_cut else cause

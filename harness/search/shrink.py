@@ -98,6 +98,7 @@ class Shrinker:
     ``budget`` and ``seconds`` bound the search. ``progress`` is called with each smaller plan. Runs are recorded below
     ``scratch``, and only the record of ``last`` is kept there. ``as_recorded``: count only violations that a record shows.
     ``measure``: store the failure rate in the plan. ``enough`` ends the search when it accepts a plan and its run.
+    ``is_other_bug`` rejects a candidate although it has the symptom.
     """
 
     def __init__(
@@ -114,6 +115,7 @@ class Shrinker:
         scratch: Path | None = None,
         measure: bool = False,
         enough: Callable[[Plan, Attempt], bool] | None = None,
+        is_other_bug: Callable[[Plan, Attempt], bool] | None = None,
     ) -> None:
         self.plan = plan
         self.budget = budget
@@ -128,6 +130,7 @@ class Shrinker:
         self._symptom = Symptom("", "")
         self._measures = measure
         self._enough = enough
+        self._is_other_bug = is_other_bug
         self._measured: Reproducer | None = None
         self._scratch = scratch
         self._seconds = seconds
@@ -259,7 +262,7 @@ class Shrinker:
             attempts = self._run([plan for _, plan in batch])
             taken = None
             for (position, plan), attempt in zip(batch, attempts, strict=True):
-                failure = attempt.showing(self._symptom) if taken is None else None
+                failure = self._failure(plan, attempt) if taken is None else None
                 if failure is not None and self._tactics.confirms(self, plan):
                     taken = position
                     self.adopt(plan, failure)
@@ -280,7 +283,7 @@ class Shrinker:
         failures = []
         for plan, attempt in zip(valid, self._run(valid), strict=True):
             discard_record(attempt.directory)
-            if failure := attempt.showing(self._symptom):
+            if failure := self._failure(plan, attempt):
                 failures.append((plan, replace(failure, directory="")))
         return failures
 
@@ -292,6 +295,13 @@ class Shrinker:
             self.progress(plan, self.replays)
         if self._enough is not None and self._enough(plan, attempt):
             raise _Enough
+
+    def _failure(self, plan: Plan, attempt: Attempt) -> Attempt | None:
+        """The attempt reduced to the failure that is being shrunk; None if that did not recur."""
+        failure = attempt.showing(self._symptom)
+        if failure and self._is_other_bug and self._is_other_bug(plan, failure):
+            return None
+        return failure
 
     def _runs_of(self, candidates: Iterable[Plan]) -> Iterator[tuple[int, Plan]]:
         """Yield (position, plan) for each new and valid candidate, once per try."""

@@ -3,6 +3,7 @@
 import sys
 import tempfile
 import threading
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -24,10 +25,12 @@ class ShrinkJob(msgspec.Struct, frozen=True):
     seconds: float
     signatures: tuple[Signature, ...]
     """Shrinking ends as soon as one of these explains the failure."""
+    ruled_out: tuple[Signature, ...]
+    """Findings whose cause the failed run lacked. A candidate that one of them explains has run into that bug instead."""
 
-    def is_explained(self, plan: Plan, attempt: Attempt) -> bool:
+    def is_explained_by(self, signatures: tuple[Signature, ...], plan: Plan, attempt: Attempt) -> bool:
         before = suspected_cause(plan, attempt)
-        return any(one.explains(self.symptom, before) for one in self.signatures)
+        return any(one.explains(self.symptom, before) for one in signatures)
 
 
 class Shrunk(msgspec.Struct, frozen=True):
@@ -49,7 +52,8 @@ def run_shrink_job(job: ShrinkJob, runner: Runner) -> Shrunk:
             seconds=job.seconds,
             scratch=Path(scratch),
             measure=True,
-            enough=job.is_explained,
+            enough=partial(job.is_explained_by, job.signatures),
+            is_other_bug=partial(job.is_explained_by, job.ruled_out),
         )
         result = shrinker.shrink(job.recorded)
         last = shrinker.last

@@ -11,7 +11,7 @@ from harness.findings.finding import NEW
 from harness.findings.grouping import Group, Grouping, Member
 from harness.findings.known import Known
 from harness.findings.signature import Signature
-from harness.findings.symptoms import is_same
+from harness.findings.symptoms import is_same, is_specific
 from harness.search.campaign_store import CampaignStore
 from harness.search.causes import SHORT_PLAN, suspected_cause
 from harness.search.memory import CampaignMemory
@@ -179,7 +179,11 @@ class Triage:
         symptom = group.first.failure.symptom
         recorded = run.row.attempt.showing(symptom) if run.row.attempt else None
         signatures = tuple(one for other in self.grouping.groups for one in other.signatures)
-        return ShrinkJob(run.plan(), recorded, symptom, seconds, signatures)
+        ruled_out: tuple[Signature, ...] = ()
+        if recorded is not None and not is_specific(symptom):
+            before = suspected_cause(run.plan(), recorded, earlier_episodes=1)
+            ruled_out = tuple(one for one in signatures if not one.may_explain(symptom, before))
+        return ShrinkJob(run.plan(), recorded, symptom, seconds, signatures, ruled_out)
 
     def _keep(self, group: Group[FailedTask]) -> None:
         assert group.first is not None

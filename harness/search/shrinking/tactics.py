@@ -15,6 +15,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.backends.virtual.code_sites import known_coverage
+from harness.findings.symptoms import is_specific
 from harness.search.runner import Attempt, Best, Runner
 from harness.search.shrinking import rewrites
 from harness.search.shrinking.excerpt import WARM_UP_NS, FailedRun, start_ns
@@ -120,8 +121,10 @@ class _Reduction:
             repeats = tried.count(group)
             tried.append(group)
             plan = _isolated(run, group, repeats)
-            # For an earlier episode, the final power cut stands in for the later faults that exposed its damage.
-            needs_cut = run.needs_final_cut or run.suspects[-1] not in group
+            # For an earlier episode, the final power cut stands in for the later faults that exposed its damage. It
+            # could also expose another bug, which only a specific symptom rules out.
+            stands_in = run.suspects[-1] not in group and is_specific(run.attempt.failures[0].symptom)
+            needs_cut = run.needs_final_cut or stands_in
             yield replace(plan, seed=next(seeds), final_power_cut=plan.final_power_cut and needs_cut)
 
     # -- removing
