@@ -118,7 +118,8 @@ class Player:
 
     def finish(self, *, completed: bool = True) -> None:
         """Record the episode. One that the end of the run cuts short may have failed, and is not learned from."""
-        if self._recorded:
+        never_began = not completed and self._live.now_ns < self.from_ns
+        if self._recorded or never_began:
             return
         self._recorded = True
         self._outcome.duration_ns = max(0, self._live.now_ns - self.from_ns)

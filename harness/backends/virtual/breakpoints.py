@@ -48,9 +48,13 @@ class Breakpoints:
             image.watched = watched[key]
 
     def survey(self, offsets: dict[str, list[int]]) -> None:
+        mappings = list(self._all_mappings())
+        before = [mapping.image.wanted(process.machine.number) for process, mapping in mappings]
         for key, image in self._images.items():
             image.survey(offsets[key])
-        self._renew()
+        for (process, mapping), planted in zip(mappings, before, strict=True):
+            wanted = mapping.image.wanted(process.machine.number)
+            write_breakpoints(process, mapping, wanted - planted, planted - wanted)
 
     def take_surveyed(self) -> list[tuple[int, int, str, int]]:
         """Time, node, binary and offset of each hit since the last call."""
@@ -72,11 +76,6 @@ class Breakpoints:
     def remove_all(self) -> None:
         for process, mapping in self._all_mappings():
             write_breakpoints(process, mapping, removed=mapping.image.original)
-
-    def _renew(self) -> None:
-        for process, mapping in self._all_mappings():
-            wanted = mapping.image.wanted(process.machine.number)
-            write_breakpoints(process, mapping, wanted, mapping.image.original.keys() - wanted)
 
     # -- for the supervisor
 
