@@ -20,6 +20,7 @@ from harness.errors import HarnessFault, UserError
 from harness.findings.finding import kept_for
 from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import ensure_writable, find_run, read_environment
+from harness.runs.bundle_file import is_bundle
 from harness.runs.checking import render
 from harness.runs.plan_file import plan_path
 from harness.search.backend_choice import named_backend, search_backend
@@ -112,6 +113,8 @@ def shrink(
     plan, run, record = _resolve(target, system, {"mutant": mutant}, listener)
     runner = runner_for(search_backend(plan, record, backend))
     _must_be_runnable(plan, run, runner)
+    if out is None and not isinstance(target, Plan) and is_bundle(Path(target)):
+        out = Path(target).parent  # its unpacked copy in the cache must stay as it is
     directory = Path(out) if out is not None else record or Path()
     ensure_writable(directory, "--out")
     virtual = runner.deterministic and not runner.in_memory

@@ -22,7 +22,7 @@ def describe(name: str, plan: Plan, results: Results, facts: Mapping[str, Any], 
     """``name``: the bundle's file name. ``plan``: its smallest plan. ``facts``: the run's env.json."""
     file = shlex.quote(name)
     sections = {
-        "What happened": [f"{system_title(plan)}, {len(members(plan.cluster))} nodes", results.sentence],
+        "What happened": [f"{system_title(plan)}, in a cluster of {len(members(plan.cluster))}", results.sentence],
         "Faults": list(_faults(plan)),
         "To reproduce it, and to test a fix": [
             "# These commands run the code in the bundle with your rights. It is a ZIP file: read it first.",
