@@ -110,7 +110,8 @@ class Breakpoints:
             self._plant_new(thread.process)
         yield from self._hit(thread, image, offset, before_waiting)
         thread.write(address, bytes([image.original[offset]]))
-        if offset not in image.watched and offset not in image.loader:
+        surveyed_again = offset in image.unsurveyed[thread.machine.number]  # a survey may begin during a stall
+        if offset not in image.watched and offset not in image.loader and not surveyed_again:
             return 0
         ptrace(SINGLESTEP, thread.tid, None, None)
         status = os.waitpid(thread.tid, ALL_CHILDREN)[1]
