@@ -124,6 +124,7 @@ class CampaignMemory:
         self.sites.sites = {}
         self.sites.observed = {}
         self.sites.reached = {}
+        self.sites.risks = {}
         for key in list(self.sites.corpus):
             corpus.discard(self.sites, key)
 

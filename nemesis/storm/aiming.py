@@ -61,7 +61,7 @@ def _weights(
         return dict.fromkeys(landmarks, NORMAL)
     weights = {}
     for site, roles in sites.items():
-        weight = reach.get(site, NORMAL) * affinity(kind, site)
+        weight = reach.get(site, NORMAL) * affinity(scene, kind, site)
         if site in usual:
             weight *= FAR_LESS
         if site.startswith((LOG, SAID)) and any(hits.per_node > tuning.FREQUENT_HITS for hits in roles.values()):
@@ -73,12 +73,12 @@ def _weights(
     return weights
 
 
-def affinity(kind: str, site: str) -> float:
+def affinity(scene: Scene, kind: str, site: str) -> float:
     """How well a fault kind suits a site."""
     if site.startswith((LOG, SAID)):
         return NORMAL
     if risk_of(site):  # for other kinds, it is the same moment as an ordinary file site
-        return FAR_MORE if kind == "power" else FAR_LESS
+        return scene.knowledge.known.priority(site) * (MORE if kind == "power" else FAR_LESS)
     return _FILE_AFFINITY.get(class_of(kind), MINOR)
 
 

@@ -7,7 +7,6 @@ therefore takes no time away from them.
 import math
 from collections.abc import Sequence
 
-from nemesis.disk_risks import risk_of
 from nemesis.draws import sample
 from nemesis.faults import Fault
 from nemesis.sites import CODE
@@ -16,7 +15,7 @@ from nemesis.storm.episode import Episode
 from nemesis.storm.kinds import ACTION, ONLY_ON_REQUEST
 from nemesis.storm.memory import Discovery, Entry, Memory
 from nemesis.storm.scene import Scene
-from nemesis.storm.tuning import FAR_LESS, LESS, MORE, NORMAL
+from nemesis.storm.tuning import FAR_LESS, LESS, NORMAL
 
 USED = "bred from: "
 """The prefix of the keys in ``Memory.tried`` that count how often each entry was used."""
@@ -29,8 +28,6 @@ def key_of(seed: int, scenario: str) -> str:
 def value(discovery: Discovery) -> float:
     """A line counts less than another site, because one new branch has several."""
     worth = NORMAL if discovery.is_new else FAR_LESS
-    if risk_of(discovery.site):
-        return worth * MORE
     return worth * LESS if discovery.site.startswith(CODE) else worth
 
 
@@ -40,7 +37,7 @@ def gain(discoveries: Sequence[Discovery]) -> float:
 
 
 def remaining_value(memory: Memory, discovery: Discovery) -> float:
-    return value(discovery) / memory.reached.get(discovery.site, 1) ** 2
+    return value(discovery) * memory.priority(discovery.site) / memory.reached.get(discovery.site, 1) ** 2
 
 
 def keep(scene: Scene, key: str, episode: Episode, discoveries: Sequence[Discovery], cost: int) -> None:

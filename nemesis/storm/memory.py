@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import NamedTuple
 
 import msgspec
 
+from nemesis.disk_risks import risk_of
 from nemesis.sites import CODE
 from nemesis.storm.episode import Episode
 from nemesis.storm.parts import class_of
-from nemesis.storm.tuning import MOST_SITES, TIMES_KEPT
+from nemesis.storm.tuning import MORE, MOST_SITES, NORMAL, TIMES_KEPT
 
 # The contexts from which the search learns what a system does without faults, in an election and at a start.
 WITHOUT_FAULTS = STEADY, SURGE, QUIET = "steady load", "surge", "quiet period"
@@ -131,6 +133,8 @@ class Memory(msgspec.Struct, omit_defaults=True):
     parts: dict[str, Totals] = {}
     """Part or mutation -> the cost and the yield of its episodes."""
     corpus: dict[str, Entry] = {}
+    risks: dict[str, int] = {}
+    """A kind of risky disk state -> the number of its sites in ``reached``."""
 
     # ``add`` does not merge the remaining fields. A run reports the first, and its campaign sets the others.
     records: list[EpisodeRecord] = []
@@ -144,6 +148,8 @@ class Memory(msgspec.Struct, omit_defaults=True):
         _add_counts(self.observed, other.observed)
         _add_counts(self.tried, other.tried)
         _add_counts(self.election_votes, other.election_votes)
+        new_risks = (risk_of(site) for site in other.reached if site not in self.reached)
+        _add_counts(self.risks, Counter(filter(None, new_risks)))
         _add_counts(self.reached, other.reached)
         for site, kinds in other.strikes.items():
             _add_counts(self.strikes.setdefault(site, {}), kinds)
@@ -154,6 +160,12 @@ class Memory(msgspec.Struct, omit_defaults=True):
         self.corpus.update(other.corpus)
         self.failovers_ns = (self.failovers_ns + other.failovers_ns)[-TIMES_KEPT:]
         self.recoveries_ns = (self.recoveries_ns + other.recoveries_ns)[-TIMES_KEPT:]
+
+    def priority(self, site: str) -> float:
+        """Risky disk states come first, but those of one kind share their priority: threads that merely write at the
+        same time produce one for each pair of files, which would crowd out all other sites."""
+        risk = risk_of(site)
+        return MORE / self.risks.get(risk, 1) if risk else NORMAL
 
     def all_sites(self) -> set[str]:
         return {*self.strikes, *(site for sites in self.sites.values() for site in sites)}

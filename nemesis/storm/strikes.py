@@ -236,7 +236,7 @@ def at_each_step(script: Script, aim: Aim) -> Hit:
         if site.startswith(CODE):
             continue
         hits = roles.get(SUBJECT) or max(roles.values())
-        weight = knowledge.reach(scene.stimulus, site) * aiming.affinity(aim.kind, site) / hits.per_node
+        weight = knowledge.reach(scene.stimulus, site) * aiming.affinity(scene, aim.kind, site) / hits.per_node
         if knowledge.is_reached_at_start(site):  # cheaper episodes test those
             weight *= FAR_LESS
         if SUBJECT in roles:

@@ -20,7 +20,7 @@ from nemesis.storm.parts import Part, Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.strikes import Aim, Strike, at_any_site, at_given_site, strike_at
-from nemesis.storm.tuning import MAJOR, MINOR, MORE, NEVER, NORMAL, RARELY
+from nemesis.storm.tuning import MAJOR, MINOR, NEVER, NORMAL, RARELY, SOMETIMES
 
 AMBUSH = f"{LATE_STRIKE}-at-risk"
 _KILL_WEIGHTS = {"rename": MAJOR, "remove": MAJOR, "truncate": MAJOR, "write": MINOR}
@@ -79,7 +79,7 @@ def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dic
     for site, by_stimulus in rates.items():
         # A kill counts less, because it cannot show that a sync is missing.
         crashes = knowledge.strikes(site, "power") + MINOR * knowledge.strikes(site, "kill")
-        priority = MORE if risk_of(site) else NORMAL
+        priority = knowledge.known.priority(site)
         for stimulus, rate in by_stimulus.items():
             promise = rate / max(by_stimulus.values()) / (1 + crashes + knowledge.misses(stimulus, site))
             scores[site][stimulus] = priority * knowledge.reach(stimulus, site) * promise**tuning.SHARPNESS
@@ -92,7 +92,10 @@ def with_ambush(episode: Episode, scene: Scene) -> Episode:
     knowledge = scene.knowledge
     rare = RARELY * knowledge.known.episodes
     risks = [site for site, episodes in knowledge.known.reached.items() if episodes <= rare and risk_of(site)]
-    sites = [site for site in risks if scene.dice.chance(1 / (1 + knowledge.strikes(site, "power")))]
+    chances = {
+        site: SOMETIMES * knowledge.known.priority(site) / (1 + knowledge.strikes(site, "power")) for site in risks
+    }
+    sites = [site for site in risks if scene.dice.chance(chances[site])]
     if not sites:
         return episode
     script = Script(scene.having(Trait.PRECISE), AMBUSH)

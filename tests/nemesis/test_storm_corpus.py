@@ -76,6 +76,14 @@ def test_entry_loses_energy_when_other_episodes_reach_its_discovery(scene):
     assert sum(corpus.energies(scene).values()) < before / 10
 
 
+def test_many_risky_states_of_one_kind_do_not_crowd_out_other_sites():
+    memory = Memory()
+    pairs = [f"file:sync-out-of-order log -> {name}" for name in "abcdefgh"]
+    for _ in range(5):
+        memory.add(Memory(reached=dict.fromkeys([RISK, SYNC, *pairs], 1)))
+    assert memory.priority(RISK) > memory.priority(SYNC) > memory.priority(pairs[0])
+
+
 def test_entries_are_not_played_with_other_nodes_or_without_their_fault_kinds(scene):
     assert corpus.energies(scene)
     assert not corpus.energies(replace(scene, cluster=Cluster(5)))
