@@ -51,13 +51,14 @@ def simpler_plans(run: FailedRun) -> Iterator[Move]:
         yield "final cut", replace(plan, final_power_cut=False)
     for index in run.suspects:
         fault = plan.faults[index]
+        name = f"{fault.kind} {fault.target} {fault.at_ns} {fault.trigger}:"
         for kind in MILDER_KINDS.get(fault.kind, ()):
-            yield f"{index} {kind}", with_fault(plan, index, _as_kind(kind, fault))
+            yield f"{name} {kind}", with_fault(plan, index, _as_kind(kind, fault))
         if event_of(fault.trigger).startswith(PREFIXES) and fault.kind != "stall":
-            yield f"{index} timed", with_fault(plan, index, run.timed(index))
+            yield f"{name} timed", with_fault(plan, index, run.timed(index))
         if event_of(fault.trigger).startswith(CODE) and fault.kind != "stall":  # boxes cannot wait for a source line
             for anchor in run.begun[index].anchors[:1]:
-                yield f"{index} anchored", anchored(run, index, anchor)
+                yield f"{name} anchored", anchored(run, index, anchor)
 
 
 def _as_kind(kind: str, fault: Fault) -> Fault:

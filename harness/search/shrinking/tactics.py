@@ -71,6 +71,8 @@ class _Reduction:
         self._earlier: list[Plan] = []
         """Failing plans of few faults. One may be better than the smallest, if a removal succeeded by luck."""
         self._challenged: list[Plan] = []
+        self._simplified: set[str] = set()
+        """The names of the simplifications that have been tried."""
 
     @property
     def _run(self) -> FailedRun:
@@ -175,7 +177,8 @@ class _Reduction:
 
     def _challengers(self) -> Iterator[Plan]:
         run = self._run
-        earlier = self._earlier if self._rate < WORKABLE_RATE else []
+        most_faults = FEW_FAULTS if self._rate < WORKABLE_RATE else len(run.plan.faults)
+        earlier = [plan for plan in self._earlier if len(plan.faults) <= most_faults]
         rivals = (reversed(earlier), rewrites.anchored_plans(run), rewrites.steadier_plans(run))
         for plans in itertools.zip_longest(*rivals):
             yield from filter(None, plans)
@@ -215,25 +218,29 @@ class _Reduction:
 
     def _simplify(self, *, is_patient: bool) -> bool:
         """Accept simpler plans that fail about as often. Returns whether there was one."""
-        tried: set[str] = set()
+        if is_patient:
+            self._simplified.clear()
         goal = max(WORKABLE_RATE, self._rate / 2)
         has_changed = False
         while True:
             moves = itertools.chain(self._single_removals(), rewrites.simpler_plans(self._run))
-            name, plan = next((move for move in moves if move[0] not in tried), ("", None))
+            name, plan = next((move for move in moves if move[0] not in self._simplified), ("", None))
             if plan is None:
                 return has_changed
-            tried.add(name)
-            has_changed |= self._challenge(plan, goal, is_patient=is_patient)
+            self._simplified.add(name)
+            before = self._best.plan
+            if self._challenge(plan, goal, is_patient=is_patient):
+                self._earlier.append(before)
+                has_changed = True
 
     def _single_removals(self) -> Iterable[tuple[str, Plan]]:
         run = self._run
         if len(run.suspects) < len(run.plan.faults):
             yield f"only {run.suspects}", run.excerpt(run.suspects)
         for index in run.suspects:
-            fault = run.plan.faults[index]
-            others = [other for other in run.suspects if other != index]
-            yield f"without {fault.at_ns} {fault.trigger} {fault.target} {fault.duration_ns}", run.excerpt(others)
+            plan = run.excerpt([other for other in run.suspects if other != index])
+            # Named by what remains: a fault may have been needed only for a site that is no longer waited for.
+            yield repr([(fault.kind, fault.target, fault.trigger, fault.at_ns) for fault in plan.faults]), plan
 
 
 def _isolated(run: FailedRun, group: list[int], repeats: int) -> Plan:
