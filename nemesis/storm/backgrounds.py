@@ -168,7 +168,7 @@ BACKGROUNDS: dict[str, Background] = {
         affinity={
             Trait.MINORITY_DOWN: NEVER,
             Trait.NEW_QUORUM: FAR_MORE,
-            Trait.INTERRUPTS: FAR_LESS,
+            Trait.INTERRUPTS: FAR_LESS * FAR_LESS,
             Trait.OPERATOR: MAJOR,
         },
     ),

@@ -94,10 +94,12 @@ class Knowledge:
 
     def reliability(self, context: str, site: str) -> float:
         """A cautious estimate of that chance, for comparing contexts. Periodic work, such as a snapshot, also happens
-        by accident in contexts that do not wait for it, so those need more evidence."""
+        by accident in contexts that do not wait for it, so one sighting does not count there."""
         recordings = self.known.observed[context]
-        doubt = tuning.MINOR if context in (SURGE, QUIET) else tuning.MAJOR
-        return min(recordings, self._sightings(context, site)) / (recordings + doubt)
+        sightings = min(recordings, self._sightings(context, site))
+        if context in (SURGE, QUIET):
+            return sightings / (recordings + tuning.MINOR)
+        return (sightings - 1) / recordings
 
     def usual_sites(self) -> set[str]:
         """The file and log sites that are reached without faults, and not merely once by accident."""

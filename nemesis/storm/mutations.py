@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from nemesis.aliases import bind_aliases
 from nemesis.disk_risks import risk_of
-from nemesis.draws import weighted
+from nemesis.draws import sample, weighted
 from nemesis.faults import Fault
 from nemesis.storm import corpus
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS
@@ -21,7 +21,7 @@ from nemesis.storm.parts import Part, Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.strikes import Aim, strike_at
-from nemesis.storm.tuning import CENTRAL, MAJOR, MINOR, PAIR
+from nemesis.storm.tuning import ALTERNATIVES, CENTRAL, MAJOR, MINOR, PAIR
 from nemesis.variations import vary
 
 _STRIKING = (*OUTAGES, *ERRORS, STALL)
@@ -60,6 +60,9 @@ def strike_at_discovery(scene: Scene, entry: Entry) -> Episode:
     """Keep the faults that led to a new site, and add a strike with a follow-up there."""
     values = {one: corpus.remaining_value(scene.knowledge.known, one) for one in entry.discoveries}
     discovery = weighted(scene.dice.draw, values)
+    # An episode rarely repeats all of its discoveries, so the strike also waits at equally rare ones.
+    similar = [one.site for one in values if one.late == discovery.late and values[one] == values[discovery]]
+    sites = sample(scene.dice.draw, similar, ALTERNATIVES)
     outline = Outline(scene)
     if risk_of(discovery.site) and scene.has("power"):
         outline.take("", Trait.PRECISE, Trait.DURABILITY)
@@ -70,7 +73,7 @@ def strike_at_discovery(scene: Scene, entry: Entry) -> Episode:
     episode = entry.episode
     name = f"{LATE_STRIKE}-{len(episode.during_recovery)}" if discovery.late else STRIKE
     script = Script(outline.scene, name)
-    hit = strike_at(script, Aim(kind, replace(episode.opening, strike_ns=0)), [discovery.site])
+    hit = strike_at(script, Aim(kind, replace(episode.opening, strike_ns=0)), sites)
     if discovery.late:
         episode = replace(episode, during_recovery=(*episode.during_recovery, *script.faults))
     else:

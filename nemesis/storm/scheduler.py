@@ -149,7 +149,7 @@ class StormScheduler(LivePlan):
         self._survey.start()
         yield lambda: self.now_ns >= min(tuning.WARM_UP_NS, self._planned_ns // 4)
         self._survey.end({self.node_of(LEADER, self.now_ns): LEADING} if self._offer.names_leader else {})
-        self._survey.finish_episode()
+        self._survey.take_discoveries()  # they are no merit of the first episode
         can_fail_over = len(self.names) >= PAIR and self._kinds.keys() & OUTAGES and self._offer.failover_ns
         if can_fail_over and self._knowledge.count(MEASURED) < tuning.MEASUREMENTS:
             yield from self._measure_failover() if self._offer.names_leader else self._measure_outages()

@@ -84,8 +84,11 @@ class Survey:
     def finish_episode(self) -> list[Discovery]:
         """Count the sites that the episode has reached, and return its discoveries."""
         self._knowledge.add(Memory(reached=self._reached))
-        discoveries = list(self._discoveries.values())
         self._reached = {}
+        return self.take_discoveries()
+
+    def take_discoveries(self) -> list[Discovery]:
+        discoveries = list(self._discoveries.values())
         self._discoveries = {}
         return discoveries
 

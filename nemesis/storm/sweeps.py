@@ -73,7 +73,7 @@ def _crash_scores(knowledge: Knowledge, stimuli: Iterable[str]) -> dict[str, dic
     rates: dict[str, dict[str, float]] = defaultdict(dict)
     for stimulus in stimuli:
         for site in knowledge.sites_in(stimulus):
-            if site.startswith(FILE):
+            if site.startswith(FILE) and knowledge.reliability(stimulus, site):
                 rates[site][stimulus] = knowledge.reliability(stimulus, site)
     scores: dict[str, dict[str, float]] = defaultdict(dict)
     for site, by_stimulus in rates.items():

@@ -353,7 +353,8 @@ def test_an_action_is_undone_on_the_same_node(campaign):
 
 
 def test_some_runs_of_five_nodes_keep_two_removed_and_cut_them_off_with_the_leader():
-    memory, together = Memory(), 0
+    memory = Memory(tried={"removed nodes: 0": 8, "removed nodes: 1": 8})  # so runs that remove two are due
+    together = 0
     for seed in range(8):
         model, removed = Model(5), set()
         plan = storm(model, seed, seconds=20, known=memory)
