@@ -55,7 +55,7 @@ def serve(address, first_node, store):
     socketserver.ThreadingTCPServer.request_queue_size = 128
     server = socketserver.ThreadingTCPServer((address, PORT), Host if address == first_node else Forwarder)
     server.first_node = first_node
-    server.store = getattr(stores, store)(SimpleNamespace(state=MemorySystem, lags=False), time.monotonic)
+    server.store = getattr(stores, store)(SimpleNamespace(workload="", state=MemorySystem, lags=False), time.monotonic)
     server.serve_forever()
 
 

@@ -101,7 +101,8 @@ def test_all_reports_mention_when_power_loss_was_not_tested(tmp_path: Path, monk
     assert results.not_tested == {"power": "no FUSE for you"}
     assert "Not tested: durability" in results.sentence
     assert [(check.name, check.not_tested) for check in results.checks if check.verdict is not Verdict.PASS] == [
-        ("durability", True)
+        ("durability", True),
+        ("evidence", True),  # the plan has no faults
     ]
     assert "no FUSE for you" in (done.directory / "report.html").read_text()
-    assert 'errors="0" skipped="1"' in (done.directory / "junit.xml").read_text()
+    assert 'errors="0" skipped="2"' in (done.directory / "junit.xml").read_text()
