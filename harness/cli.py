@@ -16,7 +16,10 @@ from harness.commands.ascii_fallback import install_ascii_fallback
 from harness.commands.control_characters import escaped_output
 from harness.errors import HarnessFault, UserError, is_users_mistake
 
-EXIT_USAGE, EXIT_HARNESS_ERROR, EXIT_INTERRUPTED = 2, 70, 130
+EXIT_USAGE = 2
+EXIT_HARNESS_ERROR = 70
+EXIT_INTERRUPTED = 130
+
 EXIT_OUTPUT_CLOSED = 141
 """The shell's code for SIGPIPE: the reader of the output, such as ``head``, has closed the pipe."""
 USER_DISK_ERRORS = {errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EACCES, errno.EPERM, errno.ENAMETOOLONG}

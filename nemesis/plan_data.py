@@ -1,7 +1,7 @@
 """A plan: everything a run does, as data. Running the same plan repeats the run; a seed only serves to generate a plan.
 
-All times are nanoseconds of the run's own time (virtual in the simulator). A plan made for the simulator runs in real time
-after its times are multiplied by ``timing.scale``, since real timers may be off by 10 ms.
+All times are nanoseconds of the run's own time (virtual in the simulator). A plan made for the simulator runs in real
+time after its times are multiplied by ``timing.scale``, since real timers may be off by 10 ms.
 
 A field's docstring is its description in docs/reference/plan-format.md.
 """
@@ -31,9 +31,11 @@ class Plant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     """A planted bug. It is stored with the plan, so that the plan repeats the same run anywhere."""
 
     id: str
-    """One of ``torture list mutants``, such as ``A01``; ``A01+P05`` plants both; ``FILE.py:ID`` is a bug from that file."""
+    """One of ``torture list mutants``, such as ``A01``; ``A01+P05`` plants both;
+    ``FILE.py:ID`` is a bug from that file."""
     source_hash: str = ""
-    """SHA-256 of the bug's source. If the source has changed, the plan is refused, because it would run different code."""
+    """SHA-256 of the bug's source. If the source has changed, the plan is refused,
+    because it would run different code."""
     texts: dict[str, str] = {}
     """File name, as in ``id`` -> its text when the plan was made. The plan runs this copy, not the current file."""
 
@@ -50,25 +52,29 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     workload: str = ""
     """A name from ``torture list workloads``. Empty: the first workload whose methods the clients have."""
     settings: dict[str, str] = {}
-    """The settings from ``--set NAME=VALUE``, and the values chosen for those that vary. The others have their defaults."""
+    """The settings from ``--set NAME=VALUE``, and the values chosen for those that vary.
+    The others have their defaults."""
     pickled: str = ""
     """The system object itself, if it was passed to the Python API and has no source file."""
     images: dict[str, str] = {}
     """The name of each container image -> its digest. The plan runs only these images."""
     directory: str = ""
-    """The working directory when the plan was made. The user's file is looked up there if it is not in the current one."""
+    """The working directory when the plan was made.
+    The user's file is looked up there if it is not in the current one."""
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The nodes of the cluster."""
 
     deployment: Deployment = "collapsed"
-    """``collapsed``: replicas r0, r1, …, which play all roles; ``classic``: proposers p0, …, acceptors a0, …, learners l0, …;
-    ``system``: nodes n1, n2, … of the program that ``system`` names; ``maelstrom``: nodes n0, n1, … of a Maelstrom program."""
+    """``collapsed``: replicas r0, r1, …, which play all roles; ``classic``: proposers p0, …, acceptors a0, …, learners
+    l0, …; ``system``: nodes n1, n2, … of the program that ``system`` names; ``maelstrom``: nodes n0, n1, … of a
+    Maelstrom program."""
     nodes: int = 3
     """The number of nodes, unless the deployment is ``classic``."""
     spares: int = 0
-    """Additional replicas that start outside the membership, for the fault ``members`` to add. Only for ``collapsed``."""
+    """Additional replicas that start outside the membership, for the fault ``members`` to add.
+    Only for ``collapsed``."""
     proposers: int = 2
     """The number of proposers in a ``classic`` deployment."""
     acceptors: int = 3
@@ -76,9 +82,9 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     learners: int = 2
     """The number of learners in a ``classic`` deployment."""
     reads: Reads = "log"
-    """How the leader of a ``collapsed`` deployment serves reads. ``log``: through the log; ``index``: from its state, after
-    a quorum has confirmed its leadership; ``lease``: from its state at once, while it holds a lease. Leases can return stale
-    values if a clock jumps or drifts by more than 10 %.
+    """How the leader of a ``collapsed`` deployment serves reads. ``log``: through the log; ``index``: from its state,
+    after a quorum has confirmed its leadership; ``lease``: from its state at once, while it holds a lease. Leases can
+    return stale values if a clock jumps or drifts by more than 10 %.
     """
     names: tuple[str, ...] = ()
     """The names of Maelstrom nodes, if they are not n0, n1, …"""
@@ -92,7 +98,8 @@ class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     heartbeat_ns: int = 20 * MILLISECOND
     """The interval between a leader's heartbeats."""
     election_timeout_ns: int = 100 * MILLISECOND
-    """How long a node waits for a leader before it starts an election. Each wait is random, between this and twice this."""
+    """How long a node waits for a leader before it starts an election.
+    Each wait is random, between this and twice this."""
     retransmit_ns: int = 40 * MILLISECOND
     """How long a node waits for a reply before it resends a message."""
     client_retry_ns: int = 60 * MILLISECOND
@@ -140,27 +147,28 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     keys: int = 5
     """The number of keys of each kind; at most ten million."""
     mix: dict[str, float] = msgspec.field(default_factory=lambda: dict(DEFAULT_MIX))
-    """The relative frequency of each operation. Besides those in the default, there are ``txn`` (transactions of appends and
-    reads), ``txn-register`` (of writes and reads), ``bank``, ``counter``, ``unique-ids``, ``queue``, ``fifo-queue`` and
-    ``guarded`` (random multi-key commands).
+    """The relative frequency of each operation. Besides those in the default, there are ``txn`` (transactions of
+    appends and reads), ``txn-register`` (of writes and reads), ``bank``, ``counter``, ``unique-ids``, ``queue``,
+    ``fifo-queue`` and ``guarded`` (random multi-key commands).
     """
     lists_apart: bool = True
     """Appends use separate keys. If false, all operations share all keys, so a list may be deleted or overwritten."""
     value_bytes: int = 16
     """The size of written and appended values; at most 65,536 bytes."""
     bound: float = 0.0
-    """The fraction of multi-key commands that are bound to an epoch, and so are refused after a leader change. Above 0, each
-    new leader begins a new epoch.
+    """The fraction of multi-key commands that are bound to an epoch, and so are refused after a leader change. Above 0,
+    each new leader begins a new epoch.
     """
     operations: int = 0
     """Stop after this many operations; 0: at the end of the plan."""
     malformed: float = 0.0
     """Built-in Paxos: the fraction of operations that are accompanied by a malformed or oversized request."""
     pinned: bool = False
-    """With `system`: give each node a client and a reader that stay with it, so that both sides of a partition get requests."""
+    """With `system`: give each node a client and a reader that stay with it,
+    so that both sides of a partition get requests."""
     generation: int = 1
-    """With `system`: the version of the load generator, so that a stored plan keeps its requests. From 2 on, every node is
-    probed when the load begins, clients reconnect less often to a node that keeps failing,
+    """With `system`: the version of the load generator, so that a stored plan keeps its requests. From 2 on, every node
+    is probed when the load begins, clients reconnect less often to a node that keeps failing,
     and `txn-register` also uses keys that are written only once."""
 
 
@@ -187,7 +195,8 @@ class Disk(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Costs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Processing times in the simulator. The defaults were measured by ``torture costs``, except for the link bandwidth."""
+    """Processing times in the simulator.
+    The defaults were measured by ``torture costs``, except for the link bandwidth."""
 
     slower: float = 1.0
     """A factor on all processing times, to model a slow or busy machine."""
@@ -208,10 +217,12 @@ class Costs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Settings for generating faults during the run, paced by the system. The stored plan lists those faults instead."""
+    """Settings for generating faults during the run, paced by the system.
+    The stored plan lists those faults instead."""
 
     kinds: tuple[str, ...] = ()
-    """Only these kinds, and each of them at least once. Empty: all that the backend offers, except `corrupt` and `wipe`."""
+    """Only these kinds, and each of them at least once.
+    Empty: all that the backend offers, except `corrupt` and `wipe`."""
     scenarios: int = 1
     """The run is extended until this many episodes (generated fault scenarios) have finished."""
     rolling_upgrade: bool = False
@@ -226,11 +237,12 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     start_date: str = "2026-01-01"
     """What the wall clocks show when the run begins: an ISO 8601 date or time, in UTC unless it names a zone."""
     split_share: float = 0.0
-    """The share of TCP messages to a node that arrive in pieces, once the load has begun. Unless it is 0, messages that are
-    longer than a segment are split more often.
+    """The share of TCP messages to a node that arrive in pieces, once the load has begun. Unless it is 0, messages that
+    are longer than a segment are split more often.
     """
     socket_buffer_bytes: int = 0
-    """The initial size of the nodes' TCP buffers once the load has begun, unless a program sets it. 0: large buffers."""
+    """The initial size of the nodes' TCP buffers once the load has begun,
+    unless a program sets it. 0: large buffers."""
     processors: int = 1
     """How many processors each node sees, at most 64. Threads still run one at a time, but runtimes such as Go
     and tokio start a worker for each processor, so their races can happen.
@@ -240,14 +252,15 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     disk_mb: int = 4096
     """The size of each node's disk."""
     lazy_leader: bool = False
-    """Poll for the leader less often. The system's `leader` is always called once a second, when an event has ended a fault,
-    after a verification, and up to 20 times a second while a fault waits for a new leader. Unless this is set, it is also
-    called that often before and during each fault, and while no node leads."""
+    """Poll for the leader less often. The system's `leader` is always called once a second, when an event has ended a
+    fault, after a verification, and up to 20 times a second while a fault waits for a new leader. Unless this is set,
+    it is also called that often before and during each fault, and while no node leads."""
     end_early: bool = False
-    """With `storm`, generate no more episodes once the run has a violation. With any plan, do not wait for the final reads
-    of a node that has exited."""
+    """With `storm`, generate no more episodes once the run has a violation. With any plan, do not wait for the final
+    reads of a node that has exited."""
     lazy_threads: bool = False
-    """Let the idle threads of Go programs wake up to 10 ms late when they would find no work, which saves system calls."""
+    """Let the idle threads of Go programs wake up to 10 ms late when they would find no work,
+    which saves system calls."""
     java_lines: bool = False
     """Put probes into the classes of JVM programs, for coverage and for `line:` and `function:` triggers. New plans set
     it. A run with probes has another schedule than one without."""
@@ -271,8 +284,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     settle_ns: int = 2 * SECOND
     """Within this time after the faults are healed, every client must make progress and all learners must catch up."""
     heal: Heal = "all"
-    """Which faults are healed after ``duration_ns``. With ``majority``, a minority that is down, paused or isolated stays so
-    until every client has made progress without it.
+    """Which faults are healed after ``duration_ns``. With ``majority``, a minority that is down, paused or isolated
+    stays so until every client has made progress without it.
     """
     final_power_cut: bool = True
     """Cut the power of all nodes at the end, to check that acknowledged writes survive."""
@@ -287,20 +300,21 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     mutant: Plant | None = None
     """The planted bug, as set by ``--mutant``."""
     client_links_faulty: bool = False
-    """Apply link faults to the clients' links too. A request may then arrive twice, so "not leader" no longer proves that an
-    operation did not happen.
+    """Apply link faults to the clients' links too. A request may then arrive twice, so "not leader" no longer proves
+    that an operation did not happen.
     """
     costs: Costs | None = None
     """Simulator: processing times and bandwidth. Without it, processing takes no time."""
     system: SystemUsed | None = None
-    """The system under test, if ``cluster.deployment`` is "system" or "maelstrom". Without it, the plan runs the built-in
-    Paxos.
+    """The system under test, if ``cluster.deployment`` is "system" or "maelstrom". Without it,
+    the plan runs the built-in Paxos.
     """
     storm: Storm | None = None
     """With `system`: generate faults during the run."""
     virtual: Virtual = Virtual()
     durable_first_boot: bool = False
-    """With `system`: sync the nodes' disks before the load begins, so that no power cut loses files from their first start."""
+    """With `system`: sync the nodes' disks before the load begins,
+    so that no power cut loses files from their first start."""
     reproducer: Reproducer | None = None
     """In a shrunk plan: how it fails, and how often."""
 
@@ -323,8 +337,8 @@ def members(cluster: Cluster) -> list[tuple[str, str]]:
 
 
 def playing(cluster: Cluster, role: str) -> list[str]:
-    """The names of the nodes that play a role, in the order of their ids. A replica plays all roles; spares do not count as
-    acceptors.
+    """The names of the nodes that play a role, in the order of their ids.
+    A replica plays all roles; spares do not count as acceptors.
     """
     names = [name for name, played in members(cluster) if played in (role, "replica")]
     return names[: len(names) - cluster.spares] if role == "acceptor" else names

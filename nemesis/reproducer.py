@@ -1,4 +1,5 @@
-"""What a shrunk plan records about the failure that it reproduces, so that the plan file alone is enough for a retest."""
+"""What a shrunk plan records about the failure that it reproduces,
+so that the plan file alone is enough for a retest."""
 
 from typing import Annotated
 

@@ -129,8 +129,10 @@ class SiteWatcher:
 
     def log_lines(self, node: int, lines: bytes) -> list[str]:
         """Returns the watched sites that these lines match, in order."""
+        if self.idle:
+            return []
         reached: list[str] = []
-        for line in () if self.idle else lines.decode(errors="replace").split("\n"):
+        for line in lines.decode(errors="replace").split("\n"):
             if self._seen is not None:
                 self.count(node, log_site(line))
             if self._logs:

@@ -87,7 +87,8 @@ def kinds_of(results: Results) -> frozenset[str]:
 
 
 def earlier(plan: Plan) -> Plan:
-    """The plan with its faults at the start, and no long pauses between them. A plan with triggers is returned unchanged."""
+    """The plan with its faults at the start, and no long pauses between them.
+    A plan with triggers is returned unchanged."""
     if any(fault.trigger is not None for fault in plan.faults):
         return plan
     faults = sorted(plan.faults, key=excerpt.start_ns)

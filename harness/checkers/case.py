@@ -226,7 +226,8 @@ class Case:
     def faults(self) -> list[FaultEvent]:
         rows = self._read("faults", self.run.faults)
         errors = [row.evidence.get("error") for row in rows if row.fault == -1 and row.kind in ("error", "cut_short")]
-        if not (errors or self.run.in_memory or any(row.fault == -1 and row.kind in _LAST_NOTES for row in rows)):
+        finished = self.run.in_memory or any(row.fault == -1 and row.kind in _LAST_NOTES for row in rows)
+        if not errors and not finished:
             errors = ["the harness was killed, could not write its record, or is still running"]
         self.problems["end"] += [f"the run did not finish: {error}" for error in errors]
         return rows
@@ -409,7 +410,8 @@ class Case:
     @cached_property
     def final_cut(self) -> tuple[int, int] | None:
         """When the final power loss on all nodes began and ended."""
-        begins, ends = ([row.time_ns for row in self.notes("power") if row.edge == edge] for edge in ("begin", "end"))
+        begins = [row.time_ns for row in self.notes("power") if row.edge == "begin"]
+        ends = [row.time_ns for row in self.notes("power") if row.edge == "end"]
         return (begins[0], ends[-1]) if begins and ends else None
 
 
@@ -457,8 +459,11 @@ def pair(operations: Sequence[Operation]) -> tuple[dict[OperationName, Call], li
         if op.time_ns < opened.call_ns:
             problems.append(f"history: {_operation_name(op)} completes before its invocation")
         opened.type = op.type
-        opened.result, opened.applied, opened.seen = op.value, op.applied, op.seen
-        opened.node, opened.error = op.node, op.error
+        opened.result = op.value
+        opened.applied = op.applied
+        opened.seen = op.seen
+        opened.node = op.node
+        opened.error = op.error
         if op.type != "info":
             opened.ret_ns = op.time_ns
     return calls, problems[:MAX_VIOLATIONS]

@@ -197,8 +197,13 @@ def metrics(
 def quantiles(values: list[int]) -> dict[str, int]:
     """{"p50": …, "p90": …, "p99": …, "p99.9": …, "max": …}, nearest rank; empty if there are no values."""
     ordered = sorted(values)
-    ranks = {share: math.ceil(int(share * 1000) * len(values) / 1000) for share in QUANTILES}
-    return {"max" if share == 1 else f"p{share * 100:g}": ordered[rank - 1] for share, rank in ranks.items() if rank}
+    found = {}
+    for share in QUANTILES:
+        name = "max" if share == 1 else f"p{share * 100:g}"
+        rank = math.ceil(int(share * 1000) * len(values) / 1000)
+        if rank:
+            found[name] = ordered[rank - 1]
+    return found
 
 
 def _plugin_counts(case: Case) -> dict[str, Any]:

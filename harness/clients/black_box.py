@@ -42,7 +42,8 @@ AFTER_FAILURE_S = 0.02
 """The pause after an operation that did not succeed."""
 RECONNECT_S = 0.06
 """The pause of a pinned client that has lost its connection."""
-ROAMING_BACKOFF_S, SLOWEST_RETRY_S = 0.3, 0.1
+ROAMING_BACKOFF_S = 0.3
+SLOWEST_RETRY_S = 0.1
 REFUSALS_PER_CONNECTION = 8
 """A pinned client reconnects after this many failures, in case its connection is to blame."""
 LONGEST_BACKOFF_S = 1.0
@@ -154,7 +155,8 @@ class BlackBoxClients:
         self._serial = 0
         self._draw = stream(f"{plan.seed}/load")
         self._pinned = plan.workload.pinned and not has_cluster_client(system)
-        rate, read_share = plan.workload.rate, workload.delegate_reads() if self._pinned else 0.0
+        rate = plan.workload.rate
+        read_share = workload.delegate_reads() if self._pinned else 0.0
         self._interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
         self._reader_rate = read_share and (rate * read_share / len(self.nodes) or READS_WITHOUT_RATE)
         self._retry_s = min(SLOWEST_RETRY_S, 1.5 / rate) if rate > 0 else 0.0
@@ -377,7 +379,8 @@ class BlackBoxClients:
                 request = catch_up or self._next_request(client, node)
             if request is not None and self.ask(client, request, intended_ns)[0] == "ok":
                 failing_s = 0.0
-                if (pause := self._pauses.get(self.nodes[node].number)) is not None:
+                pause = self._pauses.get(self.nodes[node].number)
+                if pause is not None:
                     self.paused += 1
                     pause.wait()
             elif not client.replaced:
@@ -399,9 +402,11 @@ class BlackBoxClients:
     def _next_request(self, client: Client, node: int) -> Request | None:
         if client.role == "reader":
             return self.workload.probe(node)
-        if (surge := client.surge) is not None:
+        surge = client.surge
+        if surge is not None:
             self._surges[surge.key] += 1
-            reads, surge.reads_first = surge.reads_first or (surge.reads and self._draw() < surge.reads), False
+            reads = surge.reads_first or (surge.reads and self._draw() < surge.reads)
+            surge.reads_first = False
             if reads and (probe := self.workload.probe(node)) is not None:
                 return probe
         request = self.workload.next(client.index)
@@ -434,7 +439,8 @@ class BlackBoxClients:
 
     def _wait_until_due(self, client: Client, draw: Draw, *, retry: bool) -> int:
         """Sleeps until the client's next operation is due, and returns that time."""
-        if (surge := client.surge) is not None:
+        surge = client.surge
+        if surge is not None:
             return self._wait_for_surge(client, surge, draw)
         if client.rate:
             # After a failure a reader retries at once: a node's first answers matter most.
@@ -516,7 +522,8 @@ class BlackBoxClients:
 
     def _outcome(self, client: Client, request: Request) -> tuple[OperationType, str, Any]:
         """Anything that the user's code raises is an outcome, even ``SystemExit``."""
-        node, raised = self.nodes[client.node_index % len(self.nodes)], None
+        node = self.nodes[client.node_index % len(self.nodes)]
+        raised = None
         try:
             if client.connection is None:
                 client.connection = awaited(self.system.connect(node, self.cluster))
@@ -540,7 +547,8 @@ class BlackBoxClients:
         request = client.request
         assert request is not None
         now_ns = time.monotonic_ns()
-        latency_ns, client.began_ns = now_ns - client.began_ns, 0
+        latency_ns = now_ns - client.began_ns
+        client.began_ns = 0
         if client.index != NOT_IN_LOAD and type_ == "ok":
             if client.role == "roaming":
                 self.ok_counts[client.index] += 1
@@ -584,8 +592,10 @@ class BlackBoxClients:
                 value, seen = request.value, value if isinstance(value, int) else None
             elif f == "cas":
                 applied, *found = value if isinstance(value, list) else [value]
-                applied, seen = bool(applied), found[0] if found else None
-        key, node = "" if request.key is None else str(request.key), self._number(client)
+                applied = bool(applied)
+                seen = found[0] if found else None
+        key = "" if request.key is None else str(request.key)
+        node = self._number(client)
         outcome = (applied, seen, error or None)
         self.record(Operation(type_, now_ns, client.process, client.seq, f, key, value, intended_ns, node, *outcome))
 

@@ -42,9 +42,11 @@ REFUSALS_MAX, CONNECTION_FAILURES_MAX = 32, 4
 START_TIMEOUTS = 3
 """A process gets this many operation timeouts to read its first request."""
 EXIT_S = 0.2
-REPEATED, FATAL_COUNT, FATAL_AFTER_S = 3, 10, 3.0
-"""A protocol error is reported once it has happened ``REPEATED`` times. If the program has never answered,
-``FATAL_COUNT`` such errors over at least ``FATAL_AFTER_S`` seconds abort the run's startup."""
+REPEATED = 3
+"""A protocol error is reported once it has happened this often."""
+FATAL_COUNT = 10
+"""If the program has never answered, this many errors over at least ``FATAL_AFTER_S`` abort the run's startup."""
+FATAL_AFTER_S = 3.0
 NOT_CONNECTED = re.compile(r"connect|\bECONN|\bdial\b|unreach|no route|timed? ?out", re.IGNORECASE)
 PROBES: dict[str, tuple[Any, ...]] = {
     **dict.fromkeys(("read", "vread", "members", "count", "echo", "dequeue"), ("ready",)),

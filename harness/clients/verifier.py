@@ -55,7 +55,9 @@ class Verifier:
             kinds = clients.service.kinds() if clients.running or workload.can_probe() else []
             kinds = [kind for kind in kinds if not workload.weights or workload.weights.get(clients.methods[kind])]
             self._served_ns = dict.fromkeys(kind for kind in kinds if kind in READS or not self._read_only())
-        self.keys, self._began_ns, self._invoked_before = set(), time.monotonic_ns(), clients.counts["invoke"]
+        self.keys = set()
+        self._began_ns = time.monotonic_ns()
+        self._invoked_before = clients.counts["invoke"]
         self.report = Report(self._order.number)
 
     def end(self) -> None:
@@ -66,8 +68,12 @@ class Verifier:
 
     def _read_only(self) -> set[int]:
         """Return the nodes that may stay read-only because of a fault."""
-        hit, declared = self._order.hit, self._clients.system.read_only_after
-        return {node for kind in declared if kind in hit for node in hit[kind] or self._order.nodes}
+        hit = self._order.hit
+        nodes: set[int] = set()
+        for kind in self._clients.system.read_only_after:
+            if kind in hit:
+                nodes.update(hit[kind] or self._order.nodes)
+        return nodes
 
     def poll(self) -> None:
         """Advance the verification. Call it every ``CHECK_S``."""

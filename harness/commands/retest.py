@@ -42,8 +42,8 @@ EXIT_SKIP = 125
 def command(paths: tuple[Path, ...], bisect: bool, as_json: bool, **options: Any) -> int:
     """Run variations of shrunk plans against today's build, to see whether their bugs are fixed.
 
-    Exit code 1: a variation failed in the same way. 0: enough of them reached the plan's sites, and none failed. 3: the sites
-    were not reached, or a variation failed in another way.
+    Exit code 1: a variation failed in the same way. 0: enough of them reached the plan's sites, and none failed. 3: the
+    sites were not reached, or a variation failed in another way.
     """
     from harness.api.retesting import retest
 

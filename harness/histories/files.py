@@ -92,14 +92,19 @@ def check_file(
     with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
         stream = Stream(stored, given)
         reading_options = key_field or fails or nothing or fields or names or order != "auto"
-        if not reading_options and len(stored.parts) == 1 and (export := read_export(stored.parts[0])) is not None:
+        may_be_export = not reading_options and len(stored.parts) == 1
+        export = read_export(stored.parts[0]) if may_be_export else None
+        if export is not None:
             return _check_export(export, stream, options._replace(nothing="strict"))
-        if model in ("auto", Register.name) and engine == order == "auto" and not (level or names) and init != ANY:
+        has_plain_options = engine == order == "auto" and not (level or names) and init != ANY
+        if model in ("auto", Register.name) and has_plain_options:
             fast = check_registers(stream, init, guessed=model == "auto")
             if isinstance(fast, CheckResult):
                 return fast
-            if fast and nothing in (None, "strict") and (failure := _explain_illegal_key(fast, stream, options)):
-                return failure
+            if fast and nothing in (None, "strict"):
+                failure = _explain_illegal_key(fast, stream, options)
+                if failure:
+                    return failure
         result = _check_history(stream.history(), stream, options)
         if stream.task.unclear_cas and result.verdict is Verdict.PASS:
             _expect_same_verdict(Stream(stored, given._replace(fails="differed")), options)
@@ -180,7 +185,8 @@ def _check_history(
     if result.legal is False and options.nothing is None and stream.format.jepsen:
         history, result = _retry_nil_as_unknown(history, chosen, result, options)
     if result.legal is False and (unified := unify_numbers_and_strings(history)) is not None:
-        history, result = unified, options.check(unified, chosen)
+        history = unified
+        result = options.check(unified, chosen)
     if model == "auto" and chosen.consistency not in WEAK:
         result = compare_other_models(history, name, result)
     if result.legal and stream.task.only_completions and level in (None, MultiRegister.level):
@@ -220,7 +226,8 @@ def _qualify_without_real_time(result: Result, history: History, stream: Stream,
 
 def _expect_supported(history: History, name: str, model: Model) -> None:
     """Raise ValueError for an operation whose function or value the model cannot interpret."""
-    if model.functions and (unsupported := {op.f for op in history.ops} - model.functions):
+    unsupported = {op.f for op in history.ops}.difference(model.functions or ())
+    if model.functions and unsupported:
         raise ValueError(
             f"the model {model.name} does not support {', '.join(sorted(unsupported))}; it supports "
             f"{', '.join(sorted(model.functions))}; translate a name with --names NAME=MEANING"

@@ -16,7 +16,8 @@ FETCH_S = 1800
 
 
 def tools_for(name: str) -> list[str]:
-    return [tool for tool in (("skopeo",) if name.startswith(TRANSPORTS) else TOOLS) if shutil.which(tool)]
+    suitable = ("skopeo",) if name.startswith(TRANSPORTS) else TOOLS
+    return [tool for tool in suitable if shutil.which(tool)]
 
 
 def version(tool: str, name: str, folder: Path) -> str:

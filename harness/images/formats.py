@@ -184,10 +184,13 @@ def _runnable(entries: list[dict[str, Any]]) -> list[tuple[list[str], Any]]:
 
 def _choose(images: list[tuple[list[str], Any]], tag: str) -> Any:
     """Select the one image with this tag. ``images`` holds (names, image) pairs."""
-    found = [
-        one for names, one in images if not tag or any(f"/{name}".endswith((f"/{tag}", f":{tag}")) for name in names)
-    ]
-    if found and all(item.get("digest", item) == found[0].get("digest", found[0]) for item in found):
+
+    def has_tag(name: str) -> bool:
+        return f"/{name}".endswith((f"/{tag}", f":{tag}"))
+
+    found = [image for names, image in images if not tag or any(map(has_tag, names))]
+    identities = [image.get("digest", image) for image in found]
+    if found and all(identity == identities[0] for identity in identities):
         return found[0]
     if not images:
         raise ImageError(f"it holds no image for {PLATFORM}")

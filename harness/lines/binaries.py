@@ -167,7 +167,7 @@ def _enclosing_functions(found: list[Routine]) -> dict[tuple[str, int], str]:
     enclosing: dict[tuple[str, int], str] = {}
     for routine in sorted((item for item in found if item.name in starts), key=lambda one: starts[one.name]):
         source_file, first = starts[routine.name]
-        body = sorted(line for line in routine.lines if line[0] == source_file and line[1] >= first > 0)
+        body = sorted((file, number) for file, number in routine.lines if file == source_file and number >= first > 0)
         inliners = {routine.name}.union(*(containers[line] for line in body[:2]))
         enclosing |= {line: routine.name for line in body if containers[line] <= inliners}
     return enclosing

@@ -100,50 +100,65 @@ def sequences(program: LineProgram) -> Iterator[tuple[int, list[Row]]]:
     """For each contiguous range of code, its first address and the rows at which statements begin."""
     program.stream.seek(program.program_start_offset)
     code = iter(program.stream.read(program.program_end_offset - program.program_start_offset))
-    special = program["opcode_base"]
-    line_base = program["line_base"]
-    line_range = program["line_range"]
-    operands = [0, *program["standard_opcode_lengths"]]
-    rows: list[Row] = []
-    start = 0
-    address = 0
-    file = 1
-    line = 1
-    statement = program["default_is_stmt"]
-    for opcode in code:
-        if opcode >= special or opcode == COPY:
-            if opcode != COPY:
-                address += (opcode - special) // line_range
-                line += line_base + (opcode - special) % line_range
-            if statement:
-                rows.append((address, file, line))
-        elif opcode == 0:
-            extended, *operand = (next(code) for _ in range(leb128(code)))
-            if extended == SET_ADDRESS:
-                address = int.from_bytes(operand, "little")
-                start = start or address
-            elif extended == END_SEQUENCE:
-                yield start, [row for row in rows if row[0] < address]
-                rows = []
-                start = 0
-                address = 0
-                file = 1
-                line = 1
-                statement = program["default_is_stmt"]
-        elif opcode == ADVANCE_PC:
-            address += leb128(code)
+    machine = _LineMachine(program, code)
+    while sequence := machine.next_sequence():
+        yield sequence
+
+
+class _LineMachine:
+    """The state machine that runs a line program (DWARF 5, section 6.2)."""
+
+    def __init__(self, program: LineProgram, code: Iterator[int]) -> None:
+        self._code = code
+        self._first_special = program["opcode_base"]
+        self._line_base = program["line_base"]
+        self._line_range = program["line_range"]
+        self._operands = [0, *program["standard_opcode_lengths"]]
+        self._starts_as_statement = program["default_is_stmt"]
+
+    def next_sequence(self) -> tuple[int, list[Row]] | None:
+        """Run to the end of the next sequence. None if the program has ended."""
+        self.address = 0
+        self.file = 1
+        self.line = 1
+        self.is_statement = self._starts_as_statement
+        start = 0
+        rows: list[Row] = []
+        for opcode in self._code:
+            if opcode >= self._first_special or opcode == COPY:
+                if opcode != COPY:
+                    address_step, line_step = divmod(opcode - self._first_special, self._line_range)
+                    self.address += address_step
+                    self.line += self._line_base + line_step
+                if self.is_statement:
+                    rows.append((self.address, self.file, self.line))
+            elif opcode != 0:
+                self._run_standard(opcode)
+            else:
+                extended, *operand = (next(self._code) for _ in range(leb128(self._code)))
+                if extended == SET_ADDRESS:
+                    self.address = int.from_bytes(operand, "little")
+                    start = start or self.address
+                elif extended == END_SEQUENCE:
+                    return start, [row for row in rows if row[0] < self.address]
+        return None
+
+    def _run_standard(self, opcode: int) -> None:
+        code = self._code
+        if opcode == ADVANCE_PC:
+            self.address += leb128(code)
         elif opcode == ADVANCE_LINE:
-            line += leb128(code, signed=True)
+            self.line += leb128(code, signed=True)
         elif opcode == SET_FILE:
-            file = leb128(code)
+            self.file = leb128(code)
         elif opcode == NEGATE_STATEMENT:
-            statement = not statement
+            self.is_statement = not self.is_statement
         elif opcode == CONST_ADD_PC:
-            address += (255 - special) // line_range
+            self.address += (255 - self._first_special) // self._line_range
         elif opcode == FIXED_ADVANCE_PC:
-            address += next(code) | next(code) << 8
+            self.address += next(code) | next(code) << 8
         else:
-            for _ in range(operands[opcode]):
+            for _ in range(self._operands[opcode]):
                 leb128(code)
 
 

@@ -4,8 +4,9 @@ import re
 import struct
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cache
+from typing import NamedTuple
 from urllib.parse import unquote
 
 from elftools.elf.elffile import ELFFile
@@ -53,11 +54,40 @@ def _relocated(elf: ELFFile, image: bytes, segments: list[tuple[int, int, int]])
     return bytes(data)
 
 
+class _Function(NamedTuple):
+    routine: Routine
+    file_table: memoryview
+    line_table: memoryview
+    unit: int
+    """The number of the first file of its compilation unit."""
+    first_file: str
+
+
+def _main_names(data: bytes) -> list[str]:
+    """The paths that the build information gives for the program itself."""
+    build_info = _BUILD_INFORMATION.search(data)
+    if build_info is None:
+        return []
+    return [name.decode(errors="replace") for name in build_info.groups() if name]
+
+
+def _add_own_lines(function: _Function, path: Callable[[int], str], is_own: Callable[[str], bool]) -> None:
+    routine = function.routine
+    starts, numbers = zip(*_pc_values(function.file_table, routine.address), strict=True)
+    for address, line in _pc_values(function.line_table, routine.address):
+        number = numbers[bisect_right(starts, address) - 1]
+        if line > 0 and number >= 0:
+            file = path(function.unit + number)
+            if is_own(file):
+                routine.lines.setdefault((file, line), address)
+
+
 def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: OwnCode) -> list[Routine]:
     """``text`` is the base address for function offsets.
     It is 0 before Go 1.18, which stored absolute 64-bit addresses."""
     names, units, files, values, functions = tables
-    word, view = "I" if text else "Q", memoryview(data)
+    word = "I" if text else "Q"
+    view = memoryview(data)
 
     def string(offset: int) -> str:
         return data[offset : data.index(0, offset)].decode(errors="replace")
@@ -69,29 +99,31 @@ def _own_routines(data: bytes, tables: list[int], count: int, text: int, own: Ow
     found = []
     index = struct.unpack_from(f"<{2 * count + 1}{word}", data, functions)
     for start, record, end in zip(index[::2], index[1::2], index[2::2], strict=False):
-        name, file_table, line_table, unit = struct.unpack_from(f"<{word}I12x2I4xI", data, functions + record)[1:]
-        if file_table and line_table:
-            routine = Routine(re.sub(r"\[.*\]|\s", "", string(names + name)), text + start, end - start)
-            found.append((routine, view[values + file_table :], view[values + line_table :], unit))
+        _, name, files_at, lines_at, unit = struct.unpack_from(f"<{word}I12x2I4xI", data, functions + record)
+        if files_at and lines_at:
+            without_type_arguments = re.sub(r"\[.*\]|\s", "", string(names + name))
+            routine = Routine(without_type_arguments, text + start, end - start)
+            file_table = view[values + files_at :]
+            _, first_number = next(_pc_values(file_table, 0))
+            found.append(_Function(routine, file_table, view[values + lines_at :], unit, path(unit + first_number)))
 
-    build_info = _BUILD_INFORMATION.search(data)
-    main = [one.decode(errors="replace") for one in build_info.groups() if one] if build_info else []
-    packages = own_go_packages(Counter(_package(routine.name) for routine, *_ in found), main)
-    origins = [
-        (_package(routine.name) in packages, path(unit + next(_pc_values(at, 0))[1])) for routine, at, _, unit in found
-    ]
-    votes: Counter[str] = Counter()  # a function may begin with code that was inlined from elsewhere
-    for in_own_package, first_file in origins:
-        votes[first_file.rpartition("/")[0]] += 1 if in_own_package else -1
-    is_own = cache(lambda file: own.has_file(file, votes[file.rpartition("/")[0]] > 0))
-    for (routine, file_table, line_table, unit), (in_own_package, first_file) in zip(found, origins, strict=True):
-        if in_own_package or is_own(first_file):
-            starts, numbers = zip(*_pc_values(file_table, routine.address), strict=True)
-            for address, line in _pc_values(line_table, routine.address):
-                number = numbers[bisect_right(starts, address) - 1]
-                if line > 0 and number >= 0 and is_own(file := path(unit + number)):
-                    routine.lines.setdefault((file, line), address)
-    return [routine for routine, *_ in found if routine.lines]
+    package_of = [_package(function.routine.name) for function in found]
+    own_packages = own_go_packages(Counter(package_of), _main_names(data))
+    # A function may begin with code that was inlined from elsewhere, so the majority decides about a directory.
+    votes: Counter[str] = Counter()
+    for function, package in zip(found, package_of, strict=True):
+        directory, _, _ = function.first_file.rpartition("/")
+        votes[directory] += 1 if package in own_packages else -1
+
+    @cache
+    def is_own(file: str) -> bool:
+        directory, _, _ = file.rpartition("/")
+        return own.has_file(file, votes[directory] > 0)
+
+    for function, package in zip(found, package_of, strict=True):
+        if package in own_packages or is_own(function.first_file):
+            _add_own_lines(function, path, is_own)
+    return [function.routine for function in found if function.routine.lines]
 
 
 def _package(function: str) -> str:

@@ -56,7 +56,10 @@ def routines(elf: ELFFile, debug: ELFFile, program: str) -> list[Routine]:
 def _ranges_from_unwind_table(elf: ELFFile) -> Iterator[tuple[int, int]]:
     header = elf.get_section_by_name(".eh_frame_hdr")
     text = elf.get_section_by_name(".text")
-    if header is not None and text is not None and (data := header.data()).startswith(_USUAL_FRAME_HEADER):
+    if header is None or text is None:
+        return
+    data = header.data()
+    if data.startswith(_USUAL_FRAME_HEADER):
         first = text["sh_addr"]
         end = text["sh_addr"] + text["sh_size"]
         (count,) = struct.unpack_from("<I", data, 8)

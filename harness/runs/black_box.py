@@ -78,7 +78,8 @@ class BlackBoxProcedure:
         system = system_of(plan)
         image_digests(system_used(plan), system)
         for index, fault in enumerate(plan.faults):
-            name, actions = str(fault.params.get("name", "")), system.actions
+            name = str(fault.params.get("name", ""))
+            actions = system.actions
             if fault.kind == "action" and name not in actions:
                 known = f"it has {', '.join(actions)}" if actions else "it declares none"
                 raise UserError(
@@ -182,7 +183,9 @@ class BlackBoxProcedure:
 
     def _client_report(self) -> Mapping[str, Any]:
         backend = self._backend
-        return backend.client_report() if isinstance(backend, ClientHost) else backend.client_totals() or {}
+        if isinstance(backend, ClientHost):
+            return backend.client_report()
+        return backend.client_totals() or {}
 
     def _succeeded(self) -> int:
         return (self._backend.client_totals() or {}).get("ok", 0)

@@ -97,8 +97,10 @@ def _workload(case: Case, workload: str, results: Results, read_once: bool) -> M
 
 def _never_polled(calls: list[Call]) -> list[str]:
     """Return the values that were sent to a log but never returned by a poll."""
-    polled = {value for call in calls if call.f == "poll" and call.type == "ok" for _, value in call.result or ()}
-    return [str(call.value) for call in calls if call.f == "send" and call.type == "ok" and call.value not in polled]
+    succeeded = [call for call in calls if call.type == "ok"]
+    batches = [call.result for call in succeeded if call.f == "poll" and call.result]
+    polled = {value for batch in batches for _, value in batch}
+    return [str(call.value) for call in succeeded if call.f == "send" and call.value not in polled]
 
 
 def _set(calls: list[Call]) -> MaelstromVerdict:
@@ -153,10 +155,12 @@ def _counter(case: Case, read_once: bool) -> MaelstromVerdict:
     history = history_of(case.operations)
     adds = [op for op in history.ops if op.f != "read"]
     total = sum(amount(op) for op in adds if not op.pending)
-    unsure = [*(op for op in adds if op.pending), *(op for op in history.failed if op.f != "read")]
+    unsure = [op for op in adds if op.pending]
+    unsure += [op for op in history.failed if op.f != "read"]
     possible = possible_sums(total, [amount(op) for op in unsure])
     reads = [op for op in history.ops if op.f == "read" and not op.pending and op.call >= rounds[-1].time_ns]
-    if wrong := [op.result for op in reads if op.result not in possible]:
+    wrong = [op.result for op in reads if op.result not in possible]
+    if wrong:
         return MaelstromVerdict(INVALID, f"a final read returned {wrong[0]}, but the acknowledged adds total {total}")
     if not read_once and len(rounds) > 1 and note(case, "network").get("messages", {}).get("with_services"):
         why = "the final reads had to be repeated, but Maelstrom reads only once; run with --like-maelstrom"

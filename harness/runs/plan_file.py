@@ -99,12 +99,11 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         del base["virtual"]["java_lines"]  # a recorded plan without this field must replay without probes
     if used.name == "maelstrom":
         base["cluster"]["deployment"] = "maelstrom"
-    merged = {
-        name: base[name] | value if isinstance(base.get(name), dict) and isinstance(value, dict) else value
-        for name, value in written.items()
-        if name != "system"
-    }
-    return base | merged
+    for name, value in written.items():
+        if name != "system":
+            are_tables = isinstance(base.get(name), dict) and isinstance(value, dict)
+            base[name] = base[name] | value if are_tables else value
+    return base
 
 
 def _has(written: PlanJson, section: str, field: str) -> bool:

@@ -185,7 +185,8 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
 def _has_surges(plan: Plan, asked: PlanOptions) -> bool:
     """Whether the plan can use load surges. If the workload is not known yet, assume the register workload."""
     used = resolve.system_used(plan)
-    system, name = load(used), used.workload.partition("@")[0]
+    system = load(used)
+    name = used.workload.partition("@")[0]
     name = name or next((name for name, one in WORKLOADS.items() if set(one.needs) <= set(offers(system))), "register")
     allowed = "surge" in asked.kinds if asked.kinds else "surge" not in system.excluded_faults
     return allowed and find_workload(name).stateless_clients

@@ -55,6 +55,11 @@ def groups(pattern: re.Pattern[str], prefix: str) -> list[str]:
 
 def invalid_declarations(system: System) -> Iterator[str]:
     """Yield a message for each invalid declaration of the system, so that a run can be refused before it starts."""
+    yield from _invalid_patterns(system)
+    yield from _invalid_lists(system)
+
+
+def _invalid_patterns(system: System) -> Iterator[str]:
     for attribute in ("agreement", "never_decreases", "never_decreases_until_restart", "log_events"):
         patterns = getattr(system, attribute)
         if not isinstance(patterns, dict):
@@ -66,17 +71,23 @@ def invalid_declarations(system: System) -> Iterator[str]:
     for attribute in ("expected_errors", "include_code", "exclude_code"):
         if mistake := _pattern_mistake(attribute, getattr(system, attribute)):
             yield f"{attribute} {mistake}"
+
+
+def _invalid_lists(system: System) -> Iterator[str]:
     if isinstance(system.read_only_after, str) or not set(system.read_only_after) <= KINDS.keys():
         yield f'read_only_after must list kinds of fault, such as ("disk_full",), not {system.read_only_after!r}'
     if not isinstance(system.undoes, dict):
         yield 'undoes must be a dict from an action to the one that it undoes, such as {"rejoin": "decommission"}'
-    elif unknown := [name for pair in system.undoes.items() for name in pair if not hasattr(system, str(name))]:
-        yield f"undoes names {unknown[0]!r}, which is not a method of the system"
+    else:
+        unknown = [name for pair in system.undoes.items() for name in pair if not hasattr(system, str(name))]
+        if unknown:
+            yield f"undoes names {unknown[0]!r}, which is not a method of the system"
     if not isinstance(system.checkers, list | tuple):
         yield "checkers must be a list, such as [MyChecker]"
         return
     for checker in system.checkers:
-        if not callable(getattr(checker, "check", None)) and (inspect.isclass(checker) or not callable(checker)):
+        is_function = callable(checker) and not inspect.isclass(checker)
+        if not is_function and not callable(getattr(checker, "check", None)):
             yield f"checkers: {checker!r} is neither a Checker with a method check(self, run) nor a function of the run"
 
 

@@ -88,7 +88,8 @@ def choose_workload(asked: str, offered: Collection[str], system: str, checks_it
     name, at, options = asked.partition("@")
     methods = ", ".join(sorted(offered)) or "no method"
     if name:
-        if missing := [method for method in find_workload(asked).needs if method not in offered]:
+        missing = [method for method in find_workload(asked).needs if method not in offered]
+        if missing:
             raise UserError(
                 f"workload {name} needs {', '.join(missing)}, and the clients of {system} offer {methods} only; "
                 "`torture list workloads` shows what each needs"
@@ -117,8 +118,11 @@ def with_options(name: str, keys: int | None, mix: str | None) -> str:
         function, _, share = part.partition("=")
         if _share(share) is None or not function.strip():
             raise UserError(f"--mix {mix!r}: {part!r} is not F=SHARE, for example read=0.5,write=0.5")
-    options = ",".join([*([f"keys={keys}"] if keys else []), *shares])
-    return f"{name}{',' if '@' in name else '@'}{options}" if options else name
+    options = [f"keys={keys}", *shares] if keys else shares
+    if not options:
+        return name
+    separator = "," if "@" in name else "@"
+    return name + separator + ",".join(options)
 
 
 def _share(text: str) -> float | None:

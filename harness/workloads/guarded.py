@@ -26,8 +26,12 @@ class GuardedCommands:
         """The next command's guard and its two lists of operations. At least one of the three is not empty."""
         self._count += 1
         tests, then, otherwise = (between(self._draw, 0, 3) for _ in range(3))
-        lists = [[self._operation() for _ in range(count)] for count in (then if tests else then + 1, otherwise)]
-        return [self._test() for _ in range(tests)], lists
+        if not tests:
+            then += 1
+        then_list = [self._operation() for _ in range(then)]
+        else_list = [self._operation() for _ in range(otherwise)]
+        guard = [self._test() for _ in range(tests)]
+        return guard, [then_list, else_list]
 
     def _key(self) -> str:
         return f"{GUARDED}{self._count // COMMANDS_PER_GROUP}.{between(self._draw, 0, 1)}"

@@ -58,15 +58,20 @@ def as_operation(asked: Any, answer: Any) -> tuple[str, str, Any, Any]:
     if key == LAST_ID:
         return "unique-ids", "generate", None, None if answers is None else answers[1]
     if key in QUEUES:
-        if then[0][0] == "append":
-            return QUEUES[key], "enqueue", then[0][2], None
-        taken = None if answers is None or not answer[0] else answers[0][answers[1] - 1]
+        f, _, value = then[0]
+        if f == "append":
+            return QUEUES[key], "enqueue", value, None
+        taken = None
+        if answers is not None and answer[0]:  # the guard held, so the queue was not empty
+            elements, dequeued = answers[:2]
+            taken = elements[dequeued - 1]
         return QUEUES[key], "dequeue", None, taken
     if all(key.startswith("account") for _, key, _ in then):
         if otherwise:
-            moved = {"from": then[0][1], "to": then[1][1], "amount": then[1][2]}
-            return "bank", "transfer", moved, None
-        return "bank", "read", None, None if answers is None else [balance or 0 for balance in answers]
+            (_, source, _), (_, target, amount) = then[:2]
+            return "bank", "transfer", {"from": source, "to": target, "amount": amount}, None
+        balances = None if answers is None else [balance or 0 for balance in answers]
+        return "bank", "read", None, balances
     steps = [["r" if f == "read" else f, key, value] for f, key, value in then]
     if answers is None:
         return "multi-register", "txn", steps, None

@@ -97,7 +97,8 @@ class Registers(Workload):
 
     def answered(self, client: int, request: Request, answer: Any) -> None:
         """The next compare-and-set expects the value that was last seen or written."""
-        swapped, *found = answer if request.f == "cas" and isinstance(answer, (list, tuple)) and answer else [answer]
+        may_name_found = request.f == "cas" and isinstance(answer, (list, tuple)) and answer
+        swapped, *found = answer if may_name_found else [answer]
         if request.f == "read":
             self._seen[request.key] = answer
         elif request.f == "write" or swapped:

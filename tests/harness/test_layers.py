@@ -38,7 +38,8 @@ LAYERS = (
     {"harness.examples"},
     {"harness.workloads", "harness.systems"},
     {"harness.maelstrom"},
-    {"harness.own_files", "harness.lines", "harness.images", "harness.compose", "harness.masking"},
+    {"harness.lines"},
+    {"harness.own_files", "harness.images", "harness.compose", "harness.masking"},
     {"harness.errors", "harness.consistency_levels", "harness.files"},
     {"nemesis", "paxos_impl"},
     {"harness.ipc"},
@@ -120,6 +121,15 @@ def test_no_files_import_each_other_in_a_cycle() -> None:
         if imported not in KERNEL_TYPES.get(module, ()):
             order.add(module, imported)
     order.prepare()
+
+
+def test_the_virtual_kernel_imports_its_mutual_types_only_for_mypy() -> None:
+    paths = sources()
+    for module, types in KERNEL_TYPES.items():
+        tree = ast.parse(paths[module].read_text())
+        tree.body = [node for node in tree.body if not ast.unparse(node).startswith("if TYPE_CHECKING:")]
+        executed = {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)}
+        assert not executed & types
 
 
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:

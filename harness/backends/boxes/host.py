@@ -115,9 +115,12 @@ class BoxHost:
         if not node.alive:
             return
         part = node.part(notice.process)
-        for gone in (part,) if notice.process else (node, *node.processes.values()):
-            gone.alive, gone.victim = False, None
-        part.exit_code = notice.code if part.exit_code is None else part.exit_code
+        ended = (part,) if notice.process else (node, *node.processes.values())
+        for gone in ended:
+            gone.alive = False
+            gone.victim = None
+        if part.exit_code is None:
+            part.exit_code = notice.code
         if not part.expected_to_die and not node.expected_to_die and not node.failure:
             self._note("exit", (source_name(node.name, notice.process),), self._exit_evidence(node, notice.process))
         node.stop_if_empty()

@@ -192,7 +192,8 @@ class VirtualBackend:
             tracer.close()
 
     def abort(self) -> None:
-        if (tracer := self._tracer) is not None:
+        tracer = self._tracer
+        if tracer is not None:
             tracer.kill()
 
     @property

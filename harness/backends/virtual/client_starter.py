@@ -1,8 +1,9 @@
 """Starts the clients' processes as copies of a process whose memory is the same in every run.
 
-The tracer's heap layout depends on real time, on paths and on earlier requests. A client forked from it would get different
-addresses in each replay, and libraries that iterate over address-keyed sets would then send different bytes. So a *starter*
-process is forked before the tracer learns about the run. The starter only forks; each client reads its arguments afterwards.
+The tracer's heap layout depends on real time, on paths and on earlier requests. A client forked from it would get
+different addresses in each replay, and libraries that iterate over address-keyed sets would then send different bytes.
+So a *starter* process is forked before the tracer learns about the run. The starter only forks; each client reads its
+arguments afterwards.
 """
 
 import gc
@@ -26,7 +27,8 @@ from harness.systems import node_exec
 RUN_DIRECTORY = "/proc/self/fd/4"
 """The path of the run's directory inside a client process. It is the same in every run."""
 SHELL_STATE = ("_", "OLDPWD", "PWD", "SHLVL", "PYTEST_CURRENT_TEST")
-"""Environment variables that vary between commands of one shell. They are dropped, as they would shift the clients' memory."""
+"""Environment variables that vary between commands of one shell.
+They are dropped, as they would shift the clients' memory."""
 
 
 class ClientStarter:

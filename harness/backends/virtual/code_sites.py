@@ -97,7 +97,8 @@ class CodeSites:
     # -- events
 
     def watch(self, kinds: Iterable[str]) -> None:
-        if (watched := frozenset(kind for kind in kinds if kind.startswith(CODE))) != self._watched:
+        watched = frozenset(kind for kind in kinds if kind.startswith(CODE))
+        if watched != self._watched:
             self._watched = watched
             self._breakpoints.watch({key: self._to_watch(table) for key, table in self._tables.items()})
 
@@ -105,7 +106,9 @@ class CodeSites:
         kinds: dict[int, tuple[str, ...]] = {}
         for kind in sorted(self._watched):
             site = moved.follow(table, self._followed[kind]) if kind in self._followed else kind
-            for offset in _offsets(table, site) if site else ():
+            if not site:
+                continue
+            for offset in _offsets(table, site):
                 kinds[offset] = (*kinds.get(offset, ()), kind)
         return kinds
 
@@ -132,9 +135,9 @@ class CodeSites:
         hint = "" if plan.virtual.java_lines else ". For a JVM, set virtual.java_lines to true in the plan"
         for index, fault in enumerate(plan.faults):
             for field, kind in (("trigger", event_of(fault.trigger)), ("until", event_of(fault.until))):
-                if kind in self._followed:
+                if kind in self._followed or fault.scenario or not kind.startswith(CODE):
                     continue
-                if not fault.scenario and kind.startswith(CODE) and (why := site_error(kind, tables)):
+                if why := site_error(kind, tables):
                     raise UserError(f"faults[{index}].{field}: {why}{hint}")
 
     # -- survey
@@ -149,12 +152,15 @@ class CodeSites:
         return _offsets_except(table, {line for line, site in enumerate(table.sites) if site in self._skip})
 
     def hits(self) -> list[tuple[int, int, str]]:
-        return [
-            (time_ns, node, site)
-            for time_ns, node, key, offset in self._breakpoints.take_surveyed()
-            for line in self._tables[key].lines_at[offset]
-            if (site := self._tables[key].sites[line]) not in (self._skip or ())
-        ]
+        skipped = self._skip or ()
+        found = []
+        for time_ns, node, key, offset in self._breakpoints.take_surveyed():
+            table = self._tables[key]
+            for line in table.lines_at[offset]:
+                site = table.sites[line]
+                if site not in skipped:
+                    found.append((time_ns, node, site))
+        return found
 
     # -- coverage
 
@@ -197,10 +203,13 @@ def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
 
     with suppress(OSError):  # a program may be executable and yet not readable
         if binary.path == binary.program:
-            return binaries.read_table(file, binary.path, root, own) if own.has_program(program) else EMPTY
+            if own.has_program(program):
+                return binaries.read_table(file, binary.path, root, own)
+            return EMPTY
         if re.match(r"ld-.*\.so", Path(binary.path).name):
             return binaries.loader_table(file)
-        if (wanted := own.has_library(binary.path, program)) is not False:
+        wanted = own.has_library(binary.path, program)
+        if wanted is not False:
             return binaries.read_table(file, binary.path, root, own, needs_debug=wanted is None)
     return None
 

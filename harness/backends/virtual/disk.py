@@ -107,7 +107,8 @@ class Disk:
 
     def open_inodes(self) -> set[Inode]:
         files = self.machine.supervisor.open_files(self.machine)
-        return {inode for file in files if isinstance(file, DiskFile) and (inode := self.inode(file.number))}
+        inodes = (self.inode(file.number) for file in files if isinstance(file, DiskFile))
+        return {inode for inode in inodes if inode}
 
     def allow_execution(self) -> None:
         """Close the model's descriptors. The kernel refuses to execute a file that is open for writing."""
@@ -122,7 +123,8 @@ class Disk:
         status = os.lstat(path)
         if name in folder.entries:
             return
-        if (known := self.inode(status.st_ino)) is not None:
+        known = self.inode(status.st_ino)
+        if known is not None:
             self.volume.link(known, folder, name)
             return
         inode = self._inodes[status.st_ino] = self.volume.make(folder, name, status.st_mode, 0, 0)
@@ -132,7 +134,8 @@ class Disk:
             # A hard link cannot cross mounts, so the file is reached through ``self.files``.
             os.link(self.files / _resolved(path, os.O_NOFOLLOW).relative_to(self.folder), self.volume.path(inode))
             inode.size = size = status.st_size
-            if (durable := self._synced_nameless.pop(status.st_ino, 0)) < size:
+            durable = self._synced_nameless.pop(status.st_ino, 0)
+            if durable < size:
                 self.volume.note_write(inode, durable, size - durable, b"", durable)
             if size and self.machine.processes:  # it was created with O_TMPFILE, and may be mapped
                 self.mappings.track(inode)
@@ -198,7 +201,9 @@ class Disk:
         return Sync(file, coverage, self.machine.scheduler.now, duration_ns)
 
     def end_sync(self, sync: Sync) -> int:
-        machine, file, coverage = self.machine, sync.file, sync.coverage
+        machine = self.machine
+        file = sync.file
+        coverage = sync.coverage
         failed = self.volume.take_failure() or self.fail_next_sync
         if failed:
             self._fail(coverage.files)
@@ -340,7 +345,9 @@ class DiskFile(Description):
 
     def writable_inode(self, thread: Thread, fd: int) -> Inode | None:
         """The file's inode in the model; None if the kernel should execute or refuse the change."""
-        return self.disk.inode(self.number) if self.flags(thread, fd) & os.O_ACCMODE != os.O_RDONLY else None
+        if self.flags(thread, fd) & os.O_ACCMODE != os.O_RDONLY:
+            return self.disk.inode(self.number)
+        return None
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         return self.write_at(thread, fd, thread.gather(spans), None)
@@ -351,7 +358,8 @@ class DiskFile(Description):
         if flags & os.O_ACCMODE == os.O_RDONLY or not data or (offset or 0) < 0:
             return None
         if flags & os.O_APPEND:
-            at = inode.size if (inode := self.disk.inode(self.number)) else os.fstat(self.own_fd).st_size
+            inode = self.disk.inode(self.number)
+            at = inode.size if inode else os.fstat(self.own_fd).st_size
         else:
             at = os.lseek(self.own_fd, 0, os.SEEK_CUR) if offset is None else offset
         if self._size_limit < 0:
@@ -409,11 +417,12 @@ def _resolved(path: bytes, flags: int = 0) -> Path:
 
 
 def _remove_entries(path: Path) -> None:
-    for entry in path.iterdir() if path.is_dir() and not path.is_symlink() else ():
-        if entry.is_dir() and not entry.is_symlink():
-            shutil.rmtree(entry)
-        else:
-            entry.unlink()
+    if path.is_dir() and not path.is_symlink():
+        for entry in path.iterdir():
+            if entry.is_dir() and not entry.is_symlink():
+                shutil.rmtree(entry)
+            else:
+                entry.unlink()
 
 
 def _walk(folder: Inode, path: Path) -> Iterator[tuple[Path, Inode]]:

@@ -40,7 +40,8 @@ if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteSimulation
 
 USE_BOXES = "Run it in real time instead: torture run --system …"
-LAUNCH_S, EXIT_S = 60, 2.0
+LAUNCH_S = 60
+EXIT_S = 2.0
 MAX_LAUNCHERS = 4
 _INHERITED = ("HOME", "USER", "LD_LIBRARY_PATH", "PYTHONHOME")
 _WITHOUT_RANDOM_ADDRESSES = (

@@ -82,7 +82,8 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
         claim = socket.socket(socket.AF_UNIX)  # in the host's network namespace
         unshare_all()
         die_with_parent()
-        if (pid := os.fork()) == 0:
+        pid = os.fork()
+        if pid == 0:
             die_with_parent()
             _serve(connection, heartbeats, claim)
         else:

@@ -1,5 +1,6 @@
 """Describe the faults around a violation. A fault is called a cause only if a rerun without it passed."""
 
+from collections import Counter
 from collections.abc import Sequence
 
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds
@@ -34,7 +35,8 @@ def describe(
         which = "this fault" if len(needed) == 1 else "any one of these faults"
         sentences.append(f"The violation disappears in a rerun without {which}: {_describe_each(needed, len(needed))}.")
     if harmless:
-        sentences.append(f"Not needed{', each tried alone' * (len(harmless) > 1)}: {_count_by_kind(harmless)}.")
+        label = "Not needed, each tried alone" if len(harmless) > 1 else "Not needed"
+        sentences.append(f"{label}: {_count_by_kind(harmless)}.")
     if active:
         sentences.append(f"Faults at that time: {_describe_each(active, MAX_DESCRIBED)}.")
     spare = max(0, MAX_DESCRIBED - len(active))
@@ -51,9 +53,13 @@ def _describe_each(faults: Sequence[InjectedFault], limit: int) -> str:
 
 def _count_by_kind(faults: Sequence[InjectedFault]) -> str:
     """For example, ``the kill, 2 × delay and the final power cut``."""
-    names = [f"final {one.kind}".replace("power", "power cut") if one.index < 0 else one.label for one in faults]
-    counts = {name: names.count(name) for name in names}
+    counts = Counter(map(_kind_name, faults))
     return listed([f"the {name}" if count == 1 else f"{count} × {name}" for name, count in counts.items()])
+
+
+def _kind_name(fault: InjectedFault) -> str:
+    is_final = fault.index < 0
+    return f"final {fault.kind}".replace("power", "power cut") if is_final else fault.label
 
 
 def _with_times(fault: InjectedFault) -> str:

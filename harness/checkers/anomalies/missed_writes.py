@@ -94,8 +94,11 @@ class KeyHistory:
         value = newer.value
         if self.is_container and not newer.writes:
             value = next(item for item in newer.value if not self.shows(read, item))
-        values = {value} if self.is_container else {access.value for access in missed}
-        seen = (one for one in self.reads if (self.shows(one, value) if self.is_container else one.value in values))
+        if self.is_container:
+            seen = [one for one in self.reads if self.shows(one, value)]
+        else:
+            values = {access.value for access in missed}
+            seen = [one for one in self.reads if one.value in values]
         last_seen = max(seen, key=lambda one: one.op.time_ns, default=None)
         return Miss(read, newer, value, self.writes.get(value), last_seen)
 
@@ -118,7 +121,8 @@ class KeyHistory:
         if self.is_container:
             contents = frozenset(read.value or ())
             writes = [access for access in before if access.writes and access.value not in contents]
-            return writes or [one for one in before if not one.writes and not contents.issuperset(one.value or ())]
+            reads = (access for access in before if not access.writes)
+            return writes or [one for one in reads if not contents.issuperset(one.value or ())]
         others = [access for access in before if access.value is not None and access.value != read.value]
         if read.value is None:
             return others

@@ -99,14 +99,12 @@ def explain_all(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
     for check in checks:
         violations = tuple(map(explainer.explain, check.violations))
         results.append(replace(check, violations=violations, summary=violations[0].sentence) if violations else check)
-    finder = next((check.name for check in results if any(one.anomaly == LOST for one in check.violations)), None)
-    summary = f"an acknowledged write was lost; see {finder}"
-    return [
-        replace(check, verdict=Verdict.FAIL, summary=summary)
-        if finder and check.name == "durability" and check.verdict is Verdict.PASS
-        else check
-        for check in results
-    ]
+    finders = [check.name for check in results if any(one.anomaly == LOST for one in check.violations)]
+    for index, check in enumerate(results):
+        if finders and check.name == "durability" and check.verdict is Verdict.PASS:
+            summary = f"an acknowledged write was lost; see {finders[0]}"
+            results[index] = replace(check, verdict=Verdict.FAIL, summary=summary)
+    return results
 
 
 class Explainer:
@@ -187,10 +185,12 @@ class Explainer:
             return Explanation(_SELF_EXPLAINING[rule], f"{violation.because[0]}: {evidence}", ops)
         final = violation.rule.startswith("durability/")
         if rule not in _BY_RULE and (final or not any(op.f == "poll" for op in ops)):  # a poll may be only one batch
+            lost_write = ops[0] if final and ops else None
             for op in sorted(ops, key=lambda op: op.start_ns):
                 for read in (one for one in accesses(op) if not one.writes):
                     key = self._key(read.key)
-                    if key.usable and (miss := key.miss(read, ops[0] if final else None)):
+                    miss = key.miss(read, lost_write) if key.usable else None
+                    if miss:
                         return self._explain_miss(key, miss)
         if final:
             return Explanation(LOST, f"{_describe_op(ops[0])}, but it was missing at the end", ops)
@@ -269,14 +269,16 @@ class Explainer:
             return True
         if run.leaders:
             return old != new and (read.node != old or newer.node == old)
-        return any(one.kind in causes.ISOLATING and one.hit(newer.node) and not one.hit(read.node) for one in between)
+        isolating = (fault for fault in between if fault.kind in causes.ISOLATING)
+        return any(fault.hit(newer.node) and not fault.hit(read.node) for fault in isolating)
 
     def _split_brain(self, one: Op, other: Op) -> InjectedFault | None:
         """A partition between the two nodes during which both acknowledged writes and the leader did not stay the
         same."""
         run = self._run
         for fault in run.faults:
-            apart = len(fault.groups) > 1 and not any(one.node in side and other.node in side for side in fault.groups)
+            same_side = any(one.node in side and other.node in side for side in fault.groups)
+            apart = len(fault.groups) > 1 and not same_side
             if not apart or not fault.start_ns <= one.time_ns <= fault.end_ns:
                 continue
             inside = (op for op in run.history if fault.start_ns < op.start_ns <= op.time_ns < fault.end_ns)

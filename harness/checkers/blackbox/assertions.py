@@ -85,7 +85,9 @@ def _assertions(case: Case, unreadable: list[str]) -> Iterator[Seen]:
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             if text.endswith(b"\n") and KEY.encode() in text:
                 unreadable.append(f"{FOLDER}/{name}.{incarnation}.jsonl has a line that cannot be read: {error}")
-    for line in (line for file in case.logs.files if KEY in file.text for line in file.lines if KEY in line.text):
+    mentioning = (file for file in case.logs.files if KEY in file.text)
+    lines = (line for file in mentioning for line in file.lines if KEY in line.text)
+    for line in lines:
         with suppress(msgspec.DecodeError):  # any text may mention the key
             assertion = parse(line.text[max(0, line.text.find("{")) :])
             if assertion is not None:

@@ -101,8 +101,10 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
     """If the node's last starts all failed, including one after the faults were healed,
     report the first of these failures."""
     failed = list(takewhile(lambda one: _exited_while_starting(case, run, one), reversed(exits)))[::-1]
-    last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0) if failed else 0
-    if not failed or case.healed_ns is None or failed[-1].time_ns + case.started_ns < last_down_ns:
+    if not failed or case.healed_ns is None:
+        return None
+    last_down_ns = max((down_ns for down_ns, _ in restarts(case, failed[0].node)), default=0)
+    if failed[-1].time_ns + case.started_ns < last_down_ns:
         return None
     first = failed[0]
     node = first.node.partition(".")[0]

@@ -36,7 +36,8 @@ def check(case: Case) -> CheckResult | None:
         for old, new in pairwise(leaders)
         if new.time_ns > case.started_ns and set(new.targets) - set(old.targets)
     ]
-    times_ns = [took_ns for old, new in changes if (took_ns := _failover_ns(case, old, new)) is not None]
+    measured_ns = (_failover_ns(case, old, new) for old, new in changes)
+    times_ns = [took_ns for took_ns in measured_ns if took_ns is not None]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     took = "" if median_ns is None else f", a median of {median_ns / 1e9:.2g} s after the fault"
     summary = f"{_counted(len(changes))}{took}" if changes else _why_no_failover(case, leaders[-1])
@@ -53,7 +54,8 @@ def _result(case: Case, summary: str, failovers: int, median_ns: int | None) -> 
 def _without_leader(case: Case) -> CheckResult:
     run = Recording(case)
     writes = [op for op in run.history if kind_of(op.f, op.value) not in READS]
-    outages = [one for one in run.faults if one.kind in OUTAGES and one.index >= 0 and not all(map(one.hit, run.nodes))]
+    planned = [fault for fault in run.faults if fault.kind in OUTAGES and fault.index >= 0]
+    outages = [fault for fault in planned if not all(map(fault.hit, run.nodes))]
     stalls_ns = [_stall_ns(run, fault, writes) for fault in outages]
     expects_none = note(case, "workload").get("failover_s") == 0
     times_ns = [] if expects_none else [stall_ns for stall_ns in stalls_ns if stall_ns]
@@ -101,7 +103,9 @@ def mention(checks: Sequence[CheckResult]) -> str:
     found = next((check for check in checks if check.name == NAME and "failovers" in check.stats), None)
     if found is None:
         return ""
-    return f" and {_counted(found.stats['failovers'])}" if found.stats["failovers"] else f", but {found.summary}"
+    if found.stats["failovers"]:
+        return f" and {_counted(found.stats['failovers'])}"
+    return f", but {found.summary}"
 
 
 def _counted(failovers: int) -> str:
@@ -119,7 +123,8 @@ def _failover_ns(case: Case, old: FaultEvent, new: FaultEvent) -> int | None:
 def _why_no_failover(case: Case, leader: FaultEvent) -> str:
     """Say what the record shows. ``leader()`` is polled,
     so the record cannot show that a node was leader all the time."""
-    name, interruption = ", ".join(leader.targets), _interruption(case, leader)
+    name = ", ".join(leader.targets)
+    interruption = _interruption(case, leader)
     seen = f"no failover was seen during the faults: {interruption or f'leader() named only {name}'}"
     if note(case, "workload").get("failover_s") == 0:
         return f"{seen}; the system file expects none (failover_s = 0)"
@@ -139,12 +144,14 @@ def _why_no_failover(case: Case, leader: FaultEvent) -> str:
 
 def _interruption(case: Case, leader: FaultEvent) -> str:
     """Describe how the leader lost its role between the start of the load and the final fault, or return ""."""
-    name, final = ", ".join(leader.targets), final_fault(case)
+    name = ", ".join(leader.targets)
+    final = final_fault(case)
     end_ns = final[0].time_ns if final else case.ended_ns + 1
     # A node is noted whenever leader() starts to name it, so a second note of the same node follows a gap.
     named = [row for row in notes(case, "leader")[1:] if case.started_ns < row.time_ns < end_ns]
-    if successor := next((row for row in named if row.targets != leader.targets), None):
-        return f"{', '.join(successor.targets)} took over from {name} only after the final heal"
+    for row in named:
+        if row.targets != leader.targets:
+            return f"{', '.join(row.targets)} took over from {name} only after the final heal"
     if any(case.started_ns < down_ns < end_ns for node in leader.targets for down_ns, _ in restarts(case, node)):
         return f"the leader {name} went down, but leader() named no other node"
     if named:

@@ -50,7 +50,7 @@ def claims(logs: Logs, pattern: str) -> list[Claim]:
 
 
 def _joined(match: re.Match[str], names: list[str]) -> str:
-    return (match[names[0]] or "" if len(names) == 1 else " ".join(match[name] or "" for name in names)).strip()
+    return " ".join([match[name] or "" for name in names]).strip()
 
 
 def check(case: Case) -> CheckResult | None:
@@ -128,18 +128,19 @@ def _decreases(run: Recording, name: str, found: Iterable[Claim], across_restart
         if not value:
             continue
         owner = line.source, 0 if across_restarts else line.incarnation, key
-        now = line, value, tuple(map(_number, value.split()))
-        before, high, number = last.get(owner, now)
+        numbers = tuple(map(_number, value.split()))
+        now = (line, value, numbers)
+        before, high, numbers_before = last.get(owner, now)
         last[owner] = now
-        if now[2] >= number:
+        if numbers >= numbers_before:
             continue
         restarted = line.incarnation != before.incarnation
-        if restarted and any(
-            loss.hit(line.node) and before.time_ns <= loss.end_ns and loss.start_ns <= line.time_ns for loss in losses
-        ):
+        between = (loss for loss in losses if before.time_ns <= loss.end_ns and loss.start_ns <= line.time_ns)
+        if restarted and any(loss.hit(line.node) for loss in between):
             continue
+        subject = f"{name} {key}".strip()
         text = (
-            f"{f'{name} {key}'.strip()} on {line.source} fell from {high} (at {seconds(before.time_ns)}) "
+            f"{subject} on {line.source} fell from {high} (at {seconds(before.time_ns)}) "
             f"to {value} (at {seconds(line.time_ns)}){' after a restart' if restarted else ''}"
         )
         violation = run.violation(text, before, line, rule="agreement/decreased", anomaly="Rollback")

@@ -84,10 +84,13 @@ def _transfer(call: Call) -> Transfer:
 
 def _reads(calls: Sequence[Call]) -> list[Read]:
     """The reads that returned balances. The bank model reports the others."""
-    reads = (
-        Read(balances(freeze(call.result)) or {}, call) for call in calls if call.f == "read" and call.type == "ok"
-    )
-    return [read for read in reads if read.held and all(isinstance(one, int | float) for one in read.held.values())]
+    reads = []
+    for call in calls:
+        if call.f == "read" and call.type == "ok":
+            held = balances(freeze(call.result))
+            if held and all(isinstance(balance, int | float) for balance in held.values()):
+                reads.append(Read(held, call))
+    return reads
 
 
 def _is_between(call: Call, begin_ns: int, end_ns: int) -> bool:

@@ -52,10 +52,8 @@ def check(case: Case) -> CheckResult:
         text = f"an unreadable answer cannot be told from an outage: {unreadable[0]}"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, about=ABOUT)
     bound_s = case.plan.settle_ns / 1e9
-    first_ns = min(
-        (call.ret_ns for call in case.calls if call.type == "ok" and call.ret_ns and call.call_ns >= case.healed_ns),
-        default=None,
-    )
+    served = (call for call in case.calls if call.type == "ok" and call.call_ns >= case.healed_ns)
+    first_ns = min((call.ret_ns for call in served if call.ret_ns), default=None)
     stats: dict[str, Any] = {
         "bound_s": bound_s,
         "first_answer_after_heal_ms": None if first_ns is None else (first_ns - case.healed_ns) / 1e6,
@@ -66,7 +64,8 @@ def check(case: Case) -> CheckResult:
     stuck = [one for row in verified if row.evidence["outcome"] == FAILED for one in _stuck(case, row)]
     violations = [*_exits(case), *stuck, *_no_progress(case, bound_s), *_lost_nodes(case, bound_s)]
     violations += _stalled_consumers(case, bound_s)
-    if not violations and (starved := [row.evidence[STARVED] for row in case.faults if STARVED in row.evidence]):
+    starved = [row.evidence[STARVED] for row in case.faults if STARVED in row.evidence]
+    if starved and not violations:
         text = (
             f"the machine is overloaded: the system had not recovered after {seconds(starved[0]['waited_ns'])}, but its nodes "
             f"spent {seconds(starved[0]['starved_ns'])} of that waiting for a processor; repeat the run with less load, or "
@@ -81,7 +80,8 @@ def check(case: Case) -> CheckResult:
     back = "every node was" if coverage.checked == coverage.total else f"{coverage} were"
     summary = f"every client was served and {back} back within {bound_s:g} s"
     final = [row.evidence for row in verified if row.fault < 0]
-    if skipped := [evidence["why"] for evidence in final if "why" in evidence]:
+    skipped = [evidence["why"] for evidence in final if "why" in evidence]
+    if skipped:
         summary += f"; not every kind of operation was verified, because {skipped[0]}"
     elif final:
         excused = any(row.kind in declared(case).read_only_after for row in case.faults)
@@ -139,18 +139,22 @@ def _stuck(case: Case, row: FaultEvent) -> Iterable[Violation]:
     for kind, node in row.evidence["missing"]:
         missing.setdefault(kind, []).append(node)
     for kind, nodes in missing.items():
-        of_kind = [
-            call for call in calls if kind_of(call.f, call.value) == kind and (call.node in nodes or -1 in nodes)
-        ]
+        at_nodes = (call for call in calls if call.node in nodes or -1 in nodes)
+        of_kind = [call for call in at_nodes if kind_of(call.f, call.value) == kind]
         last = next((call for call in reversed(of_kind) if call.type == "ok" and call.call_ns < began_ns), None)
         attempts = [call for call in of_kind if call.call_ns >= began_ns]
         names = [case.roster.names[node] for node in nodes if node >= 0]
         errors = Counter(call.error for call in attempts if call.error).most_common(1)
         since = f"since {seconds((last.ret_ns or 0) - case.started_ns)}" if last else "or been declined"
+        where = f"at {listed(names)} " if names else ""
+        outcome = "no answer"
+        if errors:
+            commonest, times = errors[0]
+            outcome = f"{times:,} of them ending in `{commonest}`"
         text = (
-            f"no {kind} has succeeded {f'at {listed(names)} ' if names else ''}{since}, although no fault was active from "
+            f"no {kind} has succeeded {where}{since}, although no fault was active from "
             f"{seconds(began_ns - case.started_ns)} to {seconds(row.time_ns - case.started_ns)}; {len(attempts):,} "
-            f"attempts in that time, {f'{errors[0][1]:,} of them ending in `{errors[0][0]}`' if errors else 'no answer'}"
+            f"attempts in that time, {outcome}"
         )
         yield Violation(
             "recovery/operation-stuck" if anything_works else "recovery/no-progress",

@@ -71,7 +71,8 @@ def reports(file: LogFile) -> Iterator[tuple[str, int]]:
     if not patterns and not handlers:
         return
     for position, line in enumerate(file.lines):
-        if kind := next((kind for kind, pattern in patterns if pattern.search(line.text)), ""):
+        kind = next((kind for kind, pattern in patterns if pattern.search(line.text)), "")
+        if kind:
             yield kind, position
         elif any(text in line.text for text in handlers):
             yield from _python_bug(file.lines, position)

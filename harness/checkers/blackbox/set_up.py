@@ -34,7 +34,8 @@ def check(case: Case) -> CheckResult:
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, text, violations=(), stats=stats | {"errors": errors}, about=ABOUT
         )
-    elsewhere = {name: files for name, disk in note(case, "disks").items() if (files := disk["writes_elsewhere"])}
+    disks = note(case, "disks")
+    elsewhere = {name: disk["writes_elsewhere"] for name, disk in disks.items() if disk["writes_elsewhere"]}
     if elsewhere and any(row.kind in DISK_FAULTS and row.edge == "begin" for row in case.faults):
         name, files = next(iter(elsewhere.items()))
         text = (
@@ -61,11 +62,13 @@ def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
     for call in case.calls:
         by_function.setdefault(call.f, []).append(call)
     for function, calls in by_function.items():
-        if len(calls) < (MIN_FAILURES if function else 1) or any(call.type == "ok" for call in calls):
+        min_calls = MIN_FAILURES if function else 1
+        if len(calls) < min_calls or any(call.type == "ok" for call in calls):
             continue
         errors = Counter(NO_ANSWER if call.error == TIMED_OUT else call.error or "no answer" for call in calls)
         commonest, times = errors.most_common(1)[0]
-        first = "" if (error := next(iter(errors))) == commonest else f"; the first with: {error}"
+        first_error = next(iter(errors))
+        first = "" if first_error == commonest else f"; the first with: {first_error}"
         what = f"operations {function}".rstrip()
         text = f"all {len(calls):,} {what} failed, {times:,} of them with: {commonest}{first}"
         yield text, dict(errors.most_common(10))
@@ -74,9 +77,11 @@ def _never_served(case: Case) -> Iterator[tuple[str, dict[str, int]]]:
 def _remarks(case: Case) -> Iterable[str]:
     if note(case, "workload").get("model") == "":
         yield "the clients only write, so consistency and durability were not checked"
-    if background := {name for row in notes(case, "background") for name in row.targets}:
+    background = {name for row in notes(case, "background") for name in row.targets}
+    if background:
         yield f"{', '.join(sorted(background))} went into the background; start the program in the foreground"
-    if ended := {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}:
+    ended = {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}
+    if ended:
         yield f"{', '.join(sorted(ended))} exited while faults were active; see logs/"
     yield from note(case, "client_remarks").get("remarks", ())
     for row in notes(case, "flood"):

@@ -118,9 +118,12 @@ def _check_key(
         return None
     if len({read.result for read in final}) == 1:  # every client would now read this value
         last = ops.index(final[0])
-        sessions += [[*(one for one in session if ops[one].ret < final[0].call), last] for session in sessions]
+        for session in list(sessions):
+            before_final = [position for position in session if ops[position].ret < final[0].call]
+            sessions.append([*before_final, last])
     first: RuleViolation | None = None
-    for init in [model.init] if model.init is not UNKNOWN else _initial_values(ops):
+    candidates = _initial_values(ops) if model.init is UNKNOWN else [model.init]
+    for init in candidates:
         try:
             return _check_register(RegisterHistory(ops, sessions, init, steps), final, level)
         except RuleViolation as violation:
@@ -131,8 +134,16 @@ def _check_key(
 
 def _initial_values(ops: list[Op]) -> list[Any]:
     """The candidates for an unknown initial value: each value that was read, or one that nobody saw."""
-    read = (op.result if op.f == "read" else op.value[0] for op in ops if op.f in ("read", "cas"))
-    found = (op.result[1] for op in ops if op.f == "cas" and op.result is not UNKNOWN and not op.result[0])
+    read, found = [], []
+    for op in ops:
+        if op.f == "read":
+            read.append(op.result)
+        elif op.f == "cas":
+            expected, _ = op.value
+            read.append(expected)
+            applied, seen = (True, None) if op.result is UNKNOWN else op.result
+            if not applied:
+                found.append(seen)
     return list(dict.fromkeys([*read, *found, UNKNOWN]))
 
 
@@ -160,4 +171,7 @@ def weaker_levels(history: History, model: Model) -> dict[str, Any]:
         if satisfied:
             return {"weaker_levels": f"{subject} satisfies {', '.join(satisfied)}"}
     undecided = ", ".join(level for level in levels if legal[level] is None)
-    return {"weaker_levels": f"the history satisfies none{undecided and f'; undecided: {undecided}'}"}
+    sentence = "the history satisfies none"
+    if undecided:
+        sentence += f"; undecided: {undecided}"
+    return {"weaker_levels": sentence}

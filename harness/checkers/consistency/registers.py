@@ -12,7 +12,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 from graphlib import CycleError, TopologicalSorter
 from itertools import accumulate, chain, islice, pairwise
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, show
 from harness.checkers.linearizability.models.invariant import RuleViolation
@@ -28,12 +28,23 @@ class OutOfSteps(Exception):
     pass
 
 
+class _Rank(NamedTuple):
+    """A write's place in its chain of compare-and-sets."""
+
+    head: int
+    """The write that begins the chain."""
+    depth: int
+
+
 class RegisterHistory:
     """``ops`` are in call order, and each session lists indexes into ``ops``.
     Checks raise RuleViolation or OutOfSteps."""
 
     def __init__(self, ops: list[Op], sessions: list[list[int]], init: Any, steps: int) -> None:
-        self.ops, self.sessions, self.init, self.steps = ops, sessions, init, steps
+        self.ops = ops
+        self.sessions = sessions
+        self.init = init
+        self.steps = steps
         self.wrote: dict[int, Any] = {INITIAL: init}
         self.read: dict[int, Any] = {}
         """Position -> the value read;
@@ -53,20 +64,24 @@ class RegisterHistory:
                 self.wrote[position] = op.value if op.f == "write" else tombstone(op.value)
             elif op.result is not UNKNOWN:
                 self.read[position] = op.result
-        self._writes, self._calls = list(self.wrote), [op.call for op in ops]
+        self._writes = list(self.wrote)
+        self._calls = [op.call for op in ops]
         self._writers: dict[Any, list[int]] = {}
         for position, value in self.wrote.items():
             self._writers.setdefault(value, []).append(position)
-        for position in (position for position, value in self.read.items() if value == () and () not in self._writers):
-            self.read[position] = None  # as the linearizable model reads an empty list
+        for position, value in self.read.items():
+            if value == () and () not in self._writers:
+                self.read[position] = None  # as the linearizable model reads an empty list
 
     def sources(self, read: int) -> Iterator[int]:
         """The writes that match the read: those that began before it ended, latest first, and then the others."""
         value = self.read[read]
         writes = self._writes if isinstance(value, Not) else self._writers.get(value, [])
         split = bisect_left(writes, bisect_right(self._calls, self.ops[read].ret))
-        for write in (writes[position] for position in chain(reversed(range(split)), range(split, len(writes)))):
-            if write != read and not (isinstance(value, Not) and self.wrote[write] in value.values):
+        for position in chain(reversed(range(split)), range(split, len(writes))):
+            write = writes[position]
+            is_excluded = isinstance(value, Not) and self.wrote[write] in value.values
+            if write != read and not is_excluded:
                 yield write
 
     def is_ambiguous(self) -> bool:
@@ -93,28 +108,43 @@ class RegisterHistory:
         impossible: set[int] = set()  # pending compare-and-sets that cannot have found the expected value
 
         def missed(read: int) -> Op | None:
+            """The last write to begin, among those that ended before the read began."""
             ended = bisect_left(returns, ops[read].call)
-            return done[newest[ended - 1][1]] if fresh and ended else None
+            if not fresh or not ended:
+                return None
+            _, position = newest[ended - 1]
+            return done[position]
 
         def fits(read: int, write: int) -> bool:
             newer = missed(read)
             if write == INITIAL or write in impossible:
                 return write == INITIAL and newer is None
-            return (not fresh or ops[write].call <= ops[read].ret) and (newer is None or ops[write].ret >= newer.call)
+            began_in_time = not fresh or ops[write].call <= ops[read].ret
+            was_replaced = newer is not None and ops[write].ret < newer.call
+            return began_in_time and not was_replaced
+
+        def has_source(read: int) -> bool:
+            return any(fits(read, write) for write in self.sources(read))
 
         unknown = [read for read in self.read if ops[read].pending]
-        while more := {one for one in unknown if not any(fits(one, write) for write in self.sources(one))} - impossible:
+        while more := {read for read in unknown if not has_source(read)} - impossible:
             impossible |= more
-        for read in (read for read in self.read if not ops[read].pending):
-            if any(fits(read, write) for write in self.sources(read)):
-                continue
-            op, write = ops[read], next((one for one in self.sources(read) if one not in impossible), None)
-            if write is None:
-                raise self._garbage(read)
-            if (newer := missed(read)) is None or (write != INITIAL and ops[write].call > op.ret):
-                raise RuleViolation("future-read", f"{show(op)} ended before {show(ops[write])} began", op, ops[write])
-            why = f"{show(op)} began after {show(newer)} had ended, but returned an older value"
-            raise RuleViolation("stale-read", why, *([] if write == INITIAL else [ops[write]]), newer, op)
+        for read in self.read:
+            if not ops[read].pending and not has_source(read):
+                raise self._unexplained(read, impossible, missed(read))
+
+    def _unexplained(self, read: int, impossible: set[int], newer: Op | None) -> RuleViolation:
+        """The violation for a read without a source. ``newer`` is the write that it should have seen."""
+        op = self.ops[read]
+        write = next((one for one in self.sources(read) if one not in impossible), None)
+        if write is None:
+            return self._garbage(read)
+        if newer is None or (write != INITIAL and self.ops[write].call > op.ret):
+            source = self.ops[write]
+            return RuleViolation("future-read", f"{show(op)} ended before {show(source)} began", op, source)
+        why = f"{show(op)} began after {show(newer)} had ended, but returned an older value"
+        older = [] if write == INITIAL else [self.ops[write]]
+        return RuleViolation("stale-read", why, *older, newer, op)
 
     def search(self, test: Callable[[Sources], None]) -> None:
         """Find a source for every read such that ``test`` passes.
@@ -122,7 +152,8 @@ class RegisterHistory:
         choices: list[Iterator[Sources]] = [iter([{}])]
         first: RuleViolation | None = None
         while choices:
-            if (sources := next(choices[-1], None)) is None:
+            sources = next(choices[-1], None)
+            if sources is None:
                 choices.pop()
                 continue
             try:
@@ -143,9 +174,12 @@ class RegisterHistory:
 
     def _add_forced(self, sources: Sources) -> list[int]:
         """Assign a source to each read that matches only one write. Returns the reads that still need a source."""
-        waiting, undecided = [*(read for read in self.read if not self.ops[read].pending), *sources.values()], []
+        waiting = [read for read in self.read if not self.ops[read].pending]
+        waiting += sources.values()
+        undecided = []
         while waiting:
-            if (read := waiting.pop()) in self.read and read not in sources:
+            read = waiting.pop()
+            if read in self.read and read not in sources:
                 match list(islice(self.sources(read), 2)):
                     case []:
                         raise self._garbage(read)
@@ -160,7 +194,8 @@ class RegisterHistory:
         """Extend ``sources`` by each candidate write for this read,
         starting with the one its client last saw or wrote."""
         session = next(session for session in self.sessions if read in session)
-        seen = (one if one in self.wrote else sources.get(one) for one in reversed(session[: session.index(read)]))
+        earlier = session[: session.index(read)]
+        seen = (one if one in self.wrote else sources.get(one) for one in reversed(earlier))
         last = next((item for item in seen if item is not None), INITIAL)
         return (sources | {read: write} for write in sorted(self.sources(read), key=lambda one: one != last))
 
@@ -178,29 +213,45 @@ class RegisterHistory:
             return RuleViolation("future-read", f"{show(first)} depends on the later {show(second)}", first, second)
         return RuleViolation(rule, f"{show(second)} saw an older value than the earlier {show(first)}", first, second)
 
-    def check_sequential(self, sources: Sources) -> None:
-        """Check sequential consistency: compare-and-sets link writes into chains,
-        which all sessions must see in one order."""
+    def _ranks(self, sources: Sources) -> dict[int, _Rank]:
+        """Link the writes into chains. Raises RuleViolation if a chain forks or forms a circle."""
         successor: dict[int, int] = {}
         for swap, write in sources.items():
-            if swap in self.wrote and (other := successor.setdefault(write, swap)) != swap:
-                first, second = self.ops[min(other, swap)], self.ops[max(other, swap)]
+            if swap not in self.wrote:
+                continue
+            other = successor.setdefault(write, swap)
+            if other != swap:
+                first = self.ops[min(other, swap)]
+                second = self.ops[max(other, swap)]
                 why = f"{show(first)} and {show(second)} replaced the same write"
                 raise RuleViolation("lost-update", why, first, second)
-        rank: dict[int, tuple[int, int]] = {}
-        for head in (write for write in self._writes if write not in sources):
-            link, length = head, 0
+        rank: dict[int, _Rank] = {}
+        heads = [write for write in self._writes if write not in sources]
+        for head in heads:
+            link = head
+            depth = 0
             while link not in rank:
-                rank[link], link, length = (head, length), successor.get(link, link), length + 1
-        if circle := [self.ops[swap] for swap in successor.values() if swap not in rank][:6]:
+                rank[link] = _Rank(head, depth)
+                link = successor.get(link, link)
+                depth += 1
+        circle = [self.ops[swap] for swap in successor.values() if swap not in rank][:6]
+        if circle:
             why = f"{show(circle[0])} depends on compare-and-sets that depend on each other"
             raise RuleViolation("no-order", why, *circle)
+        return rank
+
+    def check_sequential(self, sources: Sources) -> None:
+        """Check sequential consistency: compare-and-sets link writes into chains, which all sessions must see in one
+        order."""
+        rank = self._ranks(sources)
         before: dict[int, dict[int, tuple[int, int]]] = {}
         for earlier, later in chain.from_iterable(map(pairwise, self._sessions(sources))):
-            one, two = rank[earlier if earlier in self.wrote else sources[earlier]], rank[sources.get(later, later)]
-            if one[0] != two[0] != INITIAL:
-                before.setdefault(two[0], {})[one[0]] = (earlier, later)
-            elif one[0] != two[0] or one > two or later not in sources:
+            one = rank[earlier if earlier in self.wrote else sources[earlier]]
+            two = rank[sources.get(later, later)]
+            changes_chain = one.head != two.head
+            if changes_chain and two.head != INITIAL:
+                before.setdefault(two.head, {})[one.head] = (earlier, later)
+            elif changes_chain or one.depth > two.depth or later not in sources:
                 raise self._regression(earlier, later)
         if cycle := _cycle(before):
             pairs = [[self.ops[position] for position in before[two][one]] for one, two in pairwise(cycle)][:3]
@@ -217,16 +268,21 @@ class RegisterHistory:
         if cycle := [self.ops[position] for position in _cycle(causes)[1:7]]:
             raise RuleViolation("future-read", f"{show(cycle[0])} depends on itself through {show(cycle[-1])}", *cycle)
         for session in sessions:
-            past, current, previous = {INITIAL}, INITIAL, INITIAL
+            past = {INITIAL}
+            current = INITIAL
+            previous = INITIAL
             for position in session:
-                if (write := sources.get(position, current)) != current and write in past:
+                write = sources.get(position, current)
+                if write != current and write in past:
                     raise self._regression(previous, position)
                 waiting = {write} - past
                 while waiting:
-                    past.add(cause := waiting.pop())
+                    cause = waiting.pop()
+                    past.add(cause)
                     waiting |= causes.get(cause, set()) - past
                 past.add(position)
-                current, previous = position if position in self.wrote else write, position
+                current = position if position in self.wrote else write
+                previous = position
             self._spend(len(past) // 8)
 
     def check_converged(self, final: list[Op]) -> None:
@@ -234,14 +290,16 @@ class RegisterHistory:
 
         A write that was still in flight may take effect between them.
         """
-        writes, began = [self.ops[write] for write in self._writes[1:]], min(read.call for read in final)
+        writes = [self.ops[write] for write in self._writes[1:]]
+        began = min(read.call for read in final)
         open_values = {self.wrote[write] for write in self._writes[1:] if self.ops[write].ret >= began}
         reads = {self.read[self.ops.index(read)]: read for read in final}
         done = [write for write in writes if write.ret < began]
         if done and self.init in reads and self._writers[self.init] == [INITIAL]:
             write, read = done[-1], reads[self.init]
             raise RuleViolation("lost-write", f"{show(write)} is missing from the final {show(read)}", write, read)
-        if len(differing := [read for value, read in reads.items() if value not in open_values]) > 1:
+        differing = [read for value, read in reads.items() if value not in open_values]
+        if len(differing) > 1:
             why = f"the final reads disagree: {show(differing[0])}, but {show(differing[1])}"
             raise RuleViolation("not-converged", why, *differing[:2])
 

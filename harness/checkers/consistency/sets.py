@@ -31,7 +31,8 @@ class SetHistory:
                 how = "twice" if element in self._number else "although no add explains it"
                 raise RuleViolation("garbage-read", f"{_read_name(read)} returned {show_value(element)} {how}", read)
             digits[~self._number[element]] = ord("1")
-        if lacking := self._init & ~(content := int(digits, 2)):
+        content = int(digits, 2)
+        if lacking := self._init & ~content:
             raise RuleViolation("lost-write", f"{_read_name(read)} lacks the initial {self._name(lacking)}", read)
         return content
 
@@ -96,8 +97,12 @@ class SetHistory:
 
     def _raise_regression(self, read: Op, lacking: int, earlier: list[Op]) -> None:
         name = self._name(lacking)
-        held = ((op, self._bit(op) if op.f == "add" else self._read.get(id(op), 0)) for op in reversed(earlier))
-        proof = next(op for op, elements in held if elements >> lacking.bit_length() - 1 & 1)
+        named_bit = 1 << (lacking.bit_length() - 1)
+
+        def elements_of(op: Op) -> int:
+            return self._bit(op) if op.f == "add" else self._read.get(id(op), 0)
+
+        proof = next(op for op in reversed(earlier) if elements_of(op) & named_bit)
         rule, verb = ("read-your-writes", "added") if proof.f == "add" else ("monotonic-reads", "read")
         why = f"{_read_name(read)} lacks {name}, which the same client had {verb} before"
         raise RuleViolation(rule, why, proof, read)

@@ -76,8 +76,10 @@ def _guess_container(history: History, ops: list[Op], used: set[str]) -> str:
     if used <= {"read", "add"}:
         if history.told_model:
             return history.told_model
-        return "counter" if results and all(isinstance(result, (int, float)) for result in results) else "set"
-    if used <= {"read", "write", "append"} and results and all(isinstance(result, str) for result in results):
+        reads_numbers = results and all(isinstance(result, (int, float)) for result in results)
+        return "counter" if reads_numbers else "set"
+    reads_texts = results and all(isinstance(result, str) for result in results)
+    if used <= {"read", "write", "append"} and reads_texts:
         return "text"
     for name in ("append-list", "kv"):
         if used <= MODELS[name].functions:
@@ -113,9 +115,9 @@ def _expect_no_set(ops: list[Op]) -> None:
 
 def _are_balances(answers: list[Any]) -> bool:
     """Whether reads return several accounts with numeric balances."""
-    return bool(answers) and all(
-        is_map(answer) and len(answer) > 1 and all(type(balance) is int for _, balance in answer) for answer in answers
-    )
+    if not answers or not all(is_map(answer) and len(answer) > 1 for answer in answers):
+        return False
+    return all(type(balance) is int for answer in answers for _, balance in answer)
 
 
 def _kind_of_lock(ops: list[Op]) -> str:
@@ -175,7 +177,9 @@ def make_model(name: str, init: Any = None, level: str | None = None) -> Model:
     if init == ANY and not model.allows_unknown_init:
         supported = ", ".join(name for name, model in MODELS.items() if model.allows_unknown_init)
         raise ValueError(f"the model {name} needs a known initial value; --init any works with {supported}")
-    instance = model() if init is None else model(UNKNOWN if init == ANY else init)
+    if init == ANY:
+        init = UNKNOWN
+    instance = model() if init is None else model(init)
     if level in consistency_levels.LEVELS:
         instance.consistency = consistency_levels.LEVELS[level]
         if instance.consistency in consistency_levels.WEAK and name not in consistency_levels.MODELS:
@@ -200,7 +204,8 @@ def init_of(name: str, init: Any, history: History) -> Any:
     if not isinstance(init, dict):
         return dict.fromkeys(keys, init)
     written = {str(key).removeprefix(":"): key for key in keys}
-    if unused := [str(key) for key in init if key not in keys and str(key) not in written]:
+    unused = [str(key) for key in init if key not in keys and str(key) not in written]
+    if unused:
         history.notes.append(f"--init had no effect for {', '.join(unused[:8])}: no transaction uses that key")
     return {key if key in keys else written.get(str(key), key): value for key, value in init.items()}
 

@@ -105,7 +105,8 @@ def _result(
 
 
 def _inside(times: list[int], window: tuple[int, int]) -> int:
-    return bisect_right(times, window[1]) - bisect_left(times, window[0]) if window[1] else 0
+    begin_ns, end_ns = window
+    return bisect_right(times, end_ns) - bisect_left(times, begin_ns) if end_ns else 0
 
 
 def _first_after(times: list[int], at: int | None) -> int | None:
@@ -185,8 +186,10 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     text = f"all {len(faults)} faults took effect" if len(faults) > 1 else "the fault took effect"
     if shadowed:
         text = f"{stats['landed']} of {len(faults)} faults took effect; {shadowed} had nothing to affect"
-        text += " or waited for an event that never happened" * any(fault.begin_ns is None for fault in faults)
-    if raised := [fault for fault in faults if fault.landed and "raised" in fault.evidence]:
+        if any(fault.begin_ns is None for fault in faults):
+            text += " or waited for an event that never happened"
+    raised = [fault for fault in faults if fault.landed and "raised" in fault.evidence]
+    if raised:
         actions = "1 action" if len(raised) == 1 else f"{len(raised)} actions"
         text += f" ({actions} with an unknown outcome: {next(iter(raised[0].evidence['raised'].values()))})"
     summary = f"{text}; {stats['ok_inside']} operations succeeded during faults (summed per fault)"

@@ -35,7 +35,8 @@ def check(case: Case) -> CheckResult:
     damaged = DamagePeriods(case.decided)
     for slot, all_rows in case.applied_rows.items():
         applied += len(all_rows)
-        sound_rows = [one for one in all_rows if not damaged.has(one[0], one[1].time_ns)] or all_rows[:1]
+        sound_rows = [(learner, row) for learner, row in all_rows if not damaged.has(learner, row.time_ns)]
+        sound_rows = sound_rows or all_rows[:1]
         first, row = sound_rows[0]
         for learner, other in sound_rows[1:]:
             if other.extra != row.extra and other.extra is not None and row.extra is not None:

@@ -171,10 +171,11 @@ def _calls_after(case: Case, healed: int) -> CallsByClient:
 
 def _first_answers(asked: CallsByClient, healed: int) -> dict[str, int | None]:
     """Client -> time from the heal to its first answer; None if there was none."""
-    return {
-        str(client): min((c.ret_ns - healed for c in calls if _is_answered(c) and c.ret_ns is not None), default=None)
-        for client, calls in sorted(asked.items())
-    }
+    first: dict[str, int | None] = {}
+    for client, calls in sorted(asked.items()):
+        waits_ns = [call.ret_ns - healed for call in calls if _is_answered(call) and call.ret_ns is not None]
+        first[str(client)] = min(waits_ns, default=None)
+    return first
 
 
 def _is_answered(call: Call) -> bool:
@@ -292,7 +293,9 @@ def _uncompacted_logs(case: Case, healed: int) -> Iterable[Violation]:
     held = sorted((0 if name in excused else floors.get(name, 0) for name in roster.learner_names), reverse=True)
     acceptors = [roster.names[one] for one in sorted(roster.voters) if roster.names[one] not in roster.learner_names]
     # A learner may compact what it has applied, and a separate acceptor what a majority of the learners has compacted.
-    for name, slot in (*case.positions_before_cut.items(), *((name, held[len(held) // 2]) for name in acceptors)):
+    compactable = list(case.positions_before_cut.items())
+    compactable += [(name, held[len(held) // 2]) for name in acceptors]
+    for name, slot in compactable:
         floor = floors.get(name, 0)
         if name not in excused and slot - floor > slack and slot - _next_snapshot(case, floor) > slack:
             sentence = (

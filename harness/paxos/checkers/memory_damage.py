@@ -44,7 +44,9 @@ def excused_calls(case: Case) -> frozenset[int]:
 def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any]) -> Iterator[int]:
     """Replay the log with and without the damage, and yield the calls whose answers match only the damaged replay."""
     right, wrong = KeyValueModel(), KeyValueModel()
-    damaged, explained, sound = False, set[int](), set[int]()
+    damaged = False
+    explained: set[int] = set()
+    sound: set[int] = set()
     damaged_values: dict[str, list[Any]] = {}
     """Key -> values that only the damaged state has held."""
     reads = sorted((call for call in case.local_reads if call.index in calls), key=lambda call: call.seen, reverse=True)

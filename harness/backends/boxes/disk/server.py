@@ -183,7 +183,8 @@ class Server:
         """Send the reply. If the operation matched watched sites,
         first hold the reply at each one until ``release_hold``."""
         while self._reached:
-            if self._holds_at(site := self._reached.pop(0)) and not error and self.held is None:
+            site = self._reached.pop(0)
+            if self._holds_at(site) and not error and self.held is None:
                 self._hold(wire.DiskEvent(site, unique, ""), unique, lambda: self.reply(unique, body))
                 return
         head = protocol.ANSWER.pack(protocol.ANSWER.size + len(body), -error, unique)

@@ -59,7 +59,8 @@ class Bank(InvariantModel):
         for op in history.ops:
             if op.f == "transfer":
                 transfer(op)
-        reads = [(op, held) for op in history.ops if op.f == "read" and (held := balances(op.result)) is not None]
+        answers = ((op, balances(op.result)) for op in history.ops if op.f == "read")
+        reads = [(op, held) for op, held in answers if held is not None]
         accounts = {account for _, by_account in reads for account in by_account}
         total, first_read = self.init, []
         for op, by_account in reads:

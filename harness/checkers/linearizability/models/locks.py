@@ -54,21 +54,25 @@ class ReentrantLock(OwnedLock):
         self.max_depth = None if init is None else int(init)
 
     def describe(self, state: Any) -> str:
-        return "free" if state is None else f"held by {show_value(state[0])}, {state[1]} times"
+        if state is None:
+            return "free"
+        holder, depth = state
+        return f"held by {show_value(holder)}, {depth} times"
 
     def step(self, state: Any, op: Op) -> Any:
         who = owner(op)
+        holder, depth = state or (None, 0)
         if op.f == "acquire":
             if state is None:
                 return who, 1
-            if state[0] == who and (self.max_depth is None or state[1] < self.max_depth):
-                return who, state[1] + 1
+            if holder == who and (self.max_depth is None or depth < self.max_depth):
+                return who, depth + 1
             return Illegal(f"{show_value(who)} cannot acquire a lock {self.describe(state)}")
         if op.f != "release":
             return Illegal(f"a lock does not support the function {op.f!r}")
-        if state is None or state[0] != who:
+        if state is None or holder != who:
             return Illegal(f"{show_value(who)} cannot release a lock that is {self.describe(state)}")
-        return (who, state[1] - 1) if state[1] > 1 else None
+        return (who, depth - 1) if depth > 1 else None
 
 
 def fence(op: Op) -> Any:
@@ -89,8 +93,9 @@ class FencedLock(OwnedLock):
         self.init = (None, None if init is None else int(init))
 
     def describe(self, state: Any) -> str:
-        last = "" if state[1] is None else f", the last fence was {state[1]}"
-        return f"{held_by(state[0])}{last}"
+        holder, last_fence = state
+        last = "" if last_fence is None else f", the last fence was {last_fence}"
+        return f"{held_by(holder)}{last}"
 
     def unreadable(self, op: Op) -> str:
         if op.f == "acquire" and fence(op) is None:

@@ -30,7 +30,8 @@ class StaleCounter(InvariantModel):
             total = self.init + sum(amount(op) for op in changes if not op.pending)
             pending = [amount(op) for op in changes if op.pending]
             possible = possible_sums(total, pending)
-            last = {op.process: op for op in sorted(ops, key=lambda op: op.call) if op.f == "read" and not op.pending}
+            reads = [op for op in ops if op.f == "read" and not op.pending]
+            last = {op.process: op for op in sorted(reads, key=lambda op: op.call)}
             for op in last.values():
                 if op.result is UNKNOWN or op.call <= ended or op.call < (history.final_from or op.call):
                     continue

@@ -1,0 +1,38 @@
+"""Rejects two kinds of dense code for which ruff has no rule."""
+
+import ast
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+PACKAGES = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks")
+
+
+def dense_code(tree):
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Expr) and isinstance(node.value, ast.IfExp | ast.BoolOp):
+            yield f"{node.lineno}: a conditional expression is used as a statement"
+        elif isinstance(node, ast.IfExp) and sum(isinstance(part, ast.IfExp) for part in ast.walk(node)) > 1:
+            yield f"{node.lineno}: conditional expressions are nested"
+
+
+@pytest.mark.parametrize(
+    ("code", "rejected"),
+    [
+        ("x = a if b else c if d else e", True),
+        ("x = f(a if b else c) if d else e", True),
+        ("f() if a else g()", True),
+        ("a and f()", True),
+        ("f(a if b else c, d if e else g)", False),
+    ],
+)
+def test_dense_code_is_recognised(code, rejected):
+    assert any(dense_code(ast.parse(code))) == rejected
+
+
+def test_conditional_expressions_are_neither_nested_nor_statements():
+    paths = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]
+    assert paths
+    found = [f"{path}:{problem}" for path in paths for problem in dense_code(ast.parse(path.read_text()))]
+    assert not found, "use an `if` statement, or name the inner value"
