@@ -29,7 +29,8 @@ from benchmarks.peers.grpc_calls import CallFailed, Connection, bytes_field
 from harness.backends.boxes.backend import BoxesBackend
 from harness.backends.boxes.machine import why_no_boxes
 from harness.ipc.seq_queue import SeqQueue
-from harness.systems.etcd import CLIENTS, Etcd
+from harness.systems.etcd import Etcd
+from harness.systems.etcd_gateway import CLIENTS
 from harness.systems.system import Cluster, Node
 from nemesis.faults.messages import CLIENTS as CLIENTS_END
 from nemesis.plan import Cluster as PlannedCluster

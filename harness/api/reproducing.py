@@ -81,7 +81,8 @@ def _inspected(
         )
     from harness.backends.virtual.inspection import Inspection, inspecting
 
-    nodes = tuple(",".join([trace] if isinstance(trace, str) else trace).split(",")) if trace else ()
+    listed = trace if isinstance(trace, str) else ",".join(trace)
+    nodes = tuple(listed.split(",")) if listed else ()
     known = [*(name for name, _ in members(plan.cluster)), "clients"]
     for node in nodes:
         if node not in known:

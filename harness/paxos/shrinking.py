@@ -257,6 +257,12 @@ def _smaller_runs(best: Best) -> Iterator[Move]:
             yield "acceptors", replace(plan, cluster=replace(cluster, acceptors=3))
         if cluster.learners > 1:
             yield "learners", replace(plan, cluster=replace(cluster, learners=1))
+    yield from _lighter_loads(best)
+
+
+def _lighter_loads(best: Best) -> Iterator[Move]:
+    plan = best.plan
+    workload = plan.workload
     for clients in (1, 2):
         if clients < workload.clients:
             yield f"clients {clients}", replace(plan, workload=replace(workload, clients=clients))

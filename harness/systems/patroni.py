@@ -3,7 +3,7 @@
 import json
 import random
 
-from harness.systems import etcd, postgresql
+from harness.systems import etcd, etcd_gateway, postgresql
 from harness.systems.system import System
 
 ACCESS = ["host all all all trust", "host replication all all trust"]
@@ -55,7 +55,7 @@ class Patroni(System):
                     "synchronous_mode_strict": strict,
                 }
             },
-            "etcd3": {"hosts": [f"{one.address}:{etcd.CLIENTS}" for one in cluster.nodes]},
+            "etcd3": {"hosts": [f"{one.address}:{etcd_gateway.CLIENTS}" for one in cluster.nodes]},
         }
         return {"patroni.yml": json.dumps(config)}
 

@@ -48,7 +48,6 @@ class VirtualBackend:
 
     nodes_listen = True
     moments = ("sent",)
-    unsupported_kinds = staticmethod(unsupported_kinds)
 
     def __init__(self, plan: Plan, directory: Path, data: Path, note: Note) -> None:
         self.plan = plan
@@ -107,6 +106,10 @@ class VirtualBackend:
         self.network = simulation.traffic
         self.sites_seen = simulation.sites_seen
         self.sync_disks = simulation.sync_disks
+
+    @staticmethod
+    def unsupported_kinds() -> Mapping[str, str]:
+        return unsupported_kinds()
 
     @classmethod
     def open(cls, plan: Plan, directory: Path, data: Path, note: Note) -> Self:
