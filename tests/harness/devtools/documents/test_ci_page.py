@@ -35,9 +35,7 @@ def test_commands_and_options_exist(name: str, options: str) -> None:
 
 
 def test_linked_files_exist() -> None:
-    links = re.findall(
-        r"\]\(([^)#:]+)\)", TEXT + (ROOT / "README.md").read_text(encoding="utf-8").replace("](docs/", "](")
-    )
+    links = re.findall(r"\]\(([^)#:]+)\)", TEXT)
     assert "sample/report.html" in links
     assert [link for link in links if not (ROOT / "docs" / link).exists()] == []
 

@@ -15,7 +15,8 @@ from harness.devtools.documents.pages import DOCS, PAGES
 from harness.devtools.documents.tables import fill
 from harness.devtools.markdown import markdown_table
 
-HAND_WRITTEN = [DOCS.parent / "README.md", *sorted(DOCS.glob("*.md"))]
+FINDINGS = sorted(DOCS.parent.glob("benchmarks/hunt/**/*.md"))
+HAND_WRITTEN = [DOCS.parent / "README.md", DOCS.parent / "CHANGELOG.md", *sorted(DOCS.glob("*.md")), *FINDINGS]
 EVERY_PAGE = [*HAND_WRITTEN, *sorted(DOCS.glob("reference/*.md"))]
 COMMANDS_PAGE = "reference/commands.md"
 LINK = re.compile(r"\]\(([^)#:\s]*)(?:#([^)\s]+))?\)")
