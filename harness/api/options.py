@@ -79,18 +79,23 @@ def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
     faults = given.get("faults")
     if faults is not None and all(isinstance(one, str) for one in faults):
         given["kinds"] = fault_kinds(given.pop("faults"))
-    for name in ("settings", "mix"):
-        if isinstance(given.get(name), Mapping):
-            given[name] = [f"{key}={value}" for key, value in given[name].items()]
     if "settings" in given:
-        given["settings"] = (given["settings"],) if isinstance(given["settings"], str) else tuple(given["settings"])
-    if isinstance(given.get("mix"), list | tuple):
-        given["mix"] = ",".join(given["mix"])
+        settings = _as_assignments(given["settings"])
+        given["settings"] = (settings,) if isinstance(settings, str) else tuple(settings)
+    if isinstance(given.get("mix"), Mapping | list | tuple):
+        given["mix"] = ",".join(_as_assignments(given["mix"]))
     if "workload" in given:
         if not isinstance(given["workload"], str | os.PathLike):
             raise UserError('workload: give a name, or the file of your class as "FILE.py:Class"')
         given["workload"] = os.fspath(given["workload"])
     return given
+
+
+def _as_assignments(option: Any) -> Any:
+    """Convert a mapping to NAME=VALUE strings, and leave anything else as it is."""
+    if isinstance(option, Mapping):
+        return [f"{name}={value}" for name, value in option.items()]
+    return option
 
 
 def nanoseconds(name: str, value: Duration) -> int:
