@@ -47,7 +47,8 @@ _BY_RULE = {
     "G-single": ("Read skew", "a transaction saw some effects of another and missed others"),
     "G2-item": ("Write skew", "each transaction missed a write of the next"),
 }
-"""(anomaly, meaning) for the rules that determine the anomaly on their own, keyed by the last part of the rule id."""
+"""(anomaly, meaning) for the rules that determine the anomaly on their own, keyed by the last part of the rule id.
+An empty meaning stands for the model's own reason."""
 _SELF_EXPLAINING = {
     "unwritten-change": GARBAGE,
     "two-versions": DUPLICATE,
@@ -200,7 +201,7 @@ class Explainer:
         ops = sorted(ops, key=lambda op: op.time_ns)
         shown = ops if len(ops) <= 3 else [ops[0], *ops[-2:]]
         return Explanation(
-            anomaly, f"{(meaning or violation.sentence).rstrip('.')}: {'; '.join(map(_describe_op, shown))}", ops
+            anomaly, f"{(meaning or violation.because[0]).rstrip('.')}: {'; '.join(map(_describe_op, shown))}", ops
         )
 
     @cached_property
