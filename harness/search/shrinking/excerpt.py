@@ -121,7 +121,9 @@ class FailedRun:
         # Leave as much time as the violation took to show, and time for a trigger that fires later under another seed.
         delay_ns = min(self.failed_ns, self.plan.duration_ns - COOL_DOWN_NS) - max(ends_ns, default=0)
         slack_ns = COOL_DOWN_NS if any(fault.trigger or fault.until for fault in faults) else 0
-        duration_ns = quiet_ns + max(slack_ns, min(delay_ns, GAP_NS)) + COOL_DOWN_NS
+        if self.suspects or self.needs_final_cut:  # otherwise the bug needs nothing but time
+            delay_ns = min(delay_ns, GAP_NS)
+        duration_ns = quiet_ns + max(slack_ns, delay_ns) + COOL_DOWN_NS
         return replace(self.plan, faults=tuple(faults), duration_ns=duration_ns // MILLISECOND * MILLISECOND)
 
     def _standing_alone(self, index: int, kept: Collection[int]) -> Fault:

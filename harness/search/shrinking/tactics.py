@@ -109,9 +109,20 @@ class _Reduction:
         if self._best.take_first(excerpts[:LIKELY_EXCERPTS]) is None:
             self._best.take_first([run.prefix()])  # it costs a long run, so it comes only after the likely excerpts
             self._best.take_first(excerpts[LIKELY_EXCERPTS:])
-        plain = rewrites.on_plain_machines(self._best.plan)
-        if plain != self._best.plan:
-            self._best.take_first(replace(plain, seed=plain.seed + step) for step in range(2))
+        self._drop_idle_faults()
+        # Every later run is cheaper if the failure needs neither the added load nor unusual machines.
+        self._try_twice(replace(self._best.plan, workload=run.plan.workload))
+        self._try_twice(rewrites.on_plain_machines(self._best.plan))
+
+    def _try_twice(self, plan: Plan) -> None:
+        if plan != self._best.plan:
+            self._best.take_first([plan, replace(plan, seed=plan.seed + 1)])
+
+    def _drop_idle_faults(self) -> None:
+        """Leave out the faults that did not begin before the violation."""
+        run = self._run
+        if len(run.suspects) < len(run.plan.faults):
+            self._best.take_first([run.excerpt(run.suspects)])
 
     def _excerpts(self, run: FailedRun) -> Iterator[Plan]:
         """Yield groups of episodes in turn. Each comes with and without more load, and by the nodes' roles or identities."""
@@ -146,8 +157,7 @@ class _Reduction:
                 break
             left_out, known = offered[taken]
             beliefs = dict(enumerate(belief for index, belief in known.items() if index not in left_out))
-        if len(run.suspects) < len(run.plan.faults):
-            self._best.take_first([run.excerpt(run.suspects)])
+        self._drop_idle_faults()
         steady = rewrites.without_surges(self._run)
         if steady is not None and len(self._best.plan.faults) > FEW_FAULTS:
             self._best.take_first(replace(steady, seed=seed) for seed in itertools.islice(self._seeds(), 4))
