@@ -17,6 +17,7 @@ INTRODUCTION = """\
 # Bugs in real systems
 
 Each row names a system, its settings and a workload. The [default search](../search.md) chooses the faults and their times.
+The recorded results are those of the search of release `bc750b4d`.
 This page is generated from `harness/devtools/known_bugs/rows.toml` and `docs/real-bugs.jsonl`; do not edit it. To measure:
 
 ```sh
