@@ -26,6 +26,7 @@ def test_verdict_is_printed_in_any_terminal_encoding(encoding: str, sign: str, t
     history = tmp_path / "history.edn"
     history.write_text(
         "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}\n"
+        "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 1}\n"
     )
     ran = torture(encoding, "check", str(history), "--model", "register")
     assert (ran.returncode, ran.stderr) == (0, b"")
