@@ -14,6 +14,7 @@ from harness.findings.finding import KNOWN, NEW, Finding
 from harness.findings.known import Known
 from harness.findings.signature import Cause, Signature
 from harness.findings.symptoms import Failure, is_same, title
+from nemesis.reproducer import Symptom
 
 MAX_WAITING = 200
 """Further failures of an open group are only counted."""
@@ -65,6 +66,9 @@ class Grouping(Generic[Run]):
         elif group.is_open:
             group.waiting.append(member)
         return group
+
+    def has_seen(self, symptom: Symptom) -> bool:
+        return any(is_same(one, symptom) for group in self.groups for one in group.finding.symptoms)
 
     def is_likely_duplicate(self, member: Member[Run]) -> bool:
         signatures = (one for group in self.groups for one in group.signatures)

@@ -52,7 +52,7 @@ class Failure(msgspec.Struct, frozen=True):
 
 
 def failures_in(violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
-    """Return the first failure for each symptom, the earliest first. Consequences of a crash are left out."""
+    """Return the first failure for each symptom, the earliest first. Consequences of an earlier one are left out."""
     has_crashed = any(one.rule.startswith("crash/") for one in violations)
     logs = Logs(directory) if has_crashed else None
     found = []
@@ -73,7 +73,15 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
 def _follows_from(earlier: Symptom, later: Symptom) -> bool:
     if later.kind == OUTAGE:
         return earlier.kind in (CRASH, OUTAGE)
+    # Damaged state goes on to cause all kinds of anomaly. A stale read damages nothing.
+    if are_wrong_data(earlier, later) and earlier.anomaly != "Stale read":
+        return True
     return is_same(earlier, later)
+
+
+def are_wrong_data(one: Symptom, other: Symptom) -> bool:
+    """Wrong data may show in the clients' results, or as a disagreement between the nodes."""
+    return {one.kind, other.kind} <= {WRONG_DATA, DISAGREEMENT}
 
 
 def is_similar(one: Symptom, other: Symptom) -> bool:

@@ -229,7 +229,7 @@ class _Campaign:
             if chosen is None:
                 break
             group, job = chosen
-            self._pool.submit(group, run_shrink_job, job, self._runner)
+            self._pool.submit(group, run_shrink_job, job, self._runner, self._work.scratch)
         self.state.shrinking = len(self._triage.shrinking)
 
     def _finish_shrink(self, group: Group[FailedTask], result: Callable[[], Shrunk]) -> None:

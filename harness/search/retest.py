@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.findings.signature import Signature
-from harness.findings.symptoms import DISAGREEMENT, WRONG_DATA, Failure, is_similar, title
+from harness.findings.symptoms import Failure, are_wrong_data, is_similar, title
 from harness.record.results import EXIT_CODES, Verdict, worst
 from harness.search.causes import suspected_cause
 from harness.search.runner import Attempt, Tactics, discard_record
@@ -144,11 +144,11 @@ class Retest:
             result.chance = chance_of_passing(self._measured, result.reached)
 
     def _is_the_bug(self, symptom: Symptom) -> bool:
-        """Without a recorded symptom, any failure is. Wrong data may show in the clients' results or in the nodes' logs."""
+        """Without a recorded symptom, any failure is."""
         if not self._measured.symptoms:
             return True
         recorded = self._measured.symptoms[0]
-        return is_similar(recorded, symptom) or {recorded.kind, symptom.kind} <= {WRONG_DATA, DISAGREEMENT}
+        return is_similar(recorded, symptom) or are_wrong_data(recorded, symptom)
 
     def _is_known(self, plan: Plan, attempt: Attempt, failure: Failure) -> bool:
         before = suspected_cause(plan, attempt.showing(failure.symptom) or attempt)

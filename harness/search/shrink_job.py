@@ -40,11 +40,12 @@ class Shrunk(msgspec.Struct, frozen=True):
     """The record of the result's run; empty if there is none."""
 
 
-def run_shrink_job(job: ShrinkJob, runner: Runner) -> Shrunk:
+def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -> Shrunk:
+    """Runs are recorded below ``parent``, which the campaign deletes even if this worker is killed."""
     if not runner.in_memory and threading.current_thread() is not threading.main_thread():
         shrunk: Shrunk = call_in_own_process(run_shrink_job, job, runner)  # backends fork and handle signals
         return shrunk
-    with tempfile.TemporaryDirectory(prefix="torture-shrink-") as scratch:
+    with tempfile.TemporaryDirectory(prefix="torture-shrink-", dir=parent) as scratch:
         shrinker = Shrinker(
             job.plan,
             BUDGET if runner.in_memory else sys.maxsize,

@@ -90,9 +90,7 @@ class Triage:
         attempt = row.attempt or Attempt(row.rule, row.sentence)
         is_spare = False
         counted: list[Group[FailedTask] | None] = []
-        for failure in attempt.symptoms or attempt.failures[:1]:
-            shown = attempt.showing(failure.symptom) or attempt
-            member = Member(failure, suspected_cause(plan, shown), run)
+        for member in self._members(run, plan, attempt):
             if self.grouping.explanation(member) in counted:
                 continue
             group = self.grouping.add(member)
@@ -101,13 +99,22 @@ class Triage:
                 self._keep(group)
                 if group.is_open:
                     return not self._is_repeat(group) and not group.finding.resembles
-            self._discourage(plan, shown)
+            self._discourage(plan, attempt.showing(member.failure.symptom) or attempt)
             if group.is_open:
                 is_spare = self._runner.deterministic and len(group.waiting) <= SPARE_RECORDS
                 break
         if not is_spare:
             discard_record(row.directory)
         return False
+
+    def _members(self, run: FailedTask, plan: Plan, attempt: Attempt) -> list[Member[FailedTask]]:
+        """The run's failures: the explained ones, then unfamiliar symptoms, which a likely duplicate must not hide."""
+        members = [
+            Member(failure, suspected_cause(plan, attempt.showing(failure.symptom) or attempt), run)
+            for failure in attempt.symptoms or attempt.failures[:1]
+        ]
+        members.sort(key=lambda member: self.grouping.has_seen(member.failure.symptom))
+        return sorted(members, key=lambda member: self.grouping.explanation(member) is None)
 
     def next_job(
         self, elapsed_s: float, *, is_over: bool, only_for_verdict: bool

@@ -89,6 +89,12 @@ def test_known_failure_does_not_hide_a_later_one_in_the_same_run(tmp_path):
     assert [(one.status, one.sentence) for one in result.findings] == [("new", "disk"), ("known", "full")]
 
 
+def test_likely_duplicate_does_not_hide_an_unfamiliar_symptom_in_the_same_run(tmp_path):
+    episodes = ["clock_jump partition disk_full"]
+    result = campaign(tmp_path, "clock", "full", episodes=episodes, known=known_after(tmp_path, "clock"))
+    assert [(one.status, one.sentence) for one in result.findings] == [("new", "full")]
+
+
 def test_shrinking_takes_at_most_half_of_a_campaign():
     budget = ShrinkBudget(jobs=2, limit_s=900)
     while seconds := budget.allowance_s(10, is_over=False, is_repeat=False, decides_verdict=False):
