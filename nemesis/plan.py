@@ -24,8 +24,10 @@ MAX_PLAN_BYTES = 64 << 20
 MAX_PROBLEMS = 20
 _OMITTED_IF_UNUSED = (
     *("system", "costs", "storm", "reproducer", "virtual", "cluster.reads", "cluster.spares", "cluster.names"),
-    *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned"),
+    *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned", "workload.generation"),
 )
+_UNUSED_VALUES = {"cluster.reads": "log", "workload.generation": 1}
+"""Any other field is unused while it is empty."""
 
 
 class PlanError(ValueError):
@@ -223,6 +225,6 @@ def encode_plan(plan: Plan) -> bytes:
     for path in _OMITTED_IF_UNUSED:
         part, _, name = path.rpartition(".")
         record = fields[part] if part else fields
-        if not record[name] or (path, record[name]) == ("cluster.reads", "log"):
+        if not record[name] or record[name] == _UNUSED_VALUES.get(path):
             del record[name]
     return msgspec.json.format(msgspec.json.encode(fields), indent=2) + b"\n"

@@ -365,11 +365,12 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
     changed = call("replay", shrunk.json["plan"])
     assert changed.code == 1 and "note: bugs.py has changed" in changed.err
     anew = call("replay", shrunk.json["plan"], "--mutant", "bugs.py:MINE")
-    assert (anew.code, anew.err) == (0, "")
+    assert anew.code == 0 and "has changed" not in anew.err
     (tmp_path / "elsewhere").mkdir()
     monkeypatch.chdir(tmp_path / "elsewhere")
     moved = call("replay", tmp_path / shrunk.json["plan"])
-    assert (moved.code, moved.err) == (1, "")
+    (notice,) = moved.err.splitlines()
+    assert moved.code == 1 and "runs code" in notice
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(tmp_path / shrunk.json["test"])]
     environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
     broken = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
@@ -744,7 +745,7 @@ def test_command_printed_by_matrix_reproduces_the_failure(call: Call, given: lis
     seed, rule = told[1].split()[-2:]
     assert any(line.endswith(f" torture simulate --runs 1 --seed {seed} {options_}") for line in told)
     again = call(*f"simulate --runs 1 --jobs 1 --seed {seed} {options_}".split())
-    assert again.code == 1 and f"1 × {rule}" in again.out
+    assert again.code == 1 and f"{rule} (1 run)" in again.out
 
 
 @pytest.mark.slow

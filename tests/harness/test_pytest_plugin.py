@@ -107,7 +107,9 @@ def test_marker_with_unknown_arguments_is_refused(pytester: pytest.Pytester) -> 
 @pytest.mark.slow
 def test_a_simulated_failure_is_reported_and_replayed_first_next_time(pytester: pytest.Pytester) -> None:
     pytester.makepyfile('def test_it(torture):\n    torture.simulate(runs=2, jobs=1, mutant="P01", strategy="calm")\n')
-    pytester.runpytest_subprocess().stdout.fnmatch_lines(["2 of 2 runs broke a rule; see *report.html", "rule     *"])
+    pytester.runpytest_subprocess().stdout.fnmatch_lines(
+        ["1 new finding; 2 of 2 runs broke a rule; see *report.html", "rule     *"]
+    )
     pytester.runpytest_subprocess().stdout.fnmatch_lines(["the plan that failed last time * fails again"])
 
 
