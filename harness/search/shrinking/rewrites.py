@@ -15,6 +15,8 @@ from nemesis.triggers import FAULT, event_of
 
 SURGE = "surge"
 BUSY_RATE = 60.0
+RACING_RATE = 250.0
+"""At this rate, background work nearly always overlaps a request, so a race between them needs little luck."""
 BUSY_CLIENTS = 8
 MILDER_KINDS = {
     "power": ("partition", "kill"),
@@ -29,14 +31,12 @@ MILDER_KINDS = {
 """Kinds that do less to a node, or that boxes can inject too. If none will do, the kind is part of the cause."""
 
 
-def busier(plan: Plan) -> Plan:
+def busier(plan: Plan, rate: float = BUSY_RATE) -> Plan:
     """The plan under a steady load that is high enough to replace surges, and to build up state quickly."""
     load = plan.workload
     if load.rate == 0:
         return plan
-    return replace(
-        plan, workload=replace(load, rate=max(load.rate, BUSY_RATE), clients=max(load.clients, BUSY_CLIENTS))
-    )
+    return replace(plan, workload=replace(load, rate=max(load.rate, rate), clients=max(load.clients, BUSY_CLIENTS)))
 
 
 def on_plain_machines(plan: Plan) -> Plan:
@@ -71,9 +71,9 @@ def without_surges(run: FailedRun) -> Plan | None:
     surges = [index for index in run.suspects if run.plan.faults[index].kind == SURGE]
     if not surges:
         return None
-    plan = busier(run.excerpt([index for index in run.suspects if index not in surges]))
-    peak = max(float(fault_params(run.plan.faults[index])["per_second"]) for index in surges)
-    return replace(plan, workload=replace(plan.workload, rate=plan.workload.rate and max(plan.workload.rate, peak)))
+    plan = run.excerpt([index for index in run.suspects if index not in surges])
+    rates = [float(fault_params(run.plan.faults[index])["per_second"]) for index in surges]
+    return busier(plan, max(BUSY_RATE, *rates))
 
 
 def anchored_plans(run: FailedRun) -> Iterator[Plan]:
@@ -128,7 +128,7 @@ def steadier_plans(run: FailedRun) -> Iterator[Plan]:
     if len(run.episodes()) > 1:
         yield run.excerpt(run.suspects, same_nodes=True)
     yield replace(plan, faults=tuple(_aimed(run, index) for index in range(len(plan.faults))))
-    yield busier(plan)
+    yield busier(plan, BUSY_RATE if plan.workload.rate < BUSY_RATE else RACING_RATE)
     longer = tuple(
         replace(fault, duration_ns=max(fault.duration_ns, 2 * fault.duration_ns), linger_ns=2 * fault.linger_ns)
         for fault in plan.faults

@@ -112,7 +112,8 @@ class _Reduction:
         self._drop_idle_faults()
         # Every later run is cheaper if the failure needs neither the added load nor unusual machines.
         self._try_twice(replace(self._best.plan, workload=run.plan.workload))
-        self._try_twice(rewrites.on_plain_machines(self._best.plan))
+        if self._best.plan.workload.rate < rewrites.RACING_RATE:  # a race is likelier with several processors
+            self._try_twice(rewrites.on_plain_machines(self._best.plan))
 
     def _try_twice(self, plan: Plan) -> None:
         if plan != self._best.plan:
@@ -263,7 +264,10 @@ def _isolated(run: FailedRun, group: list[int], repeats: int) -> Plan:
             index, anchor = timed[repeats // 4 % len(timed)]
             source = FailedRun(rewrites.anchored(run, index, anchor), run.attempt)
     same_nodes = repeats % 2 == 0
-    if repeats % 3 == 1:
+    if repeats % 8 == 4:
+        plan = source.excerpt(group, warm_up_ns=LONG_WARM_UP_NS, same_nodes=same_nodes)
+        return rewrites.busier(plan, rewrites.RACING_RATE)
+    if repeats % 4 == 1:
         plan = rewrites.busier(source.excerpt(group, warm_up_ns=LONG_WARM_UP_NS, same_nodes=same_nodes))
     else:
         plan = source.excerpt(group, warm_up_ns=WARM_UP_NS, same_nodes=same_nodes)
@@ -281,7 +285,7 @@ def _episode_groups(run: FailedRun) -> Iterator[list[int]]:
         other = last - 1 - turn % max(1, last)
         groups = [{first}, {last}, {other, last}, {first - 1, first, first + 1} if turn % 2 else {other}]
         if turn == 0:
-            groups.insert(2, {first})
+            groups[2:2] = [{first, last}, {last}]
         if turn % 3 == 2:
             groups.append(set(range(first - turn - 1, last + 1)))
         for places in groups:
