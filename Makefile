@@ -33,7 +33,7 @@ torture: set-up ## test the built-in Paxos on real processes and in the simulato
 	[ $$run = 130 ] || $(BIN)/torture simulate --for 20s --lockstep 5; simulated=$$?; echo; \
 	$(BIN)/python -m harness.commands.make_summary $$run $$simulated
 
-test: set-up ## run the tests (about five minutes on two cores)
+test: set-up ## run the tests (about eight minutes on two cores)
 	@$(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "$(USUAL)"
 
 test-slow: set-up ## run the slow tests (thousands of simulated runs)
