@@ -29,27 +29,27 @@ def file_of(name: str) -> Path:
 def load_class(name: str, base: type[Base], what: str) -> type[Base]:
     """Load a subclass of ``base``. Raises UserError.
     ``what`` describes the class in error messages, as in "a model"."""
-    path, wanted = file_of(name), name.partition(".py:")[2]
+    path = file_of(name)
+    _, _, wanted = name.partition(".py:")
     module = _load(path)
-    found = {
+    suitable = {
         key: value
         for key, value in vars(module).items()
         if isinstance(value, type) and issubclass(value, base) and value.__module__ == module.__name__
     }
     if wanted:
-        if wanted in found:
-            return found[wanted]
+        if wanted in suitable:
+            return suitable[wanted]
         if not isinstance(vars(module).get(wanted), type):
-            close = difflib.get_close_matches(wanted, found, n=1)
-            hint = f"did you mean {close[0]}?" if close else f"there are {', '.join(found) or 'none of that kind'}"
+            close = difflib.get_close_matches(wanted, suitable, n=1)
+            hint = f"did you mean {close[0]}?" if close else f"there are {', '.join(suitable) or 'none of that kind'}"
             raise UserError(f"{path} has no class {wanted!r}; {hint}")
         raise UserError(f"{path}: {wanted} is not {what}: derive it from {base.__module__}.{base.__name__}")
-    if len(found) == 1:
-        return next(iter(found.values()))
-    if found:
-        raise UserError(
-            f"{path} defines several suitable classes; choose one: {', '.join(f'{path}:{one}' for one in found)}"
-        )
+    if len(suitable) == 1:
+        return next(iter(suitable.values()))
+    if suitable:
+        choices = ", ".join(f"{path}:{class_name}" for class_name in suitable)
+        raise UserError(f"{path} defines several suitable classes; choose one: {choices}")
     raise UserError(f"{path} has no class that is {what}: derive one from {base.__module__}.{base.__name__}")
 
 
@@ -59,7 +59,8 @@ def _load(path: Path) -> ModuleType:
         text = path.read_bytes()
     except OSError as error:
         raise UserError(f"{path}: {error.strerror}; expected FILE.py or FILE.py:Class") from error
-    name = f"_own_{path.stem}_{hashlib.sha256(str(path.resolve()).encode() + text).hexdigest()[:16]}"
+    digest = hashlib.sha256(str(path.resolve()).encode() + text).hexdigest()
+    name = f"_own_{path.stem}_{digest[:16]}"
     if name in sys.modules:
         return sys.modules[name]
     module = sys.modules[name] = ModuleType(name)

@@ -42,25 +42,25 @@ VERDICT_PREFIXES = {"FAIL": "", "INCONCLUSIVE": "the run is inconclusive: ", "ER
 
 @contextmanager
 def _own_reports_package() -> Iterator[None]:
-    """Temporarily make ``reports`` import the harness's package, if the user's project has its own package of that name."""
-    ours = Path(__file__).resolve().parents[1] / "reports" / "__init__.py"
-    found = find_spec("reports")
-    if found and found.origin and Path(found.origin).resolve() == ours:
+    """Temporarily make ``reports`` import the harness's package, if the user's project has one of that name."""
+    own_file = Path(__file__).resolve().parents[1] / "reports" / "__init__.py"
+    spec = find_spec("reports")
+    if spec and spec.origin and Path(spec.origin).resolve() == own_file:
         yield
         return
 
     def unload() -> dict[str, ModuleType]:
         return {name: sys.modules.pop(name) for name in list(sys.modules) if name.partition(".")[0] == "reports"}
 
-    theirs = unload()
-    sys.path.insert(0, str(ours.parents[1]))
+    user_modules = unload()
+    sys.path.insert(0, str(own_file.parents[1]))
     try:
         import_module("reports")
         sys.path.pop(0)
         yield
     finally:
         unload()
-        sys.modules.update(theirs)
+        sys.modules.update(user_modules)
 
 
 class Torture:
@@ -112,14 +112,15 @@ class Torture:
 
         given = self._arguments(system, {"runs": self._marker_options.get("seeds"), **options})
         key = self._key(given | {"simulated": True})
-        if time_limit := self._config.getoption("--torture-for"):
+        time_limit = self._config.getoption("--torture-for")
+        if time_limit:
             given |= {"runs": None, "time_limit": time_limit}
         if given.get("known") is None:  # the failure of last time may have become a known finding since
             self._run_remembered(key, given)
         campaign = _call_or_fail(simulate, **given)
-        new = [one for one in campaign.findings if one.status == NEW]
+        new = [finding for finding in campaign.findings if finding.status == NEW]
         if new and Path(new[0].directory, "results.json").is_file():
-            listed = "".join(f"new      {one.title}: {one.command}\n" for one in new)
+            listed = "".join(f"new      {finding.title}: {finding.command}\n" for finding in new)
             failed = RunResult(Path(new[0].directory))
             self._assert_passed(key, failed, f"{campaign.sentence}; see {campaign.report}\n{listed}")
         self._node.user_properties.append(("torture_report", str(campaign.report)))
@@ -138,7 +139,7 @@ class Torture:
         paths = [beside / plan if (beside / plan).exists() else plan for plan in plans]
         result = _call_or_fail(partial(retest, *paths), **given)
         if result.verdict != "PASS":
-            _fail("\n".join(f"{one.verdict}: {one.plan}: {one.sentence}" for one in result.plans))
+            _fail("\n".join(f"{retested.verdict}: {retested.plan}: {retested.sentence}" for retested in result.plans))
         return result
 
     def _arguments(self, system: SystemLike, options: dict[str, Any]) -> dict[str, Any]:
@@ -149,45 +150,57 @@ class Torture:
             given[name] = next((value for value in choices if value is not None), None)
         if "set" in given:
             given["settings"] = given.pop("set")
-        for name, number in NUMERIC_OPTIONS.items():
+        for name, number_type in NUMERIC_OPTIONS.items():
             if isinstance(given.get(name), str) and given[name].replace(".", "", 1).isdigit():
-                given[name] = number(float(given[name]))
-        for name in ("workload", "plan", "known"):
-            if isinstance(given.get(name), str | Path) and (self._node.path.parent / given[name]).is_file():
-                given[name] = self._node.path.parent / given[name]
-        if isinstance(system, str | os.PathLike):
-            file, dot_py, more = os.fspath(system).partition(".py")
-            beside = self._node.path.parent / f"{file}.py"
-            if dot_py and beside.is_file():
-                given["system"] = shlex.quote(str(beside)) + more
+                given[name] = number_type(float(given[name]))
+        self._prefer_files_beside_test(given)
         return given
+
+    def _prefer_files_beside_test(self, given: dict[str, Any]) -> None:
+        """Replace each relative path in the arguments that names a file in the test's directory."""
+        directory = self._node.path.parent
+        for name in ("workload", "plan", "known"):
+            if isinstance(given.get(name), str | Path) and (directory / given[name]).is_file():
+                given[name] = directory / given[name]
+        if isinstance(given["system"], str | os.PathLike):
+            stem, dot_py, rest = os.fspath(given["system"]).partition(".py")
+            file = directory / f"{stem}.py"
+            if dot_py and file.is_file():
+                given["system"] = shlex.quote(str(file)) + rest
 
     def _key(self, given: dict[str, Any]) -> str:
         """Identifies one call within a test, across sessions."""
-        plain = (str, int, float, list, tuple, dict, Path)
-        parts = [
-            f"{name}={value if isinstance(value, plain) else getattr(value, '__name__', type(value).__name__)}"
-            for name, value in sorted(given.items())
-            if value is not None and name not in ("seed", "duration")
-        ]
-        return f"torture/{hashlib.sha256(shlex.join([self._node.nodeid, *parts]).encode()).hexdigest()}"
+        parts = [self._node.nodeid]
+        for name, value in sorted(given.items()):
+            if value is None or name in ("seed", "duration"):
+                continue
+            if not isinstance(value, str | int | float | list | tuple | dict | Path):
+                value = getattr(value, "__name__", type(value).__name__)  # its repr may contain an address
+            parts.append(f"{name}={value}")
+        digest = hashlib.sha256(shlex.join(parts).encode()).hexdigest()
+        return f"torture/{digest}"
 
     def _run_remembered(self, key: str, given: dict[str, Any]) -> None:
         """Run the plan that failed last, on its backend, with the system as it is now."""
         from harness.api.running import run
         from harness.record.store import read_environment
 
-        plan, passes = (None if self._cache is None else self._cache.get(key, None)) or (None, 0)
-        if self._cache is None or plan is None:
+        if self._cache is None:
             return
-        exists = Path(plan).is_file()
-        if exists:
-            facts = read_environment(Path(plan).parent)
-            same = {name: given.get(name) for name in ("system", "settings", "mutant", "store")}
-            result = _call_or_fail(run, plan=plan, backend=facts.get("backend") or facts.get("world"), **same)
-            if result.verdict != "INCONCLUSIVE":  # a fixed system may never reach the plan's triggers
-                self._assert_passed(key, result, f"the plan that failed last time ({plan}) fails again\n")
-        self._cache.set(key, [plan, passes + 1] if exists and passes + 1 < PASSES_TO_FORGET else None)
+        remembered = self._cache.get(key, None)
+        if not remembered:
+            return
+        plan, passes = remembered
+        if not Path(plan).is_file():
+            self._cache.set(key, None)
+            return
+        facts = read_environment(Path(plan).parent)
+        same = {name: given.get(name) for name in ("system", "settings", "mutant", "store")}
+        result = _call_or_fail(run, plan=plan, backend=facts.get("backend") or facts.get("world"), **same)
+        if result.verdict != "INCONCLUSIVE":  # a fixed system may never reach the plan's triggers
+            self._assert_passed(key, result, f"the plan that failed last time ({plan}) fails again\n")
+        passes += 1
+        self._cache.set(key, [plan, passes] if passes < PASSES_TO_FORGET else None)
 
     def _assert_passed(self, key: str, result: RunResult, before: str = "") -> None:
         self._node.user_properties.append(("torture_report", str(result.directory / "report.html")))
@@ -216,12 +229,14 @@ def _fail(text: str) -> NoReturn:
 def failure(results: Results, directory: Path) -> str:
     """The failure message: the verdict, the operations that prove it, the faults, the command and the report."""
     lines = [f"{results.verdict}: {VERDICT_PREFIXES[results.verdict]}{results.sentence}"]
-    if violations := results.violations:
-        lines += ["", f"rule     {violations[0].rule}", *_counterexample(violations[0], results.started_ns)]
-    if effective := [fault.describe for fault in results.faults if fault.landed]:
-        more = len(effective) - FAULTS_SHOWN
+    if results.violations:
+        first = results.violations[0]
+        lines += ["", f"rule     {first.rule}", *_counterexample(first, results.started_ns)]
+    effective = [fault.describe for fault in results.faults if fault.landed]
+    if effective:
         lines += ["", "faults   " + "\n         ".join(effective[:FAULTS_SHOWN])]
-        lines += [f"         and {more} more"] if more > 0 else []
+    if len(effective) > FAULTS_SHOWN:
+        lines.append(f"         and {len(effective) - FAULTS_SHOWN} more")
     return "\n".join([*lines, "", f"repeat   {results.reproduce}", f"report   {directory / 'report.html'}"])
 
 
@@ -230,9 +245,9 @@ def _counterexample(violation: Violation, started_ns: int) -> Iterator[str]:
     from harness.record.results import times_ns
     from reports.operations import operation_text
 
-    for number, one in enumerate(violation.operations):
-        answer = one.get("result") if one["f"] == "read" and one.get("result") is not None else one.get("value")
-        times = " – ".join(
-            "no answer" if at_ns is None else f"{at_ns / 1e9:.3f} s" for at_ns in times_ns(one, started_ns)
-        )
-        yield f"{'         ' if number else 'proof    '}{operation_text(one['f'], one.get('key'), answer)}   ({times})"
+    for number, op in enumerate(violation.operations):
+        has_read = op["f"] == "read" and op.get("result") is not None
+        value = op["result"] if has_read else op.get("value")
+        times = ["no answer" if at_ns is None else f"{at_ns / 1e9:.3f} s" for at_ns in times_ns(op, started_ns)]
+        label = "proof" if number == 0 else ""
+        yield f"{label:9}{operation_text(op['f'], op.get('key'), value)}   ({' – '.join(times)})"

@@ -12,6 +12,8 @@ MAX_LANES = 24
 """The most rows to draw. Further faults share the last row of their kind."""
 MAX_MARKS = 500
 """The most log lines to draw in one lane. If there are more, they are sampled evenly."""
+NO_FAULT = -1
+"""``Bar.fault`` for a bar that shows a leader, a log line or a violation."""
 
 
 class Bar(msgspec.Struct, frozen=True):
@@ -46,8 +48,9 @@ def fault_lanes(faults: Iterable[FaultResult], duration_ns: int) -> list[Lane]:
     kinds = sorted(bars, key=lambda kind: (order.get(kind, len(order)), kind))
     lanes: list[Lane] = []
     for index, kind in enumerate(kinds):
-        room = max(1, MAX_LANES - len(lanes) - (len(kinds) - index - 1))
-        lanes += [Lane(kind, device(kind), tuple(row)) for row in _rows(bars[kind], room)]
+        later_kinds = len(kinds) - index - 1  # each of them needs a row too
+        max_rows = max(1, MAX_LANES - len(lanes) - later_kinds)
+        lanes += [Lane(kind, device(kind), tuple(row)) for row in _rows(bars[kind], max_rows)]
     return lanes
 
 
@@ -58,23 +61,14 @@ def leader_lane(model: RunModel) -> Lane:
     starts = [row.time_ns - model.started_ns for row in notes]
     bars = []
     for row, begin, following in zip(notes, starts, [*starts[1:], model.duration_ns], strict=False):
-        downs = [
-            start
-            for fault, start, _ in model.fault_spans(begin, following)
-            if start > begin and set(row.targets) <= set(fault.targets) and takes_down(fault.kind)
-        ]
-        if following > 0:
-            bars.append(
-                Bar(
-                    fault=-1,
-                    kind="leader",
-                    device="leader",
-                    targets=row.targets,
-                    begin_ns=max(0, begin),
-                    end_ns=min([following, *downs]),
-                    landed=True,
-                )
-            )
+        if following <= 0:
+            continue  # this leadership ended before the run began
+        end = following
+        for fault, start, _ in model.fault_spans(begin, following):
+            hits_leader = set(row.targets) <= set(fault.targets)
+            if start > begin and hits_leader and takes_down(fault.kind):
+                end = min(end, start)
+        bars.append(Bar(NO_FAULT, "leader", "leader", row.targets, max(0, begin), end, landed=True))
     return Lane("leader", "leader", tuple(bars))
 
 
@@ -85,58 +79,41 @@ def event_lanes(model: RunModel) -> list[Lane]:
     for name, lines in list(model.log_events.items())[:MAX_LANES]:
         during = [line for line in lines if line.time_ns >= 0]
         thinned = during[:: 1 + len(during) // MAX_MARKS]
-        marks = (
-            Bar(
-                fault=-1,
-                kind=name,
-                device="event",
-                targets=(line.source,),
-                begin_ns=line.time_ns,
-                end_ns=line.time_ns,
-                landed=True,
-            )
-            for line in thinned
-        )
+        marks = (_mark(name, "event", (line.source,), line.time_ns) for line in thinned)
         lanes.append(Lane(name, "event", tuple(marks)))
-    found = [one for check in model.checks for one in check.violations]
-    marks = (
-        Bar(
-            fault=-1,
-            kind=one.anomaly,
-            device="alarm",
-            targets=one.agents,
-            begin_ns=one.time_ns,
-            end_ns=one.time_ns,
-            landed=True,
-        )
-        for one in found
-        if one.events
-    )
+    violations = [violation for check in model.checks for violation in check.violations if violation.events]
+    marks = (_mark(violation.anomaly, "alarm", violation.agents, violation.time_ns) for violation in violations)
     lanes.append(Lane("violation", "alarm", tuple(marks)))
     return [lane for lane in lanes if lane.bars]
 
 
+def _mark(kind: str, category: str, targets: tuple[str, ...], time_ns: int) -> Bar:
+    """A bar without a length."""
+    return Bar(NO_FAULT, kind, category, targets, begin_ns=time_ns, end_ns=time_ns, landed=True)
+
+
 def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
     """Fault category (process, link, disk, ...) -> the merged, sorted periods in which such a fault was active."""
-    found: dict[str, list[tuple[int, int]]] = {}
+    periods: dict[str, list[tuple[int, int]]] = {}
     bars = [bar for lane in lanes for bar in lane.bars if bar.landed]
     for bar in sorted(bars, key=lambda bar: bar.begin_ns):
-        spans = found.setdefault(bar.device, [])
+        spans = periods.setdefault(bar.device, [])
         if spans and bar.begin_ns <= spans[-1][1]:
             begin_ns, end_ns = spans[-1]
             spans[-1] = (begin_ns, max(end_ns, bar.end_ns))
         else:
             spans.append((bar.begin_ns, bar.end_ns))
-    return found
+    return periods
 
 
-def _rows(bars: list[Bar], room: int) -> list[list[Bar]]:
+def _rows(bars: list[Bar], max_rows: int) -> list[list[Bar]]:
+    """Put each bar into the first row where it overlaps no other, or else into the last row."""
     rows: list[list[Bar]] = []
     for bar in bars:
         free = next((row for row in rows if row[-1].end_ns <= bar.begin_ns), None)
         if free:
             free.append(bar)
-        elif len(rows) < room:
+        elif len(rows) < max_rows:
             rows.append([bar])
         else:
             rows[-1].append(bar)

@@ -5,8 +5,9 @@ import sys
 import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -37,6 +38,14 @@ SHRINK_S = 120.0
 CONFIRM_RUNS = 3
 
 
+class _Target(NamedTuple):
+    plan: Plan
+    run: Path | None
+    """The run to compare with; None if there is none, or the plan was changed."""
+    directory: Path | None
+    """Where the plan came from; None if it was given as an object."""
+
+
 def replay(
     target: PathLike | Plan,
     *,
@@ -49,18 +58,18 @@ def replay(
     mutant: str | None = None,
     listener: Listener | None = None,
 ) -> ReplayResult:
-    """Run a recorded run's plan again, and compare with the record. ``target`` is a run directory, a ``RunResult``, a plan file
-    or a ``Plan``.
+    """Run a recorded run's plan again, and compare with the record. ``target`` is a run directory, a ``RunResult``, a
+    plan file or a ``Plan``.
 
-    It uses the recorded system and backend; the built-in Paxos is replayed in its simulator. In real time it makes up to
-    ``tries`` tries. ``system`` and ``settings`` replace the recorded ones, to test a fix; nothing is compared then.
+    It uses the recorded system and backend; the built-in Paxos is replayed in its simulator. In real time it makes up
+    to ``tries`` tries. ``system`` and ``settings`` replace the recorded ones, to test a fix; nothing is compared then.
 
-    On the backend ``virtual``, ``trace`` prints the system calls of these nodes, and ``stop_at`` freezes the cluster at that
-    time for a debugger; the call then ends with a ``BaseException`` instead of a result.
+    On the backend ``virtual``, ``trace`` prints the system calls of these nodes, and ``stop_at`` freezes the cluster at
+    that time for a debugger; the call then ends with a ``BaseException`` instead of a result.
     """
     listener = listener or Listener()
-    plan, run, record = _resolve(target, system, {"settings": settings, "mutant": mutant}, listener)
-    backend = search_backend(plan, record, backend)
+    plan, run, plan_directory = _resolve(target, system, {"settings": settings, "mutant": mutant}, listener)
+    backend = search_backend(plan, plan_directory, backend)
     name = plan.name if isinstance(target, Plan) else os.fspath(target)
     with _inspected(plan, backend, trace, stop_at, listener):
         result = replay_plan(plan, name=name, run=run, world=backend, tries=tries)
@@ -87,7 +96,8 @@ def _inspected(
     for node in nodes:
         if node not in known:
             raise UserError(f"--trace {node}: there is no such node; choose from {', '.join(known)}")
-    return inspecting(Inspection(nodes, None if stop_at is None else nanoseconds("stop_at", stop_at), listener.frozen))
+    stop_at_ns = None if stop_at is None else nanoseconds("stop_at", stop_at)
+    return inspecting(Inspection(nodes, stop_at_ns, listener.frozen))
 
 
 def shrink(
@@ -103,81 +113,114 @@ def shrink(
     mutant: str | None = None,
     listener: Listener | None = None,
 ) -> ShrinkResult:
-    """Find a smaller plan that fails in the same way, and save it with a pytest test and a report, beside ``target`` or in
-    ``out``.
+    """Find a smaller plan that fails in the same way, and save it with a pytest test and a report, beside ``target`` or
+    in ``out``.
 
-    The search ends after ``budget`` runs (default 400) or ``time_limit``. On the backend ``virtual`` the default is two minutes
-    on all cores, and the result is then tried ``confirm`` times in real time (default 3).
+    The search ends after ``budget`` runs (default 400) or ``time_limit``. On the backend ``virtual`` the default is two
+    minutes on all cores, and the result is then tried ``confirm`` times in real time (default 3).
     """
     listener = listener or Listener()
     check_positive(budget=budget, jobs=jobs)
-    plan, run, record = _resolve(target, system, {"mutant": mutant}, listener)
-    runner = runner_for(search_backend(plan, record, backend))
+    plan, run, plan_directory = _resolve(target, system, {"mutant": mutant}, listener)
+    runner = runner_for(search_backend(plan, plan_directory, backend))
     _must_be_runnable(plan, run, runner)
-    if out is None and not isinstance(target, Plan) and is_bundle(Path(target)):
-        out = Path(target).parent  # its unpacked copy in the cache must stay as it is
-    directory = Path(out) if out is not None else record or Path()
+    directory = _output_directory(out, target, plan_directory)
     ensure_writable(directory, "--out")
-    virtual = runner.deterministic and not runner.in_memory
+    limits = _limits(runner, budget, time_limit, jobs)
+
+    result = _search(plan, run, runner, limits, directory, listener)
+    if result.rule is None:
+        return result
+    if _is_virtual(runner) and confirm != 0:
+        result = _confirm(result, confirm or CONFIRM_RUNS, directory / SHRUNK_RUN, listener)
+    return _with_reports(result, directory, run, listener)
+
+
+def _is_virtual(runner: Runner) -> bool:
+    """Whether it runs real programs in virtual time."""
+    return runner.deterministic and not runner.in_memory
+
+
+def _output_directory(out: PathLike | None, target: PathLike | Plan, plan_directory: Path | None) -> Path:
+    if out is not None:
+        return Path(out)
+    if not isinstance(target, Plan) and is_bundle(Path(target)):
+        return Path(target).parent  # its unpacked copy in the cache must stay as it is
+    return plan_directory or Path()
+
+
+class _Limits(NamedTuple):
+    runs: int
+    seconds: float | None
+    jobs: int
+
+
+def _limits(runner: Runner, budget: int | None, time_limit: Duration | None, jobs: int | None) -> _Limits:
+    """Fill in the backend's defaults."""
     seconds = None if time_limit is None else nanoseconds("time_limit", time_limit) / 1e9
-    if virtual and budget is None:
-        budget, seconds = sys.maxsize, seconds or SHRINK_S
+    if not _is_virtual(runner):
+        return _Limits(budget or BUDGET, seconds, jobs or 1)
+    if budget is None:
+        budget = sys.maxsize
+        seconds = seconds or SHRINK_S
+    return _Limits(budget, seconds, jobs or usable_cores())
 
-    def improved(smaller: Plan, replays: int) -> None:
-        write_shrunk_plan(smaller, directory)
-        listener.step(f"{replays:4} runs: {len(smaller.faults)} faults, {smaller.duration_ns / 1e9:.3g} s")
 
+def _search(
+    plan: Plan, run: Path | None, runner: Runner, limits: _Limits, directory: Path, listener: Listener
+) -> ShrinkResult:
+    """Run the shrinker, and save the smallest failing plan, also after an interrupt."""
     remark = "" if runner.deterministic else "; each candidate is run several times, so this takes minutes"
     listener.step(f"shrinking {len(plan.faults)} faults on backend {runner.backend}{remark}")
     with interruptible(), tempfile.TemporaryDirectory(prefix=".shrink-", dir=directory) as scratch:
-        jobs = jobs or (usable_cores() if virtual else 1)
         shrinker = Shrinker(
             plan,
-            budget or BUDGET,
-            improved,
+            limits.runs,
+            partial(_on_improvement, directory, listener),
             runner=runner,
-            seconds=seconds,
-            jobs=jobs,
+            seconds=limits.seconds,
+            jobs=limits.jobs,
             scratch=Path(scratch),
             measure=True,
         )
         other_backend = run is not None and recorded_backend(plan, read_environment(run)).name != runner.backend
         try:
-            result = shrinker.shrink(_recorded(run, runner, other_backend), other_seeds=virtual and other_backend)
+            start = _recorded(run, runner, other_backend)
+            result = shrinker.shrink(start, other_seeds=_is_virtual(runner) and other_backend)
         except KeyboardInterrupt:
             if not shrinker.rule:
                 raise
             raise Interrupted(_save(shrinker.result("interrupted"), shrinker.last, directory)) from None
         if result.rule is None:
             return result
-        result = _save(result, shrinker.last, directory)
-    if virtual and confirm != 0:
-        result = _confirm(result, confirm or CONFIRM_RUNS, directory / SHRUNK_RUN, listener)
-    return _with_reports(result, directory, run, listener)
+        return _save(result, shrinker.last, directory)
 
 
-def _resolve(
-    target: PathLike | Plan, system: SystemLike, changes: dict[str, Any], listener: Listener
-) -> tuple[Plan, Path | None, Path | None]:
-    """Return the plan, the run to compare with (None if the plan was changed), and the directory that the plan came from."""
+def _on_improvement(directory: Path, listener: Listener, smaller: Plan, runs: int) -> None:
+    write_shrunk_plan(smaller, directory)
+    listener.step(f"{runs:4} runs: {len(smaller.faults)} faults, {smaller.duration_ns / 1e9:.3g} s")
+
+
+def _resolve(target: PathLike | Plan, system: SystemLike, changes: dict[str, Any], listener: Listener) -> _Target:
     given = normalized(changes)
     changed = system is not None or bool(given)
     if isinstance(target, Plan):
-        return given_plan(system, given | {"plan": target}, listener), None, None
+        return _Target(given_plan(system, given | {"plan": target}, listener), run=None, directory=None)
     path = Path(target)
     if not path.exists():
         raise UserError(f"no such plan file or run directory: {path}")
     run = find_run(path) if path.is_dir() else None
     plan = given_plan(system, given | {"plan": path if run is None else run / "plan.json"}, listener)
-    return plan, None if changed else run, run or plan_path(path).parent
+    return _Target(plan, run=None if changed else run, directory=run or plan_path(path).parent)
 
 
 def _must_be_runnable(plan: Plan, run: Path | None, runner: Runner) -> None:
-    """Reject a plan that hangs or kills its process, because the in-memory simulator runs candidates in this process."""
+    """Reject a plan that hangs or kills its process, because the in-memory simulator runs candidates in this one."""
     if run is not None:
         facts = read_environment(run)
         must_be_runnable(str(facts.get("rule", "")), str(facts.get("sentence", "")))
-    if (tried := runner.guarded_attempt(plan, None)) is not None:
+    tried = runner.guarded_attempt(plan, None)
+    if tried is not None:
         must_be_runnable(tried.rule, tried.sentence)
 
 
@@ -215,7 +258,8 @@ def _confirm(result: ShrinkResult, runs: int, run: Path, listener: Listener) -> 
             if attempt.verdict is Verdict.ERROR:
                 raise HarnessFault(attempt.sentence)
             done += 1
-            failed += any(real.same_failure(result.rule or "", rule) for rule in attempt.rules)
+            if any(real.same_failure(result.rule or "", rule) for rule in attempt.rules):
+                failed += 1
     except (UserError, HarnessFault) as error:
         problem = str(error)
     except KeyboardInterrupt:

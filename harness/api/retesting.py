@@ -59,7 +59,7 @@ def retest(
     """
     listener = listener or Listener()
     check_positive(runs=runs, jobs=jobs)
-    signatures = [] if known is None else [one.signature for one in known_file.read_known(Path(known))]
+    signatures = [] if known is None else [finding.signature for finding in known_file.read_known(Path(known))]
     changes = normalized({"settings": settings, "mutant": None if mutant == NO_MUTANT else mutant})
     plans = {path: given_plan(system, changes | {"plan": path}, listener) for path in _plan_files(targets)}
     ensure_writable(Path(store), "--store")
@@ -68,14 +68,15 @@ def retest(
         for path, stored in plans.items():
             plan = replace(stored, mutant=None) if mutant == NO_MUTANT else stored
             runner = runner_for(_backend(plan, backend))
-            if (tried := runner.guarded_attempt(plan, None)) is not None:
+            tried = runner.guarded_attempt(plan, None)
+            if tried is not None:
                 must_be_runnable(tried.rule, tried.sentence)
             tactics = runner.tactics()
-            most = runs or (MAX_IN_MEMORY_RUNS if runner.in_memory else MAX_RUNS)
+            max_runs = runs or (MAX_IN_MEMORY_RUNS if runner.in_memory else MAX_RUNS)
             keep = partial(_keep, runner, Path(store), listener)
-            one = Retest(str(path), _measured_on(runner.backend, plan), signatures, keep)
+            plan_retest = Retest(str(path), _measured_on(runner.backend, plan), signatures, keep)
             with Trials(runner, tactics, jobs or default_jobs(runner, cluster), Path(scratch), cluster) as trials:
-                results.append(one.run(trials, tactics, most, _Progress(listener)))
+                results.append(plan_retest.run(trials, tactics, max_runs, _Progress(listener)))
     return RetestResult(tuple(results))
 
 
@@ -93,8 +94,8 @@ def add_known(
         raise UserError(f"{path} does not fail, so there is no finding to add")
     if len(plan.faults) > SHORT_PLAN:
         raise UserError(
-            f"{shrunk} still has {len(plan.faults)} faults, so its cause is not known; continue with `torture shrink` on "
-            f"that file until at most {SHORT_PLAN} remain"
+            f"{shrunk} still has {len(plan.faults)} faults, so its cause is not known; continue with "
+            f"`torture shrink` on that file until at most {SHORT_PLAN} remain"
         )
     signature = signature_of(plan)
     first = kept_for(shrunk.parent) or signature.symptoms[0]
@@ -113,18 +114,20 @@ def _plan_files(targets: Sequence[PathLike]) -> list[Path]:
     for path in map(Path, targets):
         if not path.exists():
             raise UserError(f"no such plan file or directory: {path}")
-        found = _plans_in(path) if path.is_dir() else [path]
-        if not found:
+        plans = _plans_in(path) if path.is_dir() else [path]
+        if not plans:
             raise UserError(f"{path} contains no plan; copy a finding's {SHRUNK_PLAN} into it, as NAME.json")
-        files += found
+        files += plans
     return files
 
 
 def _plans_in(directory: Path) -> list[Path]:
-    """A run stands for its shrunk plan, and a campaign for those of its failures."""
+    """The plans below a directory. A run contributes its shrunk plan, and a campaign those of its failures."""
     if (directory / "env.json").is_file():
-        own = [directory / name for name in (SHRUNK_PLAN, "plan.json") if (directory / name).is_file()]
-        return own[:1] or [plan for run in sorted(directory.glob("failure-*")) for plan in _plans_in(run)]
+        for name in (SHRUNK_PLAN, "plan.json"):
+            if (directory / name).is_file():
+                return [directory / name]
+        return [plan for run in sorted(directory.glob("failure-*")) for plan in _plans_in(run)]
     plans = []
     for path in sorted(directory.glob("[!.]*")):
         is_run_of_shrunk_plan = path.with_suffix(".json").is_file() and (path / "env.json").is_file()
@@ -150,11 +153,13 @@ def _measured_on(backend: str, plan: Plan) -> Plan:
 
 
 def _keep(runner: Runner, store: Path, listener: Listener, plan: Plan, attempt: Attempt) -> str:
+    """Store a failed variation with its report, and return its directory."""
     directory = new_run_directory(store, "retest", plan.seed)
     directory.rmdir()
     runner.keep(plan, attempt, directory)
-    for warning in render(directory) if (directory / "results.json").is_file() else ():
-        listener.warning(warning)
+    if (directory / "results.json").is_file():
+        for warning in render(directory):
+            listener.warning(warning)
     return str(directory)
 
 

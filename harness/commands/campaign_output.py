@@ -1,4 +1,4 @@
-"""What `torture run --runs` and `torture simulate` print about a campaign."""
+"""The output of `torture run --runs` and `torture simulate` for a campaign."""
 
 import shlex
 from pathlib import Path
@@ -23,21 +23,35 @@ MAX_POINTS_SHOWN = 5
 
 
 def campaign_summary(result: CampaignResult) -> dict[str, Any]:
+    """The campaign's result as JSON data."""
     totals = ("runs", "events", "commands", "failures", "digest", "wall_s", "interrupted", "trouble", "strategies")
     details = ("situations", "system", "backend", "mismatches", "untested", "processor_s")
     return {name: getattr(result, name) for name in ("verdict", "exit_code", "sentence", *totals, *details)} | {
         "run_directory": result.directory,
         "reruns_equal": result.reruns - len(result.mismatches),
-        "findings": [msgspec.to_builtins(one) | {"rule": one.rule, "command": one.command} for one in result.findings],
+        "findings": [
+            msgspec.to_builtins(finding) | {"rule": finding.rule, "command": finding.command}
+            for finding in result.findings
+        ],
         "absent": result.absent,
         "log_warnings": result.log_warnings,
         "clusters": [
-            {"rule": one.rule, "count": one.count, "sentence": one.first.sentence, "run_directory": one.directory}
-            for one in result.clusters
+            {
+                "rule": group.rule,
+                "count": group.count,
+                "sentence": group.first.sentence,
+                "run_directory": group.directory,
+            }
+            for group in result.clusters
         ],
         "undecided": [
-            {"verdict": one.rule, "count": one.count, "sentence": one.first.sentence, "run_directory": one.directory}
-            for one in result.undecided
+            {
+                "verdict": group.rule,
+                "count": group.count,
+                "sentence": group.first.sentence,
+                "run_directory": group.directory,
+            }
+            for group in result.undecided
         ],
         "report": str(result.report),
     }
@@ -47,21 +61,23 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     print_warnings(warnings)
     print_headline(result.verdict, result.sentence)
     _print_findings(result)
+    mean_processor_s = result.processor_s / max(1, result.runs + result.reruns)
+    repeats_note = ", repeats included" if result.reruns else ""
     click.echo(
         f"  {result.system} on backend {result.backend}: {count(result.commands, 'successful operation')} in "
         f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {result.processor_s:.1f} s"
-        f" ({result.processor_s / max(1, result.runs + result.reruns):.2f} s a run{', repeats included' * bool(result.reruns)})"
+        f" ({mean_processor_s:.2f} s a run{repeats_note})"
     )
-    untested = (f"not tested: {one}" for one in result.untested)
+    untested = (f"not tested: {gap}" for gap in result.untested)
     for line in (*_determinism(result), *_coverage(result), *coverage_lines(Path(result.directory)), *untested):
         click.echo(f"  {shown(line, MAX_SENTENCE)}")
     for line in terminal_lines(result.log_warnings):
         click.echo(f"  {line}")
-    for one in result.undecided:
-        click.echo(f"  {one.count:5} × {one.rule}")
-        sentence = shown(one.first.sentence, MAX_SENTENCE)
-        click.echo(f"          first: seed {one.first.seed}, {descriptive(one.first.strategy)}: {sentence}")
-        click.echo(f"          torture report {shlex.quote(one.directory)}")
+    for group in result.undecided:
+        click.echo(f"  {group.count:5} × {group.rule}")
+        sentence = shown(group.first.sentence, MAX_SENTENCE)
+        click.echo(f"          first: seed {group.first.seed}, {descriptive(group.first.strategy)}: {sentence}")
+        click.echo(f"          torture report {shlex.quote(group.directory)}")
     if result.trouble:
         click.echo(f"  ended early: {result.trouble}")
     click.echo(f"run        {result.directory}")
@@ -81,8 +97,14 @@ def _print_findings(result: CampaignResult) -> None:
 
 def coverage_lines(directory: Path) -> list[str]:
     """Return output lines that summarize how much of the tested program's code a run or a campaign has reached."""
-    search, lines = reached(directory), summary_line(directory)
-    return [*([f"search: {search.sentence}"] if search else []), *([f"line coverage: {lines}"] if lines else [])]
+    lines = []
+    search = reached(directory)
+    if search:
+        lines.append(f"search: {search.sentence}")
+    line_coverage = summary_line(directory)
+    if line_coverage:
+        lines.append(f"line coverage: {line_coverage}")
+    return lines
 
 
 def _determinism(result: CampaignResult) -> list[str]:
@@ -95,16 +117,19 @@ def _determinism(result: CampaignResult) -> list[str]:
 
 
 def _coverage(result: CampaignResult) -> list[str]:
-    """Describe the coverage points reached: a count for the built-in Paxos, which has many, and a list for other systems."""
+    """Describe the coverage points reached: a count for the built-in Paxos, which has many, and otherwise a list."""
     if not result.runs or not result.situations:
         return []
     never = [name for name, runs in result.situations.items() if not runs]
     seen = [f"{name} ({runs})" for name, runs in result.situations.items() if runs]
+    lines = []
     if result.coverage_points:
-        lines = [f"reached {len(seen)} of {len(result.situations)} coverage points"]
-    else:
-        lines = [f"reached (in how many runs): {_abbreviated(seen, 2 * MAX_POINTS_SHOWN)}"] if seen else []
-    return lines + ([f"never reached: {_abbreviated(never, MAX_POINTS_SHOWN)}"] if never else [])
+        lines.append(f"reached {len(seen)} of {len(result.situations)} coverage points")
+    elif seen:
+        lines.append(f"reached (in how many runs): {_abbreviated(seen, 2 * MAX_POINTS_SHOWN)}")
+    if never:
+        lines.append(f"never reached: {_abbreviated(never, MAX_POINTS_SHOWN)}")
+    return lines
 
 
 def _abbreviated(names: list[str], limit: int) -> str:

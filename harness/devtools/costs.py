@@ -41,6 +41,7 @@ KEYS = 100
 MANY_KEYS, MANY_BYTES = 2_000, 100
 """Number of keys and bytes per value for the snapshot load.
 The node can encode a state of this size in a single step."""
+_FRAME_HEADER_BYTES = 12
 SNAPSHOT_SLOTS = 20
 SYNC_BYTES = (4096, 16 << 20)
 SYNCS = 9
@@ -98,12 +99,12 @@ class _Node:
                 self._count(frame, 1)
                 in_flight += 1
             frame = self.queue.get(timeout=TIMEOUT_S)
-            if is_control(frame[12:]):
+            if is_control(frame[_FRAME_HEADER_BYTES:]):
                 continue  # a report to the supervisor
-            found = decode_frame(frame)[2]
-            self._count(frame, len(found))
-            answers += found
-            in_flight -= len(found)
+            _, _, messages = decode_frame(frame)
+            self._count(frame, len(messages))
+            answers += messages
+            in_flight -= len(messages)
         return answers
 
     def _count(self, frame: bytes, messages: int) -> None:
@@ -111,7 +112,8 @@ class _Node:
         self.bytes += len(frame)
 
     def writes(self, count: int, size: int, keys: int = KEYS) -> list[AnyMessage]:
-        first, self.seq = self.seq + 1, self.seq + count
+        first = self.seq + 1
+        self.seq += count
         value = "x" * size
         return [
             Request(Command(CLIENT, seq, self.session, f="write", key=f"key{seq % keys}", value=value))
@@ -159,23 +161,23 @@ def _start_node(snapshot_every: int) -> Iterator[_Node]:
 
 
 def _measure_load(node: _Node, name: str, requests: list[AnyMessage], in_flight: int = IN_FLIGHT) -> Load:
-    messages = node.messages
-    size = node.bytes
+    messages_before = node.messages
+    bytes_before = node.bytes
     stored = node.stored_bytes()
-    taken = node.snapshots()
+    snapshots_before = node.snapshots()
     cpu_ns = node.cpu_ns()
     node.request(requests, in_flight)
     spent_ns = node.cpu_ns() - cpu_ns
-    taken = node.snapshots() - taken
+    snapshots = node.snapshots() - snapshots_before
     # A snapshot encodes the state twice, for its checksum and for the disk, and is also logged.
-    logged = taken * stored if taken else node.stored_bytes() - stored
+    logged = snapshots * stored if snapshots else node.stored_bytes() - stored
     return Load(
         name=name,
-        messages=node.messages - messages,
-        coded_kb=(node.bytes - size) / 1000,
-        commands=sum(isinstance(one, Request) for one in requests),
+        messages=node.messages - messages_before,
+        coded_kb=(node.bytes - bytes_before) / 1000,
+        commands=sum(isinstance(request, Request) for request in requests),
         logged_kb=logged / 1000,
-        state_kb=2 * taken * stored / 1000,
+        state_kb=2 * snapshots * stored / 1000,
         cpu_ns=spent_ns,
     )
 
@@ -185,17 +187,17 @@ def _reads(count: int) -> list[AnyMessage]:
 
 
 def measure_loads() -> list[Load]:
-    found = []
+    loads = []
     with _start_node(0) as node:
         node.request(node.writes(KEYS, SMALL_BYTES))
-        found.append(_measure_load(node, "small reads", _reads(3000)))
-        found.append(_measure_load(node, "small writes", node.writes(3000, SMALL_BYTES)))
-        found.append(_measure_load(node, "large writes", node.writes(600, LARGE_BYTES)))
-        found.append(_measure_load(node, "large reads", _reads(1500)))
+        loads.append(_measure_load(node, "small reads", _reads(3000)))
+        loads.append(_measure_load(node, "small writes", node.writes(3000, SMALL_BYTES)))
+        loads.append(_measure_load(node, "large writes", node.writes(600, LARGE_BYTES)))
+        loads.append(_measure_load(node, "large reads", _reads(1500)))
     with _start_node(SNAPSHOT_SLOTS) as node:
         node.request(node.writes(MANY_KEYS, MANY_BYTES, MANY_KEYS))
-        found.append(_measure_load(node, "snapshots", node.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), 1))
-    return found
+        loads.append(_measure_load(node, "snapshots", node.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), 1))
+    return loads
 
 
 def fit(loads: Sequence[Load]) -> dict[str, int]:
@@ -203,29 +205,33 @@ def fit(loads: Sequence[Load]) -> dict[str, int]:
     scaled = np.array([np.divide(load.units, load.cpu_ns) for load in loads])
     used = list(range(len(COST_FIELDS)))
     while True:
-        found = np.linalg.lstsq(scaled[:, used], np.ones(len(loads)), rcond=None)[0]
-        if found.min() >= 0:
+        prices = np.linalg.lstsq(scaled[:, used], np.ones(len(loads)), rcond=None)[0]
+        if prices.min() >= 0:
             break
-        del used[int(found.argmin())]
+        del used[int(prices.argmin())]
     costs = dict.fromkeys(COST_FIELDS, 0)
-    costs.update((COST_FIELDS[index], round(float(price))) for index, price in zip(used, found, strict=True))
+    costs.update((COST_FIELDS[index], round(float(price))) for index, price in zip(used, prices, strict=True))
     return costs
 
 
 def sync_ns_per_kb(directory: Path) -> int:
     """The time that each 1000 bytes add to a sync in that directory."""
-    took_ns = []
-    for size in SYNC_BYTES:
-        times = []
-        for _ in range(SYNCS):
-            with tempfile.TemporaryFile(dir=directory) as file:
-                file.write(os.urandom(size))
-                file.flush()
-                began_ns = time.monotonic_ns()
-                os.fdatasync(file.fileno())
-                times.append(time.monotonic_ns() - began_ns)
-        took_ns.append(statistics.median(times))
-    return max(0, round((took_ns[1] - took_ns[0]) * 1000 / (SYNC_BYTES[1] - SYNC_BYTES[0])))
+    small, large = SYNC_BYTES
+    small_ns = _median_sync_ns(directory, small)
+    large_ns = _median_sync_ns(directory, large)
+    return max(0, round((large_ns - small_ns) * 1000 / (large - small)))
+
+
+def _median_sync_ns(directory: Path, size: int) -> float:
+    times_ns = []
+    for _ in range(SYNCS):
+        with tempfile.TemporaryFile(dir=directory) as file:
+            file.write(os.urandom(size))
+            file.flush()
+            began_ns = time.monotonic_ns()
+            os.fdatasync(file.fileno())
+            times_ns.append(time.monotonic_ns() - began_ns)
+    return statistics.median(times_ns)
 
 
 class Measured(msgspec.Struct, frozen=True):

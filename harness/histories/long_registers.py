@@ -23,8 +23,8 @@ from harness.histories.reader import KEYS_IN_VALUES, Stream, peek
 from harness.histories.source import HEAD_BYTES
 from harness.record.results import CheckResult, Coverage
 
-_TYPES = {"invoke": 0, "ok": 1, "fail": 2, "info": 3}
 _INVOKE, _OK, _FAIL, _INFO = range(4)
+_TYPES = {"invoke": _INVOKE, "ok": _OK, "fail": _FAIL, "info": _INFO}
 
 
 class _Unsupported(Exception):
@@ -44,7 +44,7 @@ def check_registers(stream: Stream, init: Any, *, guessed: bool) -> CheckResult 
     ``init``: the initial value of every key. ``guessed``: the user did not name the model.
     """
     if len(stream.stored.parts[0].head) < HEAD_BYTES:
-        return None
+        return None  # a short history
     try:
         return _check(stream, init, guessed)
     except (_Unsupported, TypeError, ValueError, OverflowError):
@@ -55,7 +55,7 @@ def _check(stream: Stream, init: Any, guessed: bool) -> CheckResult | IllegalKey
     first, blocks = peek(stream.blocks())
     keys_requested = stream.given.key_field == "value"
     keys_detected = not keys_requested and stream.given.key_field is None and values_have_keys(first)
-    table = _Table(keys_requested or keys_detected, stream.task.clock == "time")
+    table = _Table(keys_in_values=keys_requested or keys_detected, by_time=stream.task.clock == "time")
     for block in blocks:
         if block.events:
             table.add(block.events)
@@ -64,21 +64,26 @@ def _check(stream: Stream, init: Any, guessed: bool) -> CheckResult | IllegalKey
         return None  # a failed operation may have happened after all
     if len(ambiguous(columns)):
         return None
-    notes = [*stream.task.notes, *([KEYS_IN_VALUES] if keys_detected else [])]
+    notes = list(stream.task.notes)
+    if keys_detected:
+        notes.append(KEYS_IN_VALUES)
     coverage = Coverage(int((columns.ret < NEVER).sum()), counts["operations"], "operations")
     finding = check_columns(columns).finding
     if finding is not None:
         part = table.only(finding.key)
-        part.notes, part.times_are_ns = notes, stream.task.clock == "time" and stream.task.in_ns
+        part.notes = notes
+        part.times_are_ns = table.by_time and stream.task.in_ns
         return IllegalKey(part, counts, coverage)
     sentence = f"{counts['operations']} operations have a legal order (zones)"
-    result = Result(True, sentence, "zones", stats=counts | ({"model_guessed": True} if guessed else {}))
+    if guessed:
+        counts["model_guessed"] = True
+    result = Result(True, sentence, "zones", stats=counts)
     checked = to_check_result(result, History([], notes=notes), Register(init))
     return replace(checked, coverage=coverage)
 
 
-def _numbers(found: Iterable[Any], count: int) -> Ints:
-    return np.fromiter(found, np.int64, count)
+def _numbers(values: Iterable[Any], count: int) -> Ints:
+    return np.fromiter(values, np.int64, count)
 
 
 def _numbered(values: list[Any]) -> tuple[Ints, dict[Any, int]]:
@@ -102,14 +107,16 @@ class _Paired(NamedTuple):
 class _Table:
     """The events of a history as columns. Raises _Unsupported for anything that needs the general path."""
 
-    def __init__(self, in_values: bool, by_time: bool) -> None:
-        self.in_values = in_values
+    def __init__(self, keys_in_values: bool, by_time: bool) -> None:
+        self.keys_in_values = keys_in_values
         self.by_time = by_time
+        # These five columns hold one array per block of events.
         self.kinds: list[Ints] = []
         self.writes: list[Any] = []
         self.processes: list[Ints] = []
         self.times: list[Ints] = []
         self.indices: list[Ints] = []
+        # These two hold one item per event.
         self.keys: list[Any] = []
         self.values: list[Any] = []
 
@@ -125,7 +132,7 @@ class _Table:
         if not self.by_time:
             _extend_ascending(self.indices, [event.index for event in events])
         values = [event.value for event in events]
-        if self.in_values:
+        if self.keys_in_values:
             keys, values = map(list, zip(*values, strict=True))  # raises ValueError unless each is a pair
             self.keys += keys
         else:
@@ -137,30 +144,37 @@ class _Table:
         and operation counts."""
         kinds = np.concatenate(self.kinds)
         processes = np.concatenate(self.processes)
-        if not {len(self.times), len(self.indices)} <= {0, len(self.kinds)} or (self.by_time and not self.times):
+        partly_filled = any(0 < len(column) < len(self.kinds) for column in (self.times, self.indices))
+        if partly_filled or (self.by_time and not self.times):
             raise _Unsupported  # only some events have a time or an index
         event_times = np.concatenate(self.times) if self.by_time else np.arange(len(kinds))
         invoked, ended = _pairs(kinds, processes)
-        values, value_of = _numbered(self.values)
-        if not {type(value) for value in value_of} <= {int, str, type(None)} or "" in value_of:
+        values, value_ids = _numbered(self.values)
+        if not {type(value) for value in value_ids} <= {int, str, type(None)} or "" in value_ids:
             raise _Unsupported
-        nil = value_of.setdefault(None, len(value_of))
-        initial_value = value_of.setdefault(init, len(value_of))
+        nil = value_ids.setdefault(None, len(value_ids))
+        initial_value = value_ids.setdefault(init, len(value_ids))
         is_write = np.concatenate(self.writes)
-        writes, completed = is_write[invoked], ended >= 0
+
+        # From here on, arrays have one item per operation.
+        writes = is_write[invoked]
+        completed = ended >= 0
         returned = np.where(completed, values[ended], nil)
         requested = values[invoked]
         outcome = np.where(completed, kinds[ended], _INFO)
-        if (writes & (outcome == _OK) & (returned != requested) & (returned != nil)).any():
+        succeeded = outcome == _OK
+        wrote_other_value = writes & succeeded & (returned != requested) & (returned != nil)
+        changed_function = completed & (writes != is_write[ended])
+        successful_reads = ~writes & succeeded
+        if wrote_other_value.any() or changed_function.any() or not successful_reads.any():
             raise _Unsupported
-        if not (~writes & (outcome == _OK)).any() or (completed & (writes != is_write[ended])).any():
-            raise _Unsupported
+
         happened = outcome != _FAIL
-        kept = happened & (writes | (outcome == _OK))
-        keys, key_of = _numbered([self.keys[at] for at in invoked.tolist()])
+        kept = happened & (writes | succeeded)
+        keys, key_ids = _numbered([self.keys[at] for at in invoked.tolist()])
         self.paired = _Paired(invoked, ended, outcome, writes, keys, event_times)
         value = np.where(writes, requested, returned)[kept]
-        cluster, key_of_cluster, initial = _clusters(keys[kept], value, len(key_of), len(value_of), initial_value)
+        cluster, key_of_cluster, initial = _clusters(keys[kept], value, len(key_ids), len(value_ids), initial_value)
         call = event_times[invoked][kept]
         base = int(call.min())
         columns = Columns(
@@ -207,10 +221,10 @@ def _extend_ascending(parts: list[Ints], numbers: list[Any]) -> None:
     """Add a block's times or indexes, if it has any, to the parts of their column. They must ascend."""
     if numbers[0] is None and numbers.count(None) == len(numbers):
         return
-    found = _numbers(numbers, len(numbers))
-    if (found[1:] < found[:-1]).any() or (parts and found[0] < parts[-1][-1]):
+    part = _numbers(numbers, len(numbers))
+    if (part[1:] < part[:-1]).any() or (parts and part[0] < parts[-1][-1]):
         raise _Unsupported
-    parts.append(found)
+    parts.append(part)
 
 
 def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
@@ -234,7 +248,7 @@ def _pairs(kinds: Ints, processes: Ints) -> tuple[Ints, Ints]:
 def _clusters(keys: Ints, values: Ints, key_count: int, value_count: int, initial_value: int) -> tuple[Ints, Ints, Any]:
     """Group operations by (key, value). Returns each operation's group, each group's key, and an initial-value mask."""
     starts = np.arange(key_count) * value_count + initial_value
-    found, numbers = np.unique(np.concatenate((starts, keys * value_count + values)), return_inverse=True)
-    initial = np.zeros(len(found), np.bool_)
+    groups, numbers = np.unique(np.concatenate((starts, keys * value_count + values)), return_inverse=True)
+    initial = np.zeros(len(groups), np.bool_)
     initial[numbers[:key_count]] = True
-    return numbers[key_count:], found // value_count, initial
+    return numbers[key_count:], groups // value_count, initial

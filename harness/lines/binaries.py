@@ -11,6 +11,7 @@ from functools import cache
 from pathlib import Path
 
 from elftools.common.exceptions import ELFError
+from elftools.elf.constants import P_FLAGS
 from elftools.elf.elffile import ELFFile
 from elftools.elf.sections import Section
 
@@ -26,6 +27,7 @@ UNSAFE = re.compile(rb"[\xcc\xcd\x9c]|\x0f[\x05\x31\xa2\x01\x34]|[\x66]?[\xf2\xf
 """Instructions that cannot be single-stepped: traps, pushf, system calls,
 REP-prefixed ones and those the tracer emulates."""
 DEBUG_FILES = "usr/lib/debug"
+_NOTE_HEADER_BYTES = 16
 
 
 class _Elf(ELFFile):
@@ -48,7 +50,7 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
     The table is empty if the file cannot be parsed, or if ``needs_debug`` and it has no debug information.
     """
     image = file.read_bytes()
-    name = "_".join(path.rpartition("/")[2].split())
+    name = "_".join(Path(path).name.split())
     try:
         elf = _Elf(image)
         debug = _debug_file(elf, path, root)
@@ -58,8 +60,10 @@ def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: boo
         cached = load_cached(key, LineTable)
         if cached is not None:
             return cached
-        found = go_routines(elf, image, own)
-        table = _assemble(key, name, _native_routines(elf, debug, name, own) if found is None else found, elf, image)
+        own_routines = go_routines(elf, image, own)
+        if own_routines is None:
+            own_routines = _native_routines(elf, debug, name, own)
+        table = _assemble(key, name, own_routines, elf, image)
     except Exception:  # a damaged or unusual binary must still run
         return EMPTY
     store_cached(key, table, len(table.outline.lines))
@@ -92,7 +96,7 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
         return elf
     note = elf.get_section_by_name(".note.gnu.build-id")
     if note is not None:
-        build = note.data()[16:].hex()
+        build = note.data()[_NOTE_HEADER_BYTES:].hex()
         for base in (root, Path("/")):
             with suppress(OSError):
                 return _Elf(resolve_in(base, f"{DEBUG_FILES}/.build-id/{build[:2]}/{build[2:]}.debug").read_bytes())
@@ -110,21 +114,21 @@ def _debug_file(elf: ELFFile, path: str, root: Path) -> ELFFile | None:
 def _native_routines(elf: ELFFile, debug: ELFFile | None, name: str, own: OwnCode) -> list[Routine]:
     """The functions that ``own`` selects, with their lines.
     Without debug information, each has only line 0, its entry."""
-    found = routines(elf, debug or elf, name)
+    all_routines = routines(elf, debug or elf, name)
     if debug is not None:
         with suppress(Exception):
-            dwarf.add_lines(debug, found, cache(own.has_file))
-    if not any(routine.lines for routine in found) and own.has_file(name, default=True):
-        for routine in found:
+            dwarf.add_lines(debug, all_routines, cache(own.has_file))
+    if not any(routine.lines for routine in all_routines) and own.has_file(name, default=True):
+        for routine in all_routines:
             if routine.is_entry and own.has_file(routine.name, default=not GENERIC_NAME.match(routine.name)):
                 routine.lines[name, 0] = routine.address
-    return [routine for routine in found if routine.lines]
+    return [routine for routine in all_routines if routine.lines]
 
 
-def _assemble(key: str, name: str, found: list[Routine], elf: ELFFile, image: bytes) -> LineTable:
-    code = [
-        (one["p_vaddr"], one["p_filesz"], one["p_offset"]) for one in elf.iter_segments("PT_LOAD") if one["p_flags"] & 1
-    ]
+def _assemble(key: str, name: str, own_routines: list[Routine], elf: ELFFile, image: bytes) -> LineTable:
+    """Number the routines' files, functions and lines, and find the file offsets of their breakpoints."""
+    executable = (segment for segment in elf.iter_segments("PT_LOAD") if segment["p_flags"] & P_FLAGS.PF_X)
+    code = [(segment["p_vaddr"], segment["p_filesz"], segment["p_offset"]) for segment in executable]
 
     def offsets(address: int) -> list[int]:
         """The address's file offset; empty if no breakpoint can be set there."""
@@ -132,27 +136,34 @@ def _assemble(key: str, name: str, found: list[Routine], elf: ELFFile, image: by
         return [offset for offset in inside if not UNSAFE.match(image, offset)]
 
     sizes: dict[str, int] = defaultdict(int)
+    # Inlining copies a line to several offsets. The key is (path, line number, function).
     copies: dict[tuple[str, int, str], list[int]] = defaultdict(list)
-    enclosing = _enclosing_functions(found)
-    for routine in found:
+    enclosing = _enclosing_functions(own_routines)
+    for routine in own_routines:
         sizes[routine.name] += routine.size
         for (path, number), address in routine.lines.items():
             function = enclosing.get((path, number), f"(inlined:{Path(path).name})") if number else routine.name
             for offset in offsets(address):
                 copies[path, number, function].append(offset)
+
     files = {path: index for index, path in enumerate(sorted({path for path, _, _ in copies}))}
-    functions = {one: index for index, one in enumerate(dict.fromkeys([*sizes, *(one for _, _, one in copies)]))}
-    lines, lines_at = [], defaultdict(list)
+    function_names = dict.fromkeys([*sizes, *(function for _, _, function in copies)])
+    functions = {function: index for index, function in enumerate(function_names)}
+    lines = []
+    lines_at = defaultdict(list)
     for index, ((path, number, function), line_offsets) in enumerate(sorted(copies.items())):
         lines.append(Line(files[path], number, functions[function]))
         for offset in line_offsets:
             lines_at[offset].append(index)
-    entries = {offset: functions[one.name] for one in found if one.is_entry for offset in offsets(one.address)}
+
+    callable_routines = (routine for routine in own_routines if routine.is_entry)
+    entries = {offset: functions[routine.name] for routine in callable_routines for offset in offsets(routine.address)}
     outline = Outline(name, list(files), [Function(function, sizes[function]) for function in functions], lines)
-    return LineTable(key, outline, dict(lines_at), entries, {offset: image[offset] for offset in (*lines_at, *entries)})
+    original_bytes = {offset: image[offset] for offset in (*lines_at, *entries)}
+    return LineTable(key, outline, dict(lines_at), entries, original_bytes)
 
 
-def _enclosing_functions(found: list[Routine]) -> dict[tuple[str, int], str]:
+def _enclosing_functions(own_routines: list[Routine]) -> dict[tuple[str, int], str]:
     """Map each line to the function that defines it: of the functions with code for that line,
     the one starting nearest above.
 
@@ -160,12 +171,13 @@ def _enclosing_functions(found: list[Routine]) -> dict[tuple[str, int], str]:
     function into which the candidate function was not inlined.
     """
     containers: dict[tuple[str, int], set[str]] = defaultdict(set)
-    for routine in found:
+    for routine in own_routines:
         for line in routine.lines:
             containers[line].add(routine.name)
-    starts = {item.name: next(iter(item.lines)) for item in found if item.is_entry}
+    starts = {routine.name: next(iter(routine.lines)) for routine in own_routines if routine.is_entry}
     enclosing: dict[tuple[str, int], str] = {}
-    for routine in sorted((item for item in found if item.name in starts), key=lambda one: starts[one.name]):
+    with_start = (routine for routine in own_routines if routine.name in starts)
+    for routine in sorted(with_start, key=lambda routine: starts[routine.name]):
         source_file, first = starts[routine.name]
         body = sorted((file, number) for file, number in routine.lines if file == source_file and number >= first > 0)
         inliners = {routine.name}.union(*(containers[line] for line in body[:2]))

@@ -20,15 +20,28 @@ from elftools.elf.elffile import ELFFile
 from harness.lines.symbols import Routine
 
 Row = tuple[int, int, int]
-COPY, ADVANCE_PC, ADVANCE_LINE, SET_FILE, _, NEGATE_STATEMENT, _, CONST_ADD_PC, FIXED_ADVANCE_PC = range(1, 10)
+"""(address, file number, line number). A plain tuple, because there are millions."""
+
+# The standard opcodes of a line program
+COPY = 1
+ADVANCE_PC = 2
+ADVANCE_LINE = 3
+SET_FILE = 4
+NEGATE_STATEMENT = 6
+CONST_ADD_PC = 8
+FIXED_ADVANCE_PC = 9
+# The prefix of extended opcodes, and those opcodes
+EXTENDED = 0
 END_SEQUENCE = 1
 SET_ADDRESS = 2
+
 INLINED_CALLS_BYTES = 3 << 20
 """How much of a binary's debug information is searched for inlined calls. pyelftools needs seconds for each
 megabyte."""
 
 
 def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], bool]) -> None:
+    """Fill in each routine's ``lines``, for the source files that ``is_own`` selects."""
     starts = [routine.address for routine in routines]
 
     def routine_at(address: int) -> Routine | None:
@@ -36,22 +49,25 @@ def add_lines(debug: ELFFile, routines: list[Routine], is_own: Callable[[str], b
         return routine if 0 <= address - routine.address < routine.size else None
 
     dwarf = debug.get_dwarf_info(relocate_dwarf_sections=False, follow_links=False)
-    found: list[tuple[int, str, int]] = []
+    locations: list[tuple[int, str, int]] = []
     bytes_left = INLINED_CALLS_BYTES
     for unit in dwarf.iter_CUs():
         top = unit.get_top_DIE()
         directory, name, producer = (_text(_value(top, key)) for key in ("comp_dir", "name", "producer"))
-        if not is_own(_joined(directory, name)) or (program := dwarf.line_program_for_CU(unit)) is None:
+        if not is_own(_joined(directory, name)):
+            continue
+        program = dwarf.line_program_for_CU(unit)
+        if program is None:
             continue
         files = {number: path for number, path in _files(program, directory) if is_own(path)}
         # Skip the rows of code that the linker discarded, which it leaves in the table with addresses near 0.
-        rows = [row for start, some in sequences(program) if routine_at(start) for row in some]
+        rows = [row for start, sequence in sequences(program) if routine_at(start) for row in sequence]
         if files and not producer.startswith("GNU") and unit.size <= bytes_left:
             bytes_left -= unit.size
             statements = {address for address, _, _ in rows}
-            rows += [row for row in _inlined_calls(unit) if row[0] in statements]
-        found += [(address, files[file], line) for address, file, line in rows if line and file in files]
-    for address, path, line in sorted(found, key=itemgetter(0)):
+            rows += [(address, file, line) for address, file, line in _inlined_calls(unit) if address in statements]
+        locations += [(address, files[file], line) for address, file, line in rows if line and file in files]
+    for address, path, line in sorted(locations, key=itemgetter(0)):
         if routine := routine_at(address):
             routine.lines.setdefault((path, line), address)
 
@@ -61,15 +77,19 @@ def _inlined_calls(unit: CompileUnit) -> Iterator[Row]:
     lists = unit.dwarfinfo.range_lists()
     unit_base = _value(unit.get_top_DIE(), "low_pc") or 0
     for entry in unit.iter_DIEs():
-        if entry.tag == "DW_TAG_inlined_subroutine":
-            address, base = _value(entry, "low_pc"), unit_base
-            if lists is not None and (offset := _value(entry, "ranges")) is not None:
-                for one in lists.get_range_list_at_offset(offset, unit):
-                    if isinstance(one, RangeEntry):
-                        address = one.begin_offset + (0 if one.is_absolute else base)
-                        break
-                    base = one.base_address
-            yield address, _value(entry, "call_file"), _value(entry, "call_line")
+        if entry.tag != "DW_TAG_inlined_subroutine":
+            continue
+        address = _value(entry, "low_pc")
+        ranges_offset = _value(entry, "ranges")
+        if lists is not None and ranges_offset is not None:
+            # The call's code is scattered. Take the start of its first range.
+            base = unit_base
+            for item in lists.get_range_list_at_offset(ranges_offset, unit):
+                if isinstance(item, RangeEntry):
+                    address = item.begin_offset + (0 if item.is_absolute else base)
+                    break
+                base = item.base_address
+        yield address, _value(entry, "call_file"), _value(entry, "call_line")
 
 
 def _value(entry: DIE, attribute: str) -> Any:
@@ -89,8 +109,9 @@ def _joined(*parts: str) -> str:
 
 
 def _files(program: LineProgram, directory: str) -> Iterator[tuple[int, str]]:
+    """Yield the number and the path of each source file. ``directory``: where the unit was compiled."""
     first = 0 if program["version"] >= 5 else 1  # before version 5, number 0 is implicit
-    directories = [""] * first + [_text(one) for one in program["include_directory"]]
+    directories = [""] * first + [_text(name) for name in program["include_directory"]]
     for number, entry in enumerate(program["file_entry"], first):
         base = "" if entry["dir_index"] == first == 0 else directory
         yield number, _joined(base, directories[entry["dir_index"]], _text(entry["name"]))
@@ -132,7 +153,7 @@ class _LineMachine:
                     self.line += self._line_base + line_step
                 if self.is_statement:
                     rows.append((self.address, self.file, self.line))
-            elif opcode != 0:
+            elif opcode != EXTENDED:
                 self._run_standard(opcode)
             else:
                 extended, *operand = (next(self._code) for _ in range(leb128(self._code)))
@@ -163,9 +184,12 @@ class _LineMachine:
 
 
 def leb128(data: Iterator[int], signed: bool = False) -> int:
+    """Read a variable-length integer: seven bits a byte, the lowest first. The top bit says that more follow."""
     value = shift = 0
     for byte in data:
-        value, shift = value | (byte & 127) << shift, shift + 7
-        if byte < 128:
-            return value - (1 << shift) if signed and byte & 64 else value
+        value |= (byte & 0x7F) << shift
+        shift += 7
+        if not byte & 0x80:
+            is_negative = signed and byte & 0x40
+            return value - (1 << shift) if is_negative else value
     raise ValueError("a number is cut off")

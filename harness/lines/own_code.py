@@ -1,44 +1,62 @@
 """Choose the system's *own* code: everything but its runtime, its standard library and general-purpose libraries."""
 
 import re
+from posixpath import basename
 from typing import NamedTuple
 
 CORE = re.compile(
-    r"raft|paxos|consensus|dragonboat|memberlist|/serf\b|gossip|dqlite|galera|wsrep|bolt|pebble|badger|leveldb|rocksdb|lmdb"
-    r"|\b(wal|sled|redb)\b"
+    r"raft|paxos|consensus|dragonboat|memberlist|/serf\b|gossip|dqlite|galera|wsrep"
+    r"|bolt|pebble|badger|leveldb|rocksdb|lmdb|\b(wal|sled|redb)\b"
 )
 """Replication and storage libraries, which count as part of any program that uses them."""
 TOOLS = re.compile(
-    r"(python|pypy|java|node|nodejs|bun|deno|ruby|perl|php|lua|luajit|tclsh|dotnet|beam|erl|epmd|inet_gethost|jspawnhelper"
-    r"|(ba|da|z|k|a)?sh|busybox|coreutils|env|tini|dumb-init|docker-init|gosu|su-exec|setpriv|su|runuser|nice|nohup|stdbuf"
-    r"|timeout|flock|setsid|sleep|cat|cp|mv|rm|ln|ls|mkdir|mktemp|chmod|chown|touch|stat|sync|find|xargs|grep|sed|[gm]?awk"
-    r"|cut|tr|head|tail|tee|wc|sort|expr|seq|date|id|uname|hostname|dirname|basename|readlink|realpath|getconf|getent|locale"
-    r"|df|du|dd|ps|ss|ip|lsof|tar|gzip|rsync|socat|curl|openssl|logger|echo|printf|test|true|false|ld)(-?\d[\w.]*|[._]\w+|exec)?"
+    # Language runtimes and their helpers
+    r"(python|pypy|java|node|nodejs|bun|deno|ruby|perl|php|lua|luajit|tclsh|dotnet"
+    r"|beam|erl|epmd|inet_gethost|jspawnhelper"
+    # Shells and wrappers
+    r"|(ba|da|z|k|a)?sh|busybox|coreutils|env|tini|dumb-init|docker-init|gosu|su-exec|setpriv|su|runuser"
+    r"|nice|nohup|stdbuf|timeout|flock|setsid"
+    # Utilities
+    r"|sleep|cat|cp|mv|rm|ln|ls|mkdir|mktemp|chmod|chown|touch|stat|sync|find|xargs|grep|sed|[gm]?awk"
+    r"|cut|tr|head|tail|tee|wc|sort|expr|seq|date|id|uname|hostname|dirname|basename|readlink|realpath"
+    r"|getconf|getent|locale|df|du|dd|ps|ss|ip|lsof|tar|gzip|rsync|socat|curl|openssl|logger"
+    r"|echo|printf|test|true|false|ld)"
+    # An optional suffix, as in python3.11, beam.smp or erlexec
+    r"(-?\d[\w.]*|[._]\w+|exec)?"
 )
 """Interpreters, and the utilities that startup scripts commonly call."""
 GENERIC = re.compile(
-    r"^/usr/(local/)?include/|/include/c\+\+/|/lib/(gcc|clang|llvm)|/sysroot/|sysdeps/|/libgcc/|/libsanitizer/|/compiler-rt/"
+    # C and C++ toolchains
+    r"^/usr/(local/)?include/|/include/c\+\+/|/lib/(gcc|clang|llvm)|/sysroot/|sysdeps/"
+    r"|/libgcc/|/libsanitizer/|/compiler-rt/"
+    # Rust
     r"|^/rustc/|^/rust/deps/|/rustlib/|^library/(std|core|alloc)/|/\.?cargo/(registry|git)/"
+    # Vendored code
     r"|(^|/)(_?deps|vendor|third[-_]?party|3rdparty|external|extern|contrib)/"
-    r"|^lib(stdc\+\+|c\+\+|gcc_s|\w+san|c|m|pthread|ssl|crypto|z|jemalloc|tcmalloc|grpc|protobuf|absl|boost|s?pd?log|glog)[-._+]"
+    # Shared libraries
+    r"|^lib(stdc\+\+|c\+\+|gcc_s|\w+san|c|m|pthread|ssl|crypto|z|jemalloc|tcmalloc"
+    r"|grpc|protobuf|absl|boost|s?pd?log|glog)[-._+]"
+    # Go
     r"|^(golang\.org|google\.golang\.org|go\.uber\.org|go\.opentelemetry\.io|gopkg\.in|k8s\.io)/"
-    r"|^github\.com/.*(grpc|protobuf|msgpack|json|yaml|toml|codec|prometheus|metrics|hclog|logrus|zerolog|cobra|pflag|errors"
-    r"|color|isatty|uuid|websocket|reflect|compress|hash\b|radix|lru)"
+    r"|^github\.com/.*(grpc|protobuf|msgpack|json|yaml|toml|codec|prometheus|metrics|hclog|logrus|zerolog"
+    r"|cobra|pflag|errors|color|isatty|uuid|websocket|reflect|compress|hash\b|radix|lru)"
 )
 """Source paths, library names and Go packages of runtimes and general-purpose libraries."""
 GENERIC_NAME = re.compile(
-    r"[<&]*(_|(std|core|alloc|tokio|futures|mio|serde|hashbrown|gimli|addr2line|miniz_oxide|rustc_demangle|tracing|log|regex"
-    r"|hyper|h2|tonic|prost|boost|absl|grpc|google|fmt|spdlog)(_\w+)?::)|(frame_dummy|(de)?register_tm_clones)$"
+    r"[<&]*(_|(std|core|alloc|tokio|futures|mio|serde|hashbrown|gimli|addr2line|miniz_oxide|rustc_demangle"
+    r"|tracing|log|regex|hyper|h2|tonic|prost|boost|absl|grpc|google|fmt|spdlog)(_\w+)?::)"
+    r"|(frame_dummy|(de)?register_tm_clones)$"
 )
 """Like ``GENERIC``, but for function names. It is used if there is no debug information."""
 GENERIC_CLASS = re.compile(
-    r"^(javax?|jakarta|jdk|sun|com/sun|scala|kotlinx?|clojure|groovy|jline|joptsimple|picocli|javassist|okhttp3|okio|oshi)/"
+    r"^(javax?|jakarta|jdk|sun|com/sun|scala|kotlinx?|clojure|groovy"
+    r"|jline|joptsimple|picocli|javassist|okhttp3|okio|oshi)/"
     r"|(^|/)(shaded?|third_?party|repackaged|ch/qos|it/unimi|net/(bytebuddy|jpountz|sourceforge)"
     r"|com/(google|fasterxml|codahale|yammer|lmax|typesafe|esotericsoftware|carrotsearch|github/(benmanes|luben))"
     r"|io/(netty|grpc|perfmark|prometheus|micrometer|dropwizard|opentelemetry|reactivex|vertx|quarkus)"
     r"|org/apache/(commons|log4j|logging|http|hc|thrift|avro|jute|yetus|tomcat|catalina|coyote)"
-    r"|org/(slf4j|eclipse/(jetty|jdt|collections)|glassfish|springframework|xerial|yaml|json|joda|jline|antlr|objectweb"
-    r"|jacoco|jctools|bouncycastle|codehaus|HdrHistogram|github/jamm))/"
+    r"|org/(slf4j|eclipse/(jetty|jdt|collections)|glassfish|springframework|xerial|yaml|json|joda|jline|antlr"
+    r"|objectweb|jacoco|jctools|bouncycastle|codehaus|HdrHistogram|github/jamm))/"
 )
 """The packages of JVM languages and of general-purpose libraries."""
 GENERATED = re.compile(r"\.pb(\.\w+)+$|^<autogenerated>$|_cgo_|\.s$")
@@ -58,16 +76,17 @@ class OwnCode(NamedTuple):
 
     def has_program(self, path: str) -> bool:
         directory, _, name = path.rpartition("/")
-        return self.includes(name) or not (TOOLS.fullmatch(name) and re.search(r"/(s?bin|lib(exec)?)(/|$)", directory))
+        is_installed_tool = TOOLS.fullmatch(name) and re.search(r"/(s?bin|lib(exec)?)(/|$)", directory)
+        return self.includes(name) or not is_installed_tool
 
     def has_library(self, path: str, program: str) -> bool | None:
         """Whether the library is own code. None: only if it has debug information, a sign that it was built locally."""
-        name = path.rpartition("/")[2]
+        name = basename(path)
         if self.includes(name):
             return True
         if not self.has_program(program) or GENERIC.search(name):
             return False
-        project = re.split(r"[-_.]", program.rpartition("/")[2])[0]
+        project = re.split(r"[-_.]", basename(program))[0]  # "redis" for redis-server
         if CORE.search(name) or re.match(rf"lib{re.escape(project)}[-_.]", name):
             return True
         return False if path.startswith(("/lib", "/usr/lib")) else None
@@ -89,8 +108,8 @@ class OwnCode(NamedTuple):
 def is_generic(path: str) -> bool:
     """Whether a path is general-purpose code. A ``CORE`` name makes an exception only if it comes after the generic
     directory: /src/vendor/raft is not generic, but /src/raft/vendor/zlib is."""
-    found = GENERIC.search(path)
-    return found is not None and (path.startswith("github.com") or not CORE.search(path, found.start()))
+    match = GENERIC.search(path)
+    return match is not None and (path.startswith("github.com") or not CORE.search(path, match.start()))
 
 
 def own_go_packages(packages: dict[str, int], main: list[str]) -> set[str]:

@@ -11,9 +11,19 @@ from itertools import pairwise
 
 from elftools.elf.elffile import ELFFile
 
-_FUNCTION = 2
+_FUNCTION = 2  # STT_FUNC
+_TYPE_MASK = 0xF
+_SYMBOL_FORMAT = "<IBxHQQ"  # Elf64_Sym
 _load = cache(ctypes.CDLL)
 _USUAL_FRAME_HEADER = b"\x01\x1b\x03\x3b"
+"""The start of an .eh_frame_hdr whose table has pairs of 32-bit offsets: to a function, and to its unwinding entry."""
+_FRAME_COUNT_OFFSET = 8
+_FRAME_TABLE_OFFSET = 12
+_FRAME_ENTRY = struct.Struct("<ii")
+_BEFORE_COMPILER_SUFFIX = re.compile(r"(?=\.(?:cold|part|isra|constprop|lto_priv|llvm)\b)|$")
+_LEGACY_RUST_SYMBOL = re.compile(r"_ZN.*17h[0-9a-f]{16}E")
+_CPP_DECORATION = re.compile(r"(?<!operator)(<[^<>]*>|\([^()]*\)( const)?|\[abi:\w+\])")
+"""Innermost template arguments, parameters and ABI tags."""
 _RUST_ESCAPES = {"$LT$": "<", "$GT$": ">", "$RF$": "&", "$C$": ",", "$LP$": "(", "$RP$": ")", "$BP$": "*", "..": "::"}
 
 
@@ -31,26 +41,27 @@ class Routine:
 def function_symbols(elf: ELFFile, table: str) -> Iterator[tuple[str, int, int]]:
     """Yield (name, address, size) of each function. pyelftools' own iterator is too slow for large programs."""
     section = elf.get_section_by_name(table)
-    if section is not None and section["sh_type"] != "SHT_NOBITS":
-        names = elf.get_section(section["sh_link"]).data()
-        for name, kind, defined_in, address, size in struct.iter_unpack("<IBxHQQ", section.data()):
-            if kind & 15 == _FUNCTION and defined_in and size:
-                yield names[name : names.index(0, name)].decode(errors="replace"), address, size
+    if section is None or section["sh_type"] == "SHT_NOBITS":
+        return
+    names = elf.get_section(section["sh_link"]).data()
+    for name_start, info, defined_in, address, size in struct.iter_unpack(_SYMBOL_FORMAT, section.data()):
+        if info & _TYPE_MASK == _FUNCTION and defined_in and size:
+            name_end = names.index(0, name_start)
+            yield names[name_start:name_end].decode(errors="replace"), address, size
 
 
 def routines(elf: ELFFile, debug: ELFFile, program: str) -> list[Routine]:
     """Sorted by address. A function without a symbol is named after its address, such as ``server+0x1a2b0``."""
     symbols = [*function_symbols(debug, ".symtab")] or [*function_symbols(elf, ".symtab")]
-    found = {}
+    by_address = {}
     if not symbols:
         symbols = [*function_symbols(elf, ".dynsym")]
-        found = {
-            start: Routine(f"{program}+{start:#x}", start, end - start) for start, end in _ranges_from_unwind_table(elf)
-        }
-    for symbol, address, size in sorted(symbols, key=lambda one: -len(one[0])):  # the shortest alias wins
-        name, suffix = re.split(r"(?=\.(?:cold|part|isra|constprop|lto_priv|llvm)\b)|$", symbol, maxsplit=1)
-        found[address] = Routine(demangled(name), address, size, not re.search("cold|part", suffix))
-    return [found[address] for address in sorted(found)]
+        for start, end in _ranges_from_unwind_table(elf):
+            by_address[start] = Routine(f"{program}+{start:#x}", start, end - start)
+    for symbol, address, size in sorted(symbols, key=lambda entry: -len(entry[0])):  # the shortest alias wins
+        name, suffix = _BEFORE_COMPILER_SUFFIX.split(symbol, maxsplit=1)
+        by_address[address] = Routine(demangled(name), address, size, is_entry=not re.search("cold|part", suffix))
+    return [by_address[address] for address in sorted(by_address)]
 
 
 def _ranges_from_unwind_table(elf: ELFFile) -> Iterator[tuple[int, int]]:
@@ -62,36 +73,54 @@ def _ranges_from_unwind_table(elf: ELFFile) -> Iterator[tuple[int, int]]:
     if data.startswith(_USUAL_FRAME_HEADER):
         first = text["sh_addr"]
         end = text["sh_addr"] + text["sh_size"]
-        (count,) = struct.unpack_from("<I", data, 8)
-        starts = (header["sh_addr"] + start for start, _ in struct.iter_unpack("<ii", data[12 : 12 + 8 * count]))
-        yield from pairwise([*(start for start in starts if first <= start < end), end])
+        (count,) = struct.unpack_from("<I", data, _FRAME_COUNT_OFFSET)
+        table = data[_FRAME_TABLE_OFFSET : _FRAME_TABLE_OFFSET + count * _FRAME_ENTRY.size]
+        starts = (header["sh_addr"] + offset for offset, _ in _FRAME_ENTRY.iter_unpack(table))
+        starts_in_text = [start for start in starts if first <= start < end]
+        yield from pairwise([*starts_in_text, end])
 
 
 def demangled(symbol: str) -> str:
     """Demangle a C++ or Rust symbol to its qualified name, without spaces, parameters or hashes."""
     if symbol.startswith("_R"):
         return "::".join(_identifiers(symbol)) or symbol
-    if re.fullmatch(r"_ZN.*17h[0-9a-f]{16}E", symbol):
-        name = "::".join(part.removeprefix("_") if part[:2] == "_$" else part for part in _identifiers(symbol)[:-1])
-        name = re.sub(r"\$\w\w?\$|\.\.", lambda found: _RUST_ESCAPES.get(found[0], found[0]), name)
-        return re.sub(r"\$u([0-9a-f]{2})\$", lambda found: chr(int(found[1], 16)), name).replace(" ", "_")
+    if _LEGACY_RUST_SYMBOL.fullmatch(symbol):
+        return _legacy_rust_name(symbol)
     if symbol.startswith("_Z"):
-        with suppress(OSError):
-            name = _demangled_cpp(symbol).replace("(anonymous namespace)::", "").replace("operator ", "operator_")
-            while (shorter := re.sub(r"(?<!operator)(<[^<>]*>|\([^()]*\)( const)?|\[abi:\w+\])", "", name)) != name:
-                name = shorter
-            return name.rstrip(" &").rpartition(" ")[2] or symbol
+        with suppress(OSError):  # libstdc++ may not be installed
+            return _cpp_name(symbol) or symbol
     return symbol
+
+
+def _legacy_rust_name(symbol: str) -> str:
+    parts = _identifiers(symbol)[:-1]  # the last one is a hash
+    name = "::".join(part.removeprefix("_") if part.startswith("_$") else part for part in parts)
+    name = re.sub(r"\$\w\w?\$|\.\.", lambda escape: _RUST_ESCAPES.get(escape[0], escape[0]), name)
+    name = re.sub(r"\$u(?P<code>[0-9a-f]{2})\$", lambda escape: chr(int(escape["code"], 16)), name)
+    return name.replace(" ", "_")
+
+
+def _cpp_name(symbol: str) -> str:
+    name = _demangled_cpp(symbol).replace("(anonymous namespace)::", "").replace("operator ", "operator_")
+    while _CPP_DECORATION.search(name):
+        name = _CPP_DECORATION.sub("", name)
+    _return_type, _, name = name.rstrip(" &").rpartition(" ")
+    return name
 
 
 def _identifiers(symbol: str) -> list[str]:
     """The length-prefixed identifiers in a mangled Rust symbol."""
-    token = re.compile(r"[sB][0-9a-zA-Z]*_|([1-9]\d*)_?" if symbol.startswith("_R") else r"([1-9]\d*)")
-    names, position = [], 2
-    while found := token.search(symbol, position):
-        position = found.end() + int(found[1] or 0)
-        if found[1]:
-            names.append(symbol[found.end() : position])
+    pattern = r"(?P<length>[1-9]\d*)"
+    if symbol.startswith("_R"):
+        pattern = rf"[sB][0-9a-zA-Z]*_|{pattern}_?"  # skip disambiguators and back references
+    token = re.compile(pattern)
+    names = []
+    position = len("_R")
+    while match := token.search(symbol, position):
+        position = match.end()
+        if match["length"]:
+            position += int(match["length"])
+            names.append(symbol[match.end() : position])
     return names
 
 

@@ -11,18 +11,19 @@ def neighbours(topology: str, names: Sequence[str]) -> dict[str, list[str]]:
     count = len(names)
     links: set[tuple[int, int]] = set()
     if topology == "total":
-        links = {(one, other) for one in range(count) for other in range(one)}
+        links = {(node, other) for node in range(count) for other in range(node)}
     elif topology == "line":
-        links = {(one, one - 1) for one in range(1, count)}
+        links = {(node, node - 1) for node in range(1, count)}
     elif topology.startswith("tree"):
-        children = int(topology[4:] or 2)
-        links = {(one, (one - 1) // children) for one in range(1, count)}
+        children = int(topology.removeprefix("tree") or 2)
+        links = {(node, (node - 1) // children) for node in range(1, count)}
     else:
         width = math.isqrt(count - 1) + 1 if count else 1
-        links = {(one, one - width) for one in range(width, count)}
-        links |= {(one, one - 1) for one in range(1, count) if one % width}
-    both = links | {(other, one) for one, other in links}
+        vertical = {(node, node - width) for node in range(width, count)}
+        horizontal = {(node, node - 1) for node in range(1, count) if node % width}
+        links = vertical | horizontal
+    both = links | {(other, node) for node, other in links}
     by_name: dict[str, list[str]] = {name: [] for name in names}
-    for one, other in sorted(both):
-        by_name[names[one]].append(names[other])
+    for node, other in sorted(both):
+        by_name[names[node]].append(names[other])
     return by_name

@@ -110,11 +110,11 @@ def partition(
     ring = sample(draw, sorted(view.id for view in voters(agents)), len(agents))
     if shape == "bridge" and ring[:1] == [leader]:
         ring.append(ring.pop(0))
-    side_of: dict[int, list[int]] = {one: [one] for one in ring}
-    for one in ids:
-        if one not in side_of and ring:
-            sides = ring[1:] if one == leader and shape == "bridge" else ring
-            side_of[choice(draw, sides or ring)].append(one)
+    side_of = {voter: [voter] for voter in ring}  # each voter, and the non-voters that share its side
+    for node in ids:
+        if node not in side_of and ring:
+            sides = ring[1:] if node == leader and shape == "bridge" else ring
+            side_of[choice(draw, sides or ring)].append(node)
     reaches, groups = _reachable(shape, ring, draw)
     links: list[Link] = []
     for near, far in permutations(ring, 2):
@@ -122,7 +122,7 @@ def partition(
             links += [(source, target) for target in side_of[near] for source in side_of[far]]
 
     def with_non_voters(group: list[int]) -> list[int]:
-        return sorted(one for voter in group for one in side_of[voter])
+        return sorted(node for voter in group for node in side_of[voter])
 
     return links, [with_non_voters(group) for group in groups]
 
@@ -132,7 +132,7 @@ def _cut_off(
 ) -> tuple[list[Link], list[list[int]]]:
     """The links and groups of the shapes ``isolate`` and ``one_way``."""
     each_alone = inside == ids
-    outside = [one for one in ids if each_alone or one not in inside]
+    outside = [node for node in ids if each_alone or node not in inside]
     if clients:
         outside.append(CLIENTS)
     outward = [(near, far) for near, far in product(inside, outside) if far != near]
@@ -140,7 +140,7 @@ def _cut_off(
     if shape == "one_way":
         links = inward if direction == "deaf" else outward
         return links, [inside]
-    groups = [[one] for one in ids] if each_alone else [inside]
+    groups = [[node] for node in ids] if each_alone else [inside]
     return list(dict.fromkeys(inward + outward)), groups
 
 
@@ -151,7 +151,9 @@ def _reachable(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[i
         # Each voter reaches a different majority: its neighbours on a circle.
         size = majority_size(count)
         before = (size - 1) // 2
-        near = {one: {ring[(index - before + step) % count] for step in range(size)} for index, one in enumerate(ring)}
+        near = {}
+        for index, voter in enumerate(ring):
+            near[voter] = {ring[(index - before + step) % count] for step in range(size)}
         return near, [list(ring)]
     bridge = ring[:1] if shape == "bridge" else []
     rest = ring[len(bridge) :]
@@ -160,7 +162,7 @@ def _reachable(shape: str, ring: list[int], draw: Draw) -> tuple[dict[int, set[i
     else:
         size = len(rest) // 2 if draw() < 0.5 else (len(rest) + 1) // 2
     groups = [group for group in (rest[:size], rest[size:]) if group]
-    reaches = {one: set(ring) for one in bridge}
+    reaches = {voter: set(ring) for voter in bridge}
     for group in groups:
-        reaches |= {one: {*group, *bridge} for one in group}
+        reaches |= {voter: {*group, *bridge} for voter in group}
     return reaches, [[*group, *bridge] for group in groups]

@@ -24,37 +24,37 @@ def _dependencies_of(classes: tuple[type, ...]) -> list[str]:
     """The statements that the classes depend on, transitively, plus all statements that bind no name, in file order."""
     module = sys.modules[classes[0].__module__]
     lines = linecache.getlines(str(module.__file__))
-    statements = [one for one in ast.parse("".join(lines)).body if not _is_docstring_or_import(one)]
+    statements = [node for node in ast.parse("".join(lines)).body if not _is_docstring_or_import(node)]
     names = {name for name, value in vars(module).items() if value in classes}
-    own = [one for one in statements if isinstance(one, ast.ClassDef) and one.name in names]
+    own = [node for node in statements if isinstance(node, ast.ClassDef) and node.name in names]
     needed: list[ast.stmt] = []
-    more = [one for one in statements if not _bound(one)]
+    more = [node for node in statements if not _bound(node)]
     while more or not needed:
         needed += more
         names = names.union(*map(_used, more))
-        more = [one for one in statements if one not in needed and names & _bound(one)]
-    dependencies = [one for one in statements if one in needed and one not in own]
-    return ["".join(lines[_first_line(one) - 1 : one.end_lineno]) for one in dependencies]
+        more = [node for node in statements if node not in needed and names & _bound(node)]
+    dependencies = [node for node in statements if node in needed and node not in own]
+    return ["".join(lines[_first_line(node) - 1 : node.end_lineno]) for node in dependencies]
 
 
-def _is_docstring_or_import(one: ast.stmt) -> bool:
-    docstring = isinstance(one, ast.Expr) and isinstance(one.value, ast.Constant)
-    return docstring or isinstance(one, ast.Import | ast.ImportFrom)
+def _is_docstring_or_import(node: ast.stmt) -> bool:
+    docstring = isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
+    return docstring or isinstance(node, ast.Import | ast.ImportFrom)
 
 
-def _bound(one: ast.stmt) -> set[str]:
+def _bound(node: ast.stmt) -> set[str]:
     """The names that a definition or an assignment binds."""
-    if isinstance(one, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
-        return {one.name}
-    if not isinstance(one, ast.Assign | ast.AnnAssign):
+    if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+        return {node.name}
+    if not isinstance(node, ast.Assign | ast.AnnAssign):
         return set()
-    return {part.id for part in ast.walk(one) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store)}
+    return {part.id for part in ast.walk(node) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store)}
 
 
-def _used(one: ast.stmt) -> set[str]:
-    return {part.id for part in ast.walk(one) if isinstance(part, ast.Name)}
+def _used(node: ast.stmt) -> set[str]:
+    return {part.id for part in ast.walk(node) if isinstance(part, ast.Name)}
 
 
-def _first_line(one: ast.stmt) -> int:
-    decorators = one.decorator_list if isinstance(one, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef) else []
-    return min([one.lineno, *(decorator.lineno for decorator in decorators)])
+def _first_line(node: ast.stmt) -> int:
+    decorators = node.decorator_list if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef) else []
+    return min([node.lineno, *(decorator.lineno for decorator in decorators)])

@@ -17,6 +17,7 @@ from nemesis.faults.messages import CLIENTS
 
 FILE = Path("trace", "calls.bin")
 ROW = struct.Struct("<qiiiq")
+_ROWS_PER_READ = 4096
 
 # Pseudo call numbers: a checksum of written bytes, a delivered signal, a process exit,
 # a thread preempted in a busy loop.
@@ -75,8 +76,9 @@ class CallLog:
 
 def _rows(directory: Path) -> Iterator[Row]:
     with (directory / FILE).open("rb") as file:
-        while data := file.read(ROW.size << 12):
-            yield from map(Row._make, ROW.iter_unpack(data[: len(data) - len(data) % ROW.size]))
+        while data := file.read(ROW.size * _ROWS_PER_READ):
+            whole_rows = data[: len(data) - len(data) % ROW.size]
+            yield from map(Row._make, ROW.iter_unpack(whole_rows))
 
 
 def first_difference(first: Path, second: Path) -> str:
@@ -96,24 +98,27 @@ def _likely_cause(one: Row | None, other: Row | None, spins: dict[int, Row]) -> 
     """``spins``: node -> its latest SPIN row."""
     if one is None or other is None:
         return "One run was stopped earlier."
-    if spin := spins.get(one.node) or spins.get(other.node):
+    spin = spins.get(one.node) or spins.get(other.node)
+    if spin:
         return (
-            f"Thread {spin.thread} of that node was stopped in a loop without system calls. If the loop counts its rounds, "
-            "the count depends on real time."
+            f"Thread {spin.thread} of that node was stopped in a loop without system calls. If the loop counts its "
+            "rounds, the count depends on real time."
         )
-    if one[1:] == other[1:]:
+    only_time_differs = one._replace(time_ns=other.time_ns) == other
+    only_result_differs = one._replace(result=other.result) == other
+    if only_time_differs:
         return (
-            f"Only the time differs, by {abs(one.time_ns - other.time_ns):,} ns: the program read its clock more often in one "
-            "run. It may have read something from the host, or have run with another environment."
+            f"Only the time differs, by {abs(one.time_ns - other.time_ns):,} ns: the program read its clock more "
+            "often in one run. It may have read something from the host, or have run with another environment."
         )
-    if one[:4] == other[:4] and one.node == CLIENTS:
+    if only_result_differs and one.node == CLIENTS:
         return (
-            "A client sent or got other data. If that depends on memory addresses, it repeats only with the same environment "
-            "variables and the same files in the directories that it imports from."
+            "A client sent or got other data. If that depends on memory addresses, it repeats only with the same "
+            "environment variables and the same files in the directories that it imports from."
         )
-    if one[:4] == other[:4]:
+    if only_result_differs:
         return (
-            "The same call had other data. The program probably read something from the host: a file that has changed, the "
-            "listing of /tmp, or hardware random numbers."
+            "The same call had other data. The program probably read something from the host: a file that has "
+            "changed, the listing of /tmp, or hardware random numbers."
         )
     return "The program took another path. Check whether its files, libraries or environment have changed."

@@ -19,7 +19,9 @@ because most others are idle."""
 
 
 def stutter(machine: Machine, params: Params, seed: int) -> Injection:
-    period_ns, active = int(params["period_ns"]), True
+    """Let the machine run only for the share ``running`` of each period."""
+    period_ns = int(params["period_ns"])
+    active = True
 
     def stop_for_a_while() -> None:
         if active:
@@ -40,11 +42,15 @@ def hog(machine: Machine, params: Params, seed: int) -> Injection:
 
 
 def starve(machine: Machine, params: Params, seed: int) -> Injection:
-    if threads := sorted(machine.threads(), key=lambda one: -one.wait_count)[: 2 * CANDIDATES]:
+    """Suspend one of the machine's most active threads."""
+    most_active_first = sorted(machine.threads(), key=lambda thread: -thread.wait_count)
+    threads = most_active_first[: 2 * CANDIDATES]
+    if threads:
         yield from _hold_thread(random.Random(seed).choice(threads))
 
 
 def stall(machine: Machine, params: Params, seed: int) -> Injection:
+    """Suspend the thread that caused the triggering event."""
     thread = machine.scheduler.causes.get((machine.number, str(params["event"])))
     if thread is not None and thread.alive and thread.machine is machine:
         yield from _hold_thread(thread, at=params["event"])
@@ -78,10 +84,10 @@ def clock_drift(machine: Machine, params: Params, seed: int) -> Injection:
 
 def _recent_connection(machine: Machine, seed: int) -> TcpSocket | None:
     """Pick a recently used connection to another node, or to a client if there is none."""
-    own = [one for one in machine.network.sockets if isinstance(one, TcpSocket) and one.machine is machine]
-    connected = [one for one in own if one.state == OPEN and one.peer is not None]
-    to_others = [one for one in connected if one.target is not machine]
-    to_nodes = [one for one in to_others if one.target.number >= 0]
+    own = [sock for sock in machine.network.sockets if isinstance(sock, TcpSocket) and sock.machine is machine]
+    connected = [sock for sock in own if sock.state == OPEN and sock.peer is not None]
+    to_others = [sock for sock in connected if sock.target is not machine]
+    to_nodes = [sock for sock in to_others if sock.target.number >= 0]
     newest_first = sorted(to_nodes or to_others, key=_last_used_ns, reverse=True)
     return random.Random(seed).choice(newest_first[:CANDIDATES]) if newest_first else None
 
@@ -93,18 +99,22 @@ def _last_used_ns(connection: TcpSocket) -> int:
 
 def _connection_evidence(connection: TcpSocket) -> Evidence:
     assert connection.remote is not None
-    return {"connection": f"port {connection.local[1]} to {connection.target.name}:{connection.remote[1]}"}
+    _, remote_port = connection.remote
+    return {"connection": f"port {connection.local_port} to {connection.target.name}:{remote_port}"}
 
 
 def reset(machine: Machine, params: Params, seed: int) -> Injection:
-    if connection := _recent_connection(machine, seed):
+    connection = _recent_connection(machine, seed)
+    if connection:
         connection.abort()
         yield _connection_evidence(connection)
 
 
 def hold(machine: Machine, params: Params, seed: int) -> Injection:
+    """Hold back the data of one connection, in both directions."""
     connection = _recent_connection(machine, seed)
-    if connection and (peer := connection.peer):
+    if connection and connection.peer:
+        peer = connection.peer
         connection.hold(1)
         peer.hold(1)
         yield _connection_evidence(connection)

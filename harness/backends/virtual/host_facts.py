@@ -57,23 +57,33 @@ _SWITCHES = re.compile(r"^(\w*ctxt_switches:\t|SigQ:\t).*", re.MULTILINE)
 def content(thread: Thread, path: bytes) -> bytes | None:
     """The text that replaces a file, or None if the real file is deterministic. Raises OSError."""
     name = _OWN_NETWORK.sub("/proc/net/", os.path.normpath(path.decode(errors="replace")))
-    first = re.match(r"/proc/(\d+)", name)
-    if first and thread.machine.supervisor.owners.get(int(first[1]), thread.machine) is not thread.machine:
-        raise OSError(errno.ENOENT, "a process of another node")
+    _hide_other_nodes(thread, name)
+    text = _replacement(thread, name)
+    return None if text is None else text.encode(errors="surrogateescape")
+
+
+def _hide_other_nodes(thread: Thread, name: str) -> None:
+    match = re.match(r"/proc/(?P<pid>\d+)", name)
+    if match:
+        owner = thread.machine.supervisor.owners.get(int(match["pid"]), thread.machine)
+        if owner is not thread.machine:
+            raise OSError(errno.ENOENT, "a process of another node")
+
+
+def _replacement(thread: Thread, name: str) -> str | None:
     if name in _COMPUTED:
-        return _COMPUTED[name](thread).encode()
+        return _COMPUTED[name](thread)
     if match := _PROCESS_FILE.fullmatch(name):
         own = {"self": thread.process.pid, "thread-self": thread.tid}
-        process_name, thread_id, file = match.group(1, 2, 3)
+        process_name, thread_id, file = match.groups()
         pid = int(thread_id or own.get(process_name) or process_name)
         stopped = any(process.stopped and process.pid == pid for process in thread.machine.processes)
-        text = _process_file(pid, file, "T" if stopped else "S", thread.machine.virtual.processors)
-    elif name in _CONSTANT or not name.startswith("/proc/"):
-        text = _CONSTANT.get(name)
-    else:
-        changes = not _STABLE.fullmatch(name) and not _PROCESS_DIRECTORY.match(name) and os.path.isfile(name)  # noqa: PTH113
-        text = "" if changes else None
-    return None if text is None else text.encode(errors="surrogateescape")
+        return _process_file(pid, file, "T" if stopped else "S", thread.machine.virtual.processors)
+    if name in _CONSTANT:
+        return _CONSTANT[name]
+    if not name.startswith("/proc/") or _STABLE.fullmatch(name) or _PROCESS_DIRECTORY.match(name):
+        return None
+    return "" if os.path.isfile(name) else None  # noqa: PTH113
 
 
 def _process_file(pid: int, name: str, state: str, processors: int) -> str | None:
@@ -88,6 +98,11 @@ def _process_file(pid: int, name: str, state: str, processors: int) -> str | Non
         text = re.sub(r"State:\t[^Z].*", f"State:\t{state}", text)
         allowed = f"Cpus_allowed:\t{2**processors - 1:x}\nCpus_allowed_list:\t{_processor_list(processors)}"
         return re.sub(r"Cpus_allowed:\t.*\n.*", allowed, text)
+    return _masked_stat(text, pid, state)
+
+
+def _masked_stat(text: str, pid: int, state: str) -> str:
+    """Replace the varying fields of /proc/PID/stat. Index 0 is the first field after the name; see proc_pid_stat(5)."""
     head, _, tail = text.rpartition(") ")
     fields = tail.split()
     if fields[0] != "Z":  # a zombie stays one
@@ -123,6 +138,7 @@ def _statistics(thread: Thread) -> str:
 
 @cache
 def _processors(count: int) -> str:
+    """/proc/cpuinfo: copies of the host's first processor, at a fixed speed and without hardware randomness."""
     first = Path("/proc/cpuinfo").read_text().partition("\n\n")[0]
     first = re.sub(r"^(cpu MHz|bogomips)(\s*): .*", r"\1\2: 2000.000", first, flags=re.MULTILINE)
     first = re.sub(r"^(siblings|cpu cores)(\s*): .*", rf"\1\2: {count}", first, flags=re.MULTILINE)
@@ -132,7 +148,9 @@ def _processors(count: int) -> str:
 
 
 def _hosts(thread: Thread) -> str:
-    machines = [(address, one.name, one.hostnames) for address, one in thread.machine.network.machines.items()]
+    machines = [
+        (address, machine.name, machine.hostnames) for address, machine in thread.machine.network.machines.items()
+    ]
     nodes = "".join(f"{line}\n" for line in hosts_lines(machines))
     return f"127.0.0.1 localhost\n::1 localhost ip6-localhost\n{nodes}"
 
@@ -141,7 +159,7 @@ def _memory(thread: Thread) -> str:
     size = thread.machine.virtual.memory_mb << 10
     sizes = {"MemTotal": size, "MemFree": size // 2, "MemAvailable": size // 2}
     sizes |= dict.fromkeys(("Buffers", "Cached", "Active", "Inactive", "SwapTotal", "SwapFree", "Shmem"), 0)
-    return "".join(f"{name}: {one} kB\n" for name, one in sizes.items()) + "Hugepagesize: 2048 kB\n"
+    return "".join(f"{name}: {kb} kB\n" for name, kb in sizes.items()) + "Hugepagesize: 2048 kB\n"
 
 
 def _hostname(thread: Thread) -> str:

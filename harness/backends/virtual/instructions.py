@@ -10,10 +10,12 @@ from harness.backends.virtual.seccomp import libc
 from harness.backends.virtual.tracee import Thread
 from harness.backends.virtual.x86_64 import INSTRUCTION, RAX, RCX, RDX
 
-_SET_TSC = 26
-_RAISE_SIGSEGV = 2
+_SET_TSC = 26  # PR_SET_TSC
+_RAISE_SIGSEGV = 2  # PR_TSC_SIGSEGV
+_EMULATED = (x86_64.RDTSC, x86_64.RDTSCP, x86_64.CPUID)
 _ARCH_PRCTL = x86_64.NUMBERS["arch_prctl"]
 RDTSC_NS = 1_000
+"""The virtual time that one rdtsc takes."""
 
 
 def native_function(code: bytes) -> Any:
@@ -21,7 +23,8 @@ def native_function(code: bytes) -> Any:
     page = mmap.mmap(-1, x86_64.PAGE, mmap.MAP_PRIVATE, mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
     page.write(code)
     function: Any = ctypes.CFUNCTYPE(None)(ctypes.addressof(ctypes.c_char.from_buffer(page)))
-    function.argtypes, function.page = None, page
+    function.argtypes = None
+    function.page = page  # keeps the code mapped
     return function
 
 
@@ -51,27 +54,31 @@ class Instructions:
             code = thread.read(registers[INSTRUCTION], 3)
         except OSError:
             return False
-        found = next((one for one in (x86_64.RDTSC, x86_64.RDTSCP, x86_64.CPUID) if code.startswith(one)), None)
-        if found is None:
+        instruction = next((opcode for opcode in _EMULATED if code.startswith(opcode)), None)
+        if instruction is None:
             return False
-        if found == x86_64.CPUID:
+        if instruction == x86_64.CPUID:
             answer = self._identify(registers[RAX] & 0xFFFFFFFF, registers[RCX] & 0xFFFFFFFF)
             for register, value in zip(x86_64.CPUID_RESULTS, answer, strict=True):
                 registers[register] = value
         else:
             machine.scheduler.now += RDTSC_NS
             registers[RDX], registers[RAX] = divmod(machine.monotonic(), 2**32)
-            registers[RCX] = 0 if found == x86_64.RDTSCP else registers[RCX]
-        registers[INSTRUCTION] += len(found)
+            if instruction == x86_64.RDTSCP:
+                registers[RCX] = 0  # the processor's number
+        registers[INSTRUCTION] += len(instruction)
         thread.store_registers()
         return True
 
     def _identify(self, leaf: int, subleaf: int) -> tuple[int, ...]:
-        key = (leaf, subleaf if leaf in x86_64.CPUID_SUBLEAVES else 0)
+        """The censored result of the real cpuid, for which the trap is lifted briefly."""
+        if leaf not in x86_64.CPUID_SUBLEAVES:
+            subleaf = 0
+        key = (leaf, subleaf)
         if key not in self._answers:
             result = (ctypes.c_uint32 * 4)()
             libc.syscall(_ARCH_PRCTL, x86_64.ARCH_SET_CPUID, 1)
-            self._cpuid(ctypes.c_uint32(key[0]), ctypes.c_uint32(key[1]), result)
+            self._cpuid(ctypes.c_uint32(leaf), ctypes.c_uint32(subleaf), result)
             libc.syscall(_ARCH_PRCTL, x86_64.ARCH_SET_CPUID, 0)
             self._answers[key] = x86_64.censor_cpuid(*key, tuple(result))
         return self._answers[key]

@@ -28,12 +28,15 @@ WILDCARDS = ("0.0.0.0", "::")
 MAPPED = "::ffff:"
 FIRST_PORT = 32768
 PORTS = 28232
+"""The size of Linux's default range of ephemeral ports, which begins at ``FIRST_PORT``."""
 MIN_LATENCY_NS = 100_000
 MEAN_JITTERS_NS = (100_000, 300_000, 300_000, 2_000_000)
 """Candidate values for the mean latency jitter. Each run picks one."""
-SEGMENT_BYTES, LONG_SPLIT_SHARE = 1448, 0.4
-"""The TCP segment size, and the probability that a longer message reaches the receiver in two pieces."""
-MIN_GAP_NS, MAX_GAP_NS = 50_000, 500_000
+SEGMENT_BYTES = 1448
+LONG_SPLIT_SHARE = 0.4
+"""The probability that a message longer than a TCP segment reaches the receiver in two pieces."""
+MIN_GAP_NS = 50_000
+MAX_GAP_NS = 500_000
 """The range of the delay between the two pieces of a message."""
 
 # Linux's numbers for the states of a socket.
@@ -45,7 +48,10 @@ CLOSE = 7
 CLOSE_WAIT = 8
 LISTEN = 10
 
-_FREE_BIND = 15
+_FREE_BIND = 15  # IP_FREEBIND
+_SOCKADDR_IN_BYTES = 16
+_SOCKADDR_IN6_BYTES = 28
+_MIN_SOCKADDR_IN6_BYTES = 24  # without the scope id
 WIRE = Path("trace", "wire.jsonl")
 PREVIEW_BYTES = 120
 _PRINTABLE = bytes(code if 32 <= code < 127 else ord(".") for code in range(256))
@@ -72,9 +78,10 @@ class Network:
         self._wire_file = (directory / WIRE).open("wb", buffering=0)
 
     def configure(self, virtual: Virtual) -> None:
-        self.split_share, self.buffer_bytes = virtual.split_share, virtual.socket_buffer_bytes
-        for one in self.sockets:
-            one.option_changed()
+        self.split_share = virtual.split_share
+        self.buffer_bytes = virtual.socket_buffer_bytes
+        for sock in self.sockets:
+            sock.option_changed()
 
     def route(self, source: Machine, ip: str) -> Machine:
         """Return the machine that a packet from ``source`` to ``ip`` reaches. Raises OSError if there is none."""
@@ -95,7 +102,8 @@ class Network:
         draw = self._draws.get((source, target))
         if draw is None:
             draw = self._draws[source, target] = self.scheduler.stream(f"link/{source.name}/{target.name}").random
-        latency_ns = MIN_LATENCY_NS - int(self._jitter_ns * math.log(1 - draw()))
+        jitter_ns = -int(self._jitter_ns * math.log(1 - draw()))  # exponentially distributed
+        latency_ns = MIN_LATENCY_NS + jitter_ns
         return [latency_ns] if extras is UNTOUCHED else [latency_ns + extra for extra in extras]
 
     def split(self, size: int) -> tuple[int, int] | None:
@@ -114,18 +122,20 @@ class Network:
     def free_port(self, machine: Machine, kind: int) -> int:
         while True:
             number = self._next_port[machine] = self._next_port.get(machine, 0) + 1
-            if (machine, kind, port := FIRST_PORT + number % PORTS) not in self.bound:
+            port = FIRST_PORT + number % PORTS
+            if (machine, kind, port) not in self.bound:
                 return port
 
     def find(self, machine: Machine, kind: int, address: Address) -> list[InetSocket]:
         """Return the sockets that receive packets for ``address``. Exact matches come before wildcard binds."""
-        found = [one for one in self.bound.get((machine, kind, address[1]), ()) if one.covers(address[0])]
-        return sorted(found, key=lambda one: one.local[0] in WILDCARDS)
+        ip, port = address
+        receivers = [sock for sock in self.bound.get((machine, kind, port), ()) if sock.covers(ip)]
+        return sorted(receivers, key=lambda sock: sock.local_ip in WILDCARDS)
 
     def cut_power(self, machine: Machine) -> None:
         machine.powered = False
-        for one in [one for one in self.sockets if one.machine is machine]:
-            one.lose_power()
+        for sock in [sock for sock in self.sockets if sock.machine is machine]:
+            sock.lose_power()
 
     # -- the record for the space-time diagram
 
@@ -146,7 +156,7 @@ class Network:
 
 
 class InetSocket(Queue):
-    """What TCP and UDP sockets share: addresses and options."""
+    """The base of TCP and UDP sockets: addresses and options."""
 
     kind: ClassVar[int]
     is_socket = True
@@ -155,12 +165,21 @@ class InetSocket(Queue):
         super().__init__(machine)
         self.network = machine.network
         self.family = family
-        self.local: Address = (WILDCARDS[family == socket.AF_INET6], 0)
+        self.local: Address = ("::" if family == socket.AF_INET6 else "0.0.0.0", 0)
         self.remote: Address | None = None
         self.requested: Address = self.local
         """The address that the program passed to bind. It survives a disconnect."""
         self.options = Options(family, self.kind)
         self.network.sockets[self] = None
+
+    @property
+    def local_ip(self) -> str:
+        return self.local[0]
+
+    @property
+    def local_port(self) -> int:
+        """0 until the socket is bound."""
+        return self.local[1]
 
     def option(self, level: int, name: int, default: int = 0) -> int:
         value = self.options.values.get((level, name))
@@ -181,20 +200,23 @@ class InetSocket(Queue):
         return 0, 0
 
     def covers(self, ip: str) -> bool:
-        if self.local[0] == "::":
-            return ":" in ip or not self.option(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
-        return self.local[0] == ip or (self.local[0] == "0.0.0.0" and ":" not in ip)
+        """Whether the socket receives packets for this address, directly or through a wildcard."""
+        is_ipv6 = ":" in ip
+        if self.local_ip == "::":
+            return is_ipv6 or not self.option(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY)
+        return self.local_ip == ip or (self.local_ip == "0.0.0.0" and not is_ipv6)
 
     def bind(self, address: Address) -> None:
         """Bind the socket as bind(2) does; port 0 picks a free port. Raises OSError."""
-        ip = address[0]
-        port = address[1] or self.network.free_port(self.machine, self.kind)
-        if self.local[1]:
+        ip, port = address
+        port = port or self.network.free_port(self.machine, self.kind)
+        if self.local_port:
             raise OSError(errno.EINVAL, "already bound")
         own = ip.startswith("127.") or ip in ("::1", self.machine.address, *WILDCARDS)
         if not (own or self.option(socket.IPPROTO_IP, _FREE_BIND)):
             raise OSError(errno.EADDRNOTAVAIL, "not an address of this node")
-        before, self.local = self.local, (ip, port)
+        before = self.local
+        self.local = (ip, port)
         if self.port_is_taken():
             self.local = before
             raise OSError(errno.EADDRINUSE, "address in use")
@@ -202,14 +224,18 @@ class InetSocket(Queue):
         self.occupy_port()
 
     def occupy_port(self) -> None:
-        self.network.bound.setdefault((self.machine, self.kind, self.local[1]), []).append(self)
+        self.network.bound.setdefault((self.machine, self.kind, self.local_port), []).append(self)
 
     def port_is_taken(self) -> bool:
-        key = (self.machine, self.kind, self.local[1])
-        for one in list(self.network.bound.get(key, ())):
-            one.notice_close()
-        others = (one for one in self.network.bound.get(key, ()) if one is not self and not self.shares_port_with(one))
-        return any(self.covers(one.local[0]) or one.covers(self.local[0]) for one in others)
+        key = (self.machine, self.kind, self.local_port)
+        for other in list(self.network.bound.get(key, ())):
+            other.notice_close()
+        return any(self._conflicts_with(other) for other in self.network.bound.get(key, ()))
+
+    def _conflicts_with(self, other: InetSocket) -> bool:
+        if other is self or self.shares_port_with(other):
+            return False
+        return self.covers(other.local_ip) or other.covers(self.local_ip)
 
     def shares_port_with(self, other: InetSocket) -> bool:
         names = (socket.SO_REUSEPORT,) if other.is_listening() else (socket.SO_REUSEPORT, socket.SO_REUSEADDR)
@@ -226,19 +252,23 @@ class InetSocket(Queue):
 
     def is_local(self) -> bool:
         """Whether programs on the same machine can reach this socket. If so, they must see its closing immediately."""
-        return bool(self.local[1]) and (
-            self.remote is None or self.network.route(self.machine, self.remote[0]) is self.machine
-        )
+        if not self.local_port:
+            return False
+        if self.remote is None:
+            return True
+        remote_ip, _ = self.remote
+        return self.network.route(self.machine, remote_ip) is self.machine
 
     def source_for(self, ip: str) -> str:
-        if self.local[0] not in WILDCARDS:
-            return self.local[0]
+        """The source address of a packet that this socket sends to ``ip``."""
+        if self.local_ip not in WILDCARDS:
+            return self.local_ip
         if ip == "::1":
             return ip
         return "127.0.0.1" if ip.startswith("127.") else self.machine.address
 
     def release_port(self) -> None:
-        key = (self.machine, self.kind, self.local[1])
+        key = (self.machine, self.kind, self.local_port)
         if self in self.network.bound.get(key, ()):
             self.network.bound[key].remove(self)
             if not self.network.bound[key]:
@@ -257,11 +287,12 @@ class InetSocket(Queue):
 
     def read_address(self, thread: Thread, address: int, size: int) -> Address:
         """Read a struct sockaddr. Raises OSError."""
-        data = thread.read(address, min(max(size, 0), 28)).ljust(28, b"\0")
+        length = min(max(size, 0), _SOCKADDR_IN6_BYTES)
+        data = thread.read(address, length).ljust(_SOCKADDR_IN6_BYTES, b"\0")
         family = int.from_bytes(data[:2], "little")
         port = int.from_bytes(data[2:4])
         takes_ipv4 = self.family == socket.AF_INET or self.kind == socket.SOCK_DGRAM
-        if size < (16 if takes_ipv4 else 24):
+        if size < (_SOCKADDR_IN_BYTES if takes_ipv4 else _MIN_SOCKADDR_IN6_BYTES):
             raise OSError(errno.EINVAL, "the address is too short")
         if family == socket.AF_INET:
             return socket.inet_ntoa(data[4:8]), port
@@ -273,15 +304,21 @@ class InetSocket(Queue):
         return socket.inet_pton(self.family, ip if ":" in ip or self.family == socket.AF_INET else MAPPED + ip)
 
     def write_address(self, thread: Thread, address: int, size_at: int, what: Address) -> None:
+        """Write ``what`` as a struct sockaddr to ``address``, and its full size to ``size_at``."""
         if not address:
             return
-        data = struct.pack("H", self.family) + what[1].to_bytes(2)
-        ip = self.packed(what[0])
-        data += ip + bytes(8) if self.family == socket.AF_INET else bytes(4) + ip + bytes(4)
+        ip, port = what
+        data = struct.pack("H", self.family) + port.to_bytes(2)
+        if self.family == socket.AF_INET:
+            data += self.packed(ip) + bytes(8)  # address, padding
+        else:
+            data += bytes(4) + self.packed(ip) + bytes(4)  # flow label, address, scope id
         thread.write(address, data[: max(0, thread.read_int(size_at))])
         thread.write_int(size_at, len(data))
 
 
 def destination(address: Address) -> Address:
     """Connecting to the wildcard means connecting to the loopback address."""
-    return {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(address[0], address[0]), address[1]
+    ip, port = address
+    loopbacks = {"0.0.0.0": "127.0.0.1", "::": "::1"}
+    return loopbacks.get(ip, ip), port

@@ -20,10 +20,10 @@ def why_not() -> str:
     """Return what this machine lacks and how to fix that, or "" if it is supported."""
     if sys.platform != "linux" or platform.machine() != x86_64.MACHINE:
         return f"virtual time needs Linux on x86-64, and this is {platform.system()} on {platform.machine()}"
-    if tuple(map(int, re.findall(r"\d+", platform.release())[:2])) < OLDEST_KERNEL:
-        return (
-            f"virtual time needs Linux {OLDEST_KERNEL[0]}.{OLDEST_KERNEL[1]} or newer, and this is {platform.release()}"
-        )
+    kernel = tuple(int(number) for number in re.findall(r"\d+", platform.release()))
+    if kernel < OLDEST_KERNEL:
+        major, minor = OLDEST_KERNEL
+        return f"virtual time needs Linux {major}.{minor} or newer, and this is {platform.release()}"
     tried = subprocess.run(python(__name__), capture_output=True, text=True, check=False)  # runs _probe
     if tried.returncode:
         return tried.stdout.strip() or f"the probe has failed: {tried.stderr.strip()[-300:]}"
@@ -38,6 +38,7 @@ def must_be_supported() -> None:
 
 
 def _probe() -> str:
+    """Try each kernel feature that the backend needs. This changes the process, so it runs in one of its own."""
     from harness.backends.boxes.namespaces import mount, unshare_all
     from harness.backends.boxes.network import make_box, node_address
     from harness.backends.virtual import seccomp, tracee
@@ -49,9 +50,10 @@ def _probe() -> str:
             f"user namespaces are forbidden ({error.strerror}). In Docker, add --security-opt seccomp=unconfined; on Ubuntu, "
             "set kernel.apparmor_restrict_unprivileged_userns=0"
         )
-    first = os.fork()
-    if first != 0:
-        os._exit(os.waitstatus_to_exitcode(os.waitpid(first, 0)[1]))
+    init = os.fork()  # only a child enters the new PID namespace
+    if init != 0:
+        _, status = os.waitpid(init, 0)
+        os._exit(os.waitstatus_to_exitcode(status))
     try:
         mount("proc", Path("/proc"), "proc")
     except OSError as error:
@@ -73,5 +75,6 @@ def _probe() -> str:
 
 
 if __name__ == "__main__":
-    print(problem := _probe(), flush=True)
-    os._exit(bool(problem))
+    problem = _probe()
+    print(problem, flush=True)
+    os._exit(1 if problem else 0)

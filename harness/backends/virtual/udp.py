@@ -19,13 +19,16 @@ from harness.backends.virtual.socket_options import RECEIVE_BUFFER
 from harness.backends.virtual.tracee import Spans, Thread, Waiting
 
 MAX_DATAGRAM_BYTES = 65507
-BUFFER_BYTES, OVERHEAD_BYTES = 212_992, 832
+BUFFER_BYTES = 212_992
+OVERHEAD_BYTES = 832
 """Linux's default receive buffer, and the overhead that each datagram adds to its payload there."""
-_PACKET_INFO = 8
-_RECEIVE_TTL = 12
-_TIMESTAMP = 29
-_TIMESTAMP_NS = 35
+_PACKET_INFO = 8  # IP_PKTINFO
+_RECEIVE_TTL = 12  # IP_RECVTTL
+_TIMESTAMP = 29  # SO_TIMESTAMP
+_TIMESTAMP_NS = 35  # SO_TIMESTAMPNS
 _HOPS = 64
+_LOOPBACK_INTERFACE = 1
+_CLUSTER_INTERFACE = 2
 _CONTROL_AT = 32
 """The offset of ``msg_control`` in ``struct msghdr``. Its length and the flags follow."""
 _CONTROL_HEADER = struct.Struct("qii")
@@ -53,15 +56,18 @@ class UdpSocket(InetSocket):
     def connect(self, thread: Thread, fd: int, address: Address) -> Result:
         self.route(address[0])
         self.remote = destination(address)
-        if not self.local[1]:
+        if not self.local_port:
             self.bind(self.local)
-        self.local = (self.source_for(self.remote[0]), self.local[1])
+        remote_ip, _ = self.remote
+        self.local = (self.source_for(remote_ip), self.local_port)
         return 0
 
     def disconnect(self, thread: Thread, fd: int) -> None:
-        if not self.requested[1]:
+        _, requested_port = self.requested
+        if not requested_port:
             self.release_port()
-        self.local, self.remote = self.requested, None
+        self.local = self.requested
+        self.remote = None
 
     def shutdown(self, thread: Thread, fd: int, how: int) -> Result:
         """As on Linux, this wakes the readers even if it fails."""
@@ -98,11 +104,11 @@ class UdpSocket(InetSocket):
         network = self.network
         scheduler = self.machine.scheduler
         target = self.route(ip)
-        if not self.local[1]:
+        if not self.local_port:
             self.bind(self.local)
         machine.log_data(thread, data)
         delays = network.delays(machine, target)
-        source = (self.source_for(ip), self.local[1])
+        source = (self.source_for(ip), self.local_port)
         for delay_ns in delays:
             self._after(delay_ns, self._arrive, source, target, address, data)
         arrives_ns = scheduler.now + min(delays) if delays else None
@@ -122,11 +128,11 @@ class UdpSocket(InetSocket):
 
     def _receiver(self, source: Address, target: Machine, address: Address) -> InetSocket | None:
         """Prefer a socket that is connected to the sender. With SO_REUSEPORT, the sender's port picks among equals."""
-        found = [one for one in self.network.find(target, self.kind, address) if one.remote in (None, source)]
-        if not found:
+        candidates = [sock for sock in self.network.find(target, self.kind, address) if sock.remote in (None, source)]
+        if not candidates:
             return None
-        connected = [one for one in found if one.remote]
-        best = connected or [one for one in found if one.local == found[0].local]
+        connected = [sock for sock in candidates if sock.remote]
+        best = connected or [sock for sock in candidates if sock.local == candidates[0].local]
         if best[0].option(SOL_SOCKET, socket.SO_REUSEPORT):
             _, source_port = source
             return best[source_port % len(best)]
@@ -194,7 +200,7 @@ class UdpSocket(InetSocket):
         ip = datagram.destination_ip
         sent_with = datagram.sender.option
         integer = struct.Struct("i").pack
-        interface = integer(2 if ip == self.machine.address else 1)
+        interface = integer(_CLUSTER_INTERFACE if ip == self.machine.address else _LOOPBACK_INTERFACE)
         seconds, nanoseconds = divmod(datagram.arrived_ns, 10**9)
         offers = [  # level, the option that asks for it, type, data
             (SOL_SOCKET, _TIMESTAMP, _TIMESTAMP, struct.pack("qq", seconds, nanoseconds // 1000)),

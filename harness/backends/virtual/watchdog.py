@@ -26,15 +26,27 @@ GROWTH_PAGES = 65_536
 STUCK_S = 3.0
 """How long a thread may sleep in the kernel. No call that the tracer lets through should sleep."""
 
+# Indexes into the fields of /proc/PID/stat that follow the program's name
+_STATE = 0
+_USER_TICKS = 11
+_SYSTEM_TICKS = 12
+_RESIDENT_PAGES = 21
+
 
 class Watchdog:
     def __init__(self) -> None:
         self.running: Thread | None = None
         self.child_changed = False
-        self._ticks = self._checked_at = 0
+        self._ticks = 0
+        self._checked_at = 0
+        """The tick of the last check."""
         self._suspect: tuple[Thread, int] | None = None
-        self._asleep_ticks = self._resident_pages = 0
-        self._used_before_s = self._examine_at_s = self._grew_at_s = 0.0
+        """The thread that is being timed, and its count of system calls. The next five fields describe it."""
+        self._asleep_ticks = 0
+        self._resident_pages = 0
+        self._used_before_s = 0.0
+        self._examine_at_s = 0.0
+        self._grew_at_s = 0.0
         self._spins: defaultdict[Thread, deque[int]] = defaultdict(lambda: deque(maxlen=MAX_SPINS))
 
     def start(self, heartbeats: int, now_ns: Callable[[], int]) -> None:
@@ -52,7 +64,8 @@ class Watchdog:
 
     def _on_tick(self, *_: object) -> None:
         self._ticks += 1
-        if self._ticks % round(1 / TICK_S) == 0 and (self.running is not None or self._now_ns() != self._beat_ns):
+        is_full_second = self._ticks % round(1 / TICK_S) == 0
+        if is_full_second and (self.running is not None or self._now_ns() != self._beat_ns):
             self._beat_ns = self._now_ns()
             with suppress(OSError):
                 os.write(self._heartbeats, b"!")
@@ -64,10 +77,11 @@ class Watchdog:
             return 0
         self._checked_at = self._ticks
         check_limits(thread.machine)
-        fields = thread.proc_file("stat").rpartition(b")")[2].split()
-        state = fields[0]
-        resident_pages = int(fields[21])
-        used_s = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        _, _, after_name = thread.proc_file("stat").rpartition(b")")
+        fields = after_name.split()
+        state = fields[_STATE]
+        resident_pages = int(fields[_RESIDENT_PAGES])
+        used_s = (int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])) / os.sysconf("SC_CLK_TCK")
         if self._suspect != (thread, thread.calls):
             self._suspect = (thread, thread.calls)
             self._asleep_ticks = 0
@@ -79,6 +93,14 @@ class Watchdog:
         if resident_pages > self._resident_pages + GROWTH_PAGES:  # it is filling memory, which has its own limit
             self._resident_pages = resident_pages
             self._grew_at_s = used_s
+        self._abort_if_stuck(thread, used_s)
+        computing_s = used_s - self._used_before_s
+        if state != b"R" or computing_s < self._examine_at_s:
+            return 0
+        self._examine_at_s *= 2
+        return computing_s
+
+    def _abort_if_stuck(self, thread: Thread, used_s: float) -> None:
         if used_s - self._grew_at_s > SPIN_S:
             what = f"computed for {SPIN_S:g} s without a system call, and only one thread runs at a time"
             if thread.machine.virtual.processors > 1:
@@ -88,10 +110,6 @@ class Watchdog:
             number = thread.proc_file("syscall").split()[0]
             name = NAMES.get(int(number), number.decode()) if number.isdigit() else "a page fault"
             self.abort_run(thread, f"waits in {name} for something that is not simulated")
-        if state != b"R" or used_s - self._used_before_s < self._examine_at_s:
-            return 0
-        self._examine_at_s *= 2
-        return used_s - self._used_before_s
 
     def count_spin(self, thread: Thread, now_ns: int) -> None:
         """Raises Unsupported if the thread spins too often."""

@@ -50,21 +50,40 @@ def accesses(op: Op) -> Iterator[Access]:
         return
     ok = op.type == "ok"
     if op.f == "txn":
-        for step in (op.result if ok else op.value) or ():
-            f = _IN_TRANSACTIONS.get(str(step[0]), "") if isinstance(step, list | tuple) and len(step) == 3 else ""
-            if f and (ok or f != "read"):
-                yield Access(op, str(step[1]), f, freeze(step[2]))
+        yield from _transaction_accesses(op)
     elif op.f == "cas" and isinstance(op.value, list | tuple) and len(op.value) == 2:
-        applied, *found = op.result if isinstance(op.result, list | tuple) and op.result else [op.result]
-        if ok and (applied or found):
-            yield Access(op, op.key, "read", freeze(op.value[0] if applied else found[0]))
-        if applied or not ok:
-            yield Access(op, op.key, "write", freeze(op.value[1]))
+        yield from _cas_accesses(op)
     elif op.f == "poll":
-        if ok and op.value == 0:
+        if ok and op.value == 0:  # only a poll from offset 0 reads the whole log
             yield Access(op, op.key, "read", freeze([value for _, value in op.result or ()]))
     elif op.f not in ("vread", "watch", "final-watch") and (ok or op.f != "read"):
         yield Access(op, op.key, op.f, freeze(op.result if op.f == "read" else op.value))
+
+
+def _transaction_accesses(op: Op) -> Iterator[Access]:
+    ok = op.type == "ok"
+    steps = op.result if ok else op.value
+    for step in steps or ():
+        if not isinstance(step, list | tuple) or len(step) != 3:
+            continue
+        function, key, value = step
+        f = _IN_TRANSACTIONS.get(str(function))
+        if f and (ok or f != "read"):
+            yield Access(op, str(key), f, freeze(value))
+
+
+def _cas_accesses(op: Op) -> Iterator[Access]:
+    """A compare-and-set returns whether it was applied, optionally followed by the value that it found."""
+    ok = op.type == "ok"
+    expected, new = op.value
+    result = op.result if isinstance(op.result, list | tuple) and op.result else [op.result]
+    applied, *found = result
+    if ok and applied:
+        yield Access(op, op.key, "read", freeze(expected))
+    elif ok and found:
+        yield Access(op, op.key, "read", freeze(found[0]))
+    if applied or not ok:
+        yield Access(op, op.key, "write", freeze(new))
 
 
 class KeyHistory:
@@ -72,14 +91,14 @@ class KeyHistory:
 
     def __init__(self, found: Iterable[Access]) -> None:
         found = list(found)
-        writes = [item for item in found if item.writes]
+        writes = [access for access in found if access.writes]
         self.writes = {write.value: write for write in writes}
         self.is_container = any(write.f in APPENDING_FUNCTIONS for write in writes)
-        self.reads = [item for item in found if not item.writes]
+        self.reads = [access for access in found if not access.writes]
         self.usable = len(self.writes) == len(writes) and all(write.f in _KNOWN for write in writes)
         if self.is_container:
             self.usable &= all(isinstance(read.value, tuple | frozenset | None) for read in self.reads)
-        self._answered = [item for item in found if item.op.type == "ok"]
+        self._answered = [access for access in found if access.op.type == "ok"]
 
     def shows(self, read: Access, value: Any) -> bool:
         return value in (read.value or ()) if self.is_container else bool(read.value == value)
@@ -90,23 +109,23 @@ class KeyHistory:
         acknowledged = [access for access in missed if access.writes and (write is None or access.op == write)]
         if not (acknowledged or missed):
             return None
-        newer = max(acknowledged or missed, key=lambda one: one.op.time_ns)
+        newer = max(acknowledged or missed, key=lambda other: other.op.time_ns)
         value = newer.value
         if self.is_container and not newer.writes:
             value = next(item for item in newer.value if not self.shows(read, item))
         if self.is_container:
-            seen = [one for one in self.reads if self.shows(one, value)]
+            seen = [other for other in self.reads if self.shows(other, value)]
         else:
             values = {access.value for access in missed}
-            seen = [one for one in self.reads if one.value in values]
-        last_seen = max(seen, key=lambda one: one.op.time_ns, default=None)
+            seen = [other for other in self.reads if other.value in values]
+        last_seen = max(seen, key=lambda other: other.op.time_ns, default=None)
         return Miss(read, newer, value, self.writes.get(value), last_seen)
 
     def caught_up(self, miss: Miss) -> bool:
         """Whether the node that missed the value returned it later."""
         missed = miss.read.op
         later = (read for read in self.reads if read.op.node == missed.node and read.op.start_ns > missed.start_ns)
-        return any(self.shows(one, miss.value) or not self._missed_by(one) for one in later)
+        return any(self.shows(read, miss.value) or not self._missed_by(read) for read in later)
 
     def later_misses(self, miss: Miss) -> Iterator[Miss]:
         """Yield a copy of ``miss`` for each read that lacks the value and began after the value was last seen."""
@@ -117,20 +136,22 @@ class KeyHistory:
                 yield msgspec.structs.replace(miss, read=read)
 
     def _missed_by(self, read: Access) -> list[Access]:
+        """The accesses that ended before ``read`` began, and prove a newer state than it returned."""
         before = [access for access in self._answered if access.op.time_ns < read.op.start_ns]
         if self.is_container:
             contents = frozenset(read.value or ())
             writes = [access for access in before if access.writes and access.value not in contents]
             reads = (access for access in before if not access.writes)
-            return writes or [one for one in reads if not contents.issuperset(one.value or ())]
+            return writes or [other for other in reads if not contents.issuperset(other.value or ())]
         others = [access for access in before if access.value is not None and access.value != read.value]
         if read.value is None:
             return others
+        # A register's other value is newer if it came after the returned one was established, or replaced it.
         same = (access.op.time_ns for access in self._answered if access.value == read.value)
         established_ns = min(same, default=read.op.time_ns)
-        return [
-            other
-            for other in others
-            if other.op.start_ns > established_ns
-            or (other.writes and other.op.f == "cas" and freeze(other.op.value[0]) == read.value)
-        ]
+        return [other for other in others if other.op.start_ns > established_ns or _replaces(other, read.value)]
+
+
+def _replaces(access: Access, value: Any) -> bool:
+    """Whether the access is the write of a compare-and-set that expected ``value``."""
+    return access.writes and access.op.f == "cas" and freeze(access.op.value[0]) == value

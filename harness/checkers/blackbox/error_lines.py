@@ -26,11 +26,11 @@ _WARNING_LEVEL = re.compile("warning|warn|w|40", re.IGNORECASE)
 _TEXT_LEVEL = re.compile(
     r"^([IWEF])\d{4,8} [\d:.]+ +\d+ "  # glog
     r"|\d ([DINWE]) \| "  # capnslog
-    rf"|\b({_LEVELS.upper()})\b"
-    rf"|(?i:[\[<\t]({_LEVELS}|[iwe]) ?[\]>\t])"
+    rf"|\b({_LEVELS.upper()})\b"  # in capitals, anywhere
+    rf"|(?i:[\[<\t]({_LEVELS}|[iwe]) ?[\]>\t])"  # between brackets or tabs
     rf"|(?i:^[\d\W]*({_LEVELS}):)"  # at the start, or after a timestamp
 )
-_REDIS_ERROR = re.compile(r"^\d+:[MSCX] [\w :.]+ # (.*(?:error|fail|can't|unable|corrupt).*)", re.IGNORECASE)
+_REDIS_ERROR = re.compile(r"^\d+:[MSCX] [\w :.]+ # (?P<text>.*(?:error|fail|can't|unable|corrupt).*)", re.IGNORECASE)
 _LOGGER = re.compile(r"^(?:\[.*?\]|[\w.$]+) +- ")
 """The thread or class that Java's loggers print before the message."""
 _LOGFMT_FIELD = re.compile(r'(?<!\S)([\w.@]+)=("(?:[^"\\]|\\.)*"|\S*)')
@@ -38,9 +38,9 @@ _LEVEL_KEYS = ("level", "lvl", "severity", "levelname", "log.level", "@level", "
 _MESSAGE_KEYS = ("msg", "message", "@message", "event")
 _ERROR_KEYS = ("error", "err", "exception")
 
-_EXCEPTION = re.compile(r'(?:Caused by: |Exception in thread ".*?" )?([\w.$]+(?:Exception|Error)(?:: .*)?)')
-_FRAME = re.compile(r"\s+at (?:\S+/)?([\w.$<>]+)")
-_PYTHON_FRAME = re.compile(r'\s+File ".*", line \d+, in (\S+)')
+_EXCEPTION = re.compile(r'(?:Caused by: |Exception in thread ".*?" )?(?P<text>[\w.$]+(?:Exception|Error)(?:: .*)?)')
+_FRAME = re.compile(r"\s+at (?:\S+/)?(?P<function>[\w.$<>]+)")
+_PYTHON_FRAME = re.compile(r'\s+File ".*", line \d+, in (?P<function>\S+)')
 _GO_PANIC = re.compile(r"^panic: .*|\bpanic serving .*|\bruntime error: .*")
 
 _NETWORK = re.compile(
@@ -50,8 +50,10 @@ _NETWORK = re.compile(
     re.IGNORECASE,
 )
 _VARIABLE_WORD = re.compile(r"(?<![^\W_])[^\W\d_]*\d[^\W_]*")
+"""A word that contains a digit."""
 _UUID = re.compile(r"\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b", re.IGNORECASE)
 _WILDCARDS = re.compile(r"\*(?:[-.:,/_>+ ]*\*)+")
+"""Several masks with only punctuation between them, as an address or a time leaves behind."""
 
 
 class LoggedError(NamedTuple):
@@ -67,15 +69,16 @@ def error_at(lines: Sequence[str], position: int) -> LoggedError | None:
     line = lines[position][:LONGEST_LINE]
     if line.startswith("Traceback (most recent call last)"):
         return _python_exception(lines, position)
-    if exception := _EXCEPTION.fullmatch(line):
+    exception = _EXCEPTION.fullmatch(line)
+    if exception:
         frame = _FRAME.match(lines[position + 1]) if position + 1 < len(lines) else None
-        return _logged("exception", exception[1], position, frame[1] if frame else "")
-    if fields := _fields(lines[position]):
-        message = _structured_error(fields)
-    elif panic := _GO_PANIC.search(line):
-        return _logged("exception", panic[0], position)
-    else:
-        message = _text_error(line)
+        function = frame["function"] if frame else ""
+        return _logged("exception", exception["text"], position, function)
+    fields = _fields(lines[position])
+    panic = _GO_PANIC.search(line)
+    if panic and not fields:
+        return _logged("exception", panic.group(), position)
+    message = _structured_error(fields) if fields else _text_error(line)
     return _logged("error", message, position) if message else None
 
 
@@ -95,7 +98,7 @@ def _python_exception(lines: Sequence[str], start: int) -> LoggedError | None:
     for position in range(start + 1, min(start + TRACEBACK_LINES, len(lines))):
         line = lines[position][:LONGEST_LINE]
         if frame := _PYTHON_FRAME.match(line):
-            function = frame[1]
+            function = frame["function"]
         elif line and not line.startswith(" "):
             return _logged("exception", line, position, function)
     return None
@@ -131,7 +134,7 @@ def _text_error(line: str) -> str:
     """The text after the line's level, if that is an error.
     Only the first level counts, as a message may quote another."""
     if redis := _REDIS_ERROR.match(line):
-        return redis[1]
+        return redis["text"]
     level = _TEXT_LEVEL.search(line)
     if level is None or line.startswith(("\t", "    ")):  # an indented line belongs to a stack trace
         return ""

@@ -42,28 +42,31 @@ class Read(NamedTuple):
 
 
 def find_lost(calls: Sequence[Call], final: Sequence[Call]) -> tuple[list[Violation], Coverage]:
-    """``final``: the successful operations since the final reads began."""
+    """Return the violation, if there is one, and how many transfers could be checked.
+
+    ``final``: the successful operations since the final reads began.
+    """
     attempts = [call for call in calls if call.f == "transfer" and call.type != "fail" and call.result is not False]
     total = sum(call.type == "ok" for call in attempts)
     if not all(isinstance(call.value, list | tuple) and len(call.value) == 3 for call in attempts):
         return [], Coverage(0, total, UNIT, why="a transfer's arguments must be source, target and amount")
-    reads, final_reads = _reads(calls), _reads(final)
+    reads = _reads(calls)
+    final_reads = _reads(final)
     if not final_reads:
         return [], Coverage(0, total, UNIT, why="no final read returned the balances")
     transfers = [_transfer(call) for call in attempts]
-    first, end_ns = reads[0], final_reads[0].call.call_ns
-    if any(not {one.source, one.target} <= first.held.keys() for one in transfers):
+    first = reads[0]
+    end_ns = final_reads[0].call.call_ns
+    if any(not {transfer.source, transfer.target} <= first.held.keys() for transfer in transfers):
         return [], Coverage(0, total, UNIT, why="balances() must name the accounts as transfer() gets them")
-    certain = [one for one in transfers if _is_between(one.call, first.call.ret_ns or 0, end_ns)]
-    certain_indexes = {one.call.index for one in certain}
-    uncertain = [one for one in transfers if one.call.index not in certain_indexes]
-    expected = {name: held + sum(one.effect(name) for one in certain) for name, held in first.held.items()}
+
+    certain = [transfer for transfer in transfers if _is_between(transfer.call, first.call.ret_ns or 0, end_ns)]
+    certain_indexes = {transfer.call.index for transfer in certain}
+    uncertain = [transfer for transfer in transfers if transfer.call.index not in certain_indexes]
+    expected = {name: held + sum(transfer.effect(name) for transfer in certain) for name, held in first.held.items()}
     coverage = Coverage(len(certain), total, UNIT)
-    # The verification after the final reads makes more transfers, which would only widen the bounds.
-    resumed_ns = min((one.call.call_ns for one in uncertain if one.call.call_ns > end_ns), default=None)
-    if resumed_ns is not None and (final_reads[0].call.ret_ns or 0) < resumed_ns:
-        final_reads = [read for read in final_reads if (read.call.ret_ns or 0) < resumed_ns]
-        uncertain = [one for one in uncertain if one.call.call_ns < resumed_ns]
+
+    final_reads, uncertain = _before_transfers_resume(final_reads, uncertain)
     distinct = {repr(read.held): read for read in final_reads}.values()
     mismatches = [_mismatch(read.held, expected, uncertain) for read in distinct]
     if not all(mismatches):
@@ -72,9 +75,19 @@ def find_lost(calls: Sequence[Call], final: Sequence[Call]) -> tuple[list[Violat
         advice = "if the bank skips a transfer for lack of funds, return False or raise Refused('no funds')"
         return [], Coverage(0, total, UNIT, why=f"{mismatches[-1]}; {advice}")
     last = list(distinct)[-1].call
-    return [
-        Violation("durability/lost-transfer", mismatches[-1], last.ret_ns or 0, operations=(last.as_dict(),))
-    ], coverage
+    violation = Violation("durability/lost-transfer", mismatches[-1], last.ret_ns or 0, operations=(last.as_dict(),))
+    return [violation], coverage
+
+
+def _before_transfers_resume(final_reads: list[Read], uncertain: list[Transfer]) -> tuple[list[Read], list[Transfer]]:
+    """Drop the verification that follows the final reads, because its transfers would only widen the bounds."""
+    first = final_reads[0].call
+    starts_ns = (transfer.call.call_ns for transfer in uncertain)
+    resumed_ns = min((start_ns for start_ns in starts_ns if start_ns > first.call_ns), default=None)
+    if resumed_ns is not None and (first.ret_ns or 0) < resumed_ns:
+        final_reads = [read for read in final_reads if (read.call.ret_ns or 0) < resumed_ns]
+        uncertain = [transfer for transfer in uncertain if transfer.call.call_ns < resumed_ns]
+    return final_reads, uncertain
 
 
 def _transfer(call: Call) -> Transfer:
@@ -100,7 +113,7 @@ def _is_between(call: Call, begin_ns: int, end_ns: int) -> bool:
 def _mismatch(found: Balances, expected: Balances, uncertain: list[Transfer]) -> str:
     """Why no subset of the uncertain transfers leads from the expected balances to those found; "" if one may."""
     for accounts in (*combinations(expected, 1), *combinations(expected, 2)):
-        effects = [one.effect(*accounts) for one in uncertain]
+        effects = [transfer.effect(*accounts) for transfer in uncertain]
         base = sum(expected[account] for account in accounts)
         low = base + sum(effect for effect in effects if effect < 0)
         high = base + sum(effect for effect in effects if effect > 0)
@@ -129,16 +142,16 @@ def _may_skip_silently(calls: Sequence[Call], reads: list[Read], transfers: list
         if call.f == "transfer" and (call.result is False or _NO_FUNDS.search(call.error or "")):
             return False
     lowest = min(min(read.held.values()) for read in reads)
-    largest_amount = max((one.amount for one in transfers), default=0)
+    largest_amount = max((transfer.amount for transfer in transfers), default=0)
     if not 0 <= lowest < 2 * largest_amount or all(read.held == reads[0].held for read in reads):
         return False
     # The worst case for each account: it pays as early, and is paid as late, as possible.
     first_ns = reads[0].call.ret_ns or 0
-    changes = [(one.call.call_ns, one.source, -one.amount) for one in transfers]
+    changes = [(transfer.call.call_ns, transfer.source, -transfer.amount) for transfer in transfers]
     changes += [
-        (one.call.ret_ns, one.target, one.amount)
-        for one in transfers
-        if one.call.ret_ns and one.call.call_ns > first_ns
+        (transfer.call.ret_ns, transfer.target, transfer.amount)
+        for transfer in transfers
+        if transfer.call.ret_ns and transfer.call.call_ns > first_ns
     ]
     held = Counter(reads[0].held)
     for _, account, change in sorted(changes):

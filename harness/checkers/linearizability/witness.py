@@ -24,6 +24,13 @@ ABSENT = -1
 LOCAL = -2
 
 
+class _Span(msgspec.Struct):
+    """A range of log positions, with both ends included."""
+
+    first: int
+    last: int
+
+
 class WitnessFinding(msgspec.Struct):
     """The rule, and the operations (positions in the columns) that break it."""
 
@@ -54,17 +61,26 @@ def check_witness(columns: Columns, place: Ints) -> WitnessFinding | None:
     if too_early.any():
         at = int(np.argmax(too_early)) + 1
         return WitnessFinding("real-time-order", (int(order[at]), int(order[np.argmax(columns.call[order[:at]])])))
+    return _replay(columns, place, order, done)
+
+
+def _replay(columns: Columns, place: Ints, order: Ints, done: NDArray[np.bool_]) -> WitnessFinding | None:
+    """Steps 3 and 4. ``order``: the logged operations in log order. ``done``: whether each operation completed."""
     key = columns.key_of[columns.cluster[order]]
     by_key = np.argsort(key, kind="stable")
-    order, key = order[by_key], key[by_key]
+    order = order[by_key]
+    key = key[by_key]
     written = columns.kind[order] != READ
     initial = np.full(int(columns.key_of.max(initial=-1)) + 1, -1, np.int64)  # key -> the cluster of its initial value
     initial[columns.key_of[columns.initial]] = np.flatnonzero(columns.initial)
-    if ((columns.kind[order] == CAS) & ~done[order]).any():
+    pending_cas = (columns.kind[order] == CAS) & ~done[order]
+    if pending_cas.any():
         _omit_unapplied(columns, order, key, written, initial)
     # The value before each operation is that of the latest write, if that is on the same key.
-    previous = np.concatenate(([-1], np.maximum.accumulate(np.where(written, np.arange(len(order)), -1))))[:-1]
-    before = np.where((previous >= 0) & (key[previous] == key), columns.cluster[order][previous], initial[key])
+    latest_write = np.maximum.accumulate(np.where(written, np.arange(len(order)), -1))
+    previous_write = np.concatenate(([-1], latest_write))[:-1]
+    on_same_key = (previous_write >= 0) & (key[previous_write] == key)
+    before = np.where(on_same_key, columns.cluster[order][previous_write], initial[key])
     return _wrong_answers(columns, order, before, done) or _place_local(columns, place, order[written])
 
 
@@ -73,7 +89,7 @@ def _omit_unapplied(columns: Columns, order: Ints, key: Ints, written: NDArray[n
     current = initial.tolist()
     writes = np.flatnonzero(written)
     ops = order[writes]
-    expected = np.where(columns.ret[ops] < NEVER, -1, columns.source[ops])
+    expected = np.where(columns.ret[ops] < NEVER, -1, columns.source[ops])  # -1: applies to any value
     rows = (column.tolist() for column in (writes, key[writes], expected, columns.cluster[ops]))
     for at, its_key, old, new in zip(*rows, strict=True):
         if old in (-1, current[its_key]):
@@ -111,24 +127,27 @@ def _place_local(columns: Columns, place: Ints, writes: Ints) -> WitnessFinding 
     in_flight: list[tuple[int, int]] = []  # a heap of (return, position) of the earlier local reads
     for at, low, high in zip(local.tolist(), lows.tolist(), highs.tolist(), strict=True):
         while in_flight and in_flight[0][0] < columns.call[at]:
-            floor = max(floor, heapq.heappop(in_flight)[1])
+            _, earlier_position = heapq.heappop(in_flight)
+            floor = max(floor, earlier_position)
         low = max(low, floor)
-        found = next((max(since, low) for since, until in spans[int(columns.cluster[at])] if until >= low), high)
-        if found >= high:
+        candidates = (max(span.first, low) for span in spans[int(columns.cluster[at])] if span.last >= low)
+        position = next(candidates, high)
+        if position >= high:
             return WitnessFinding("local-read", (at,), f"its value is not current at any position from {low} to {high}")
-        heapq.heappush(in_flight, (int(columns.ret[at]), found))
+        heapq.heappush(in_flight, (int(columns.ret[at]), position))
     return None
 
 
-def _current_ranges(columns: Columns, place: Ints, writes: Ints) -> dict[int, list[list[int]]]:
-    """Cluster -> the ranges of log positions, [first, last], after which its value is current."""
+def _current_ranges(columns: Columns, place: Ints, writes: Ints) -> dict[int, list[_Span]]:
+    """Cluster -> the ranges of log positions after which its value is current."""
     initial = [(cluster, -1) for cluster in np.flatnonzero(columns.initial).tolist()]
-    spans: dict[int, list[list[int]]] = defaultdict(list)
-    open_span: dict[int, list[int]] = {}
-    for cluster, position in [*initial, *zip(columns.cluster[writes].tolist(), place[writes].tolist(), strict=True)]:
+    written = zip(columns.cluster[writes].tolist(), place[writes].tolist(), strict=True)
+    spans: dict[int, list[_Span]] = defaultdict(list)
+    open_span: dict[int, _Span] = {}
+    for cluster, position in [*initial, *written]:
         key = int(columns.key_of[cluster])
         if key in open_span:
-            open_span[key][1] = position - 1
-        open_span[key] = [position, NEVER]
+            open_span[key].last = position - 1
+        open_span[key] = _Span(position, NEVER)
         spans[cluster].append(open_span[key])
     return spans

@@ -31,6 +31,7 @@ CAS = 2
 
 NEVER = 1 << 62
 LINKS_PER_RULER = 64
+"""The mean distance between the rulers of ``_rank_chains``."""
 
 
 class Columns(msgspec.Struct, eq=False):
@@ -91,7 +92,8 @@ class Zones(msgspec.Struct, eq=False):
         positions = np.flatnonzero(self.kept)
         cluster = columns.cluster[positions]
         chain = self.chain[cluster]
-        first, last = self.first[chain], self.last[chain]
+        first = self.first[chain]
+        last = self.last[chain]
         is_read = columns.kind[positions] == READ
         keys = (np.minimum(first, last), first < last, chain, self.depth[cluster], is_read, columns.call[positions])
         return positions[np.lexsort(keys[::-1])]
@@ -126,24 +128,12 @@ def check_columns(columns: Columns) -> Zones:
         at = _earliest(reading_at[orphan], ret)
         return Zones(_finding(columns, "phantom-read", (at,), clusters=(int(cluster[at]),)), columns)
 
-    # Find the operations that take effect.
-    done = ret < NEVER
-    alive = columns.initial.copy()
-    alive[read_cluster] = True
-    alive[cluster[producing_at[done[producing_at]]]] = True
     cas_at = np.flatnonzero(kind == CAS)
-    if len(cas_at):
-        frontier = cas_at[alive[cluster[cas_at]]]
-        last_index = np.empty(clusters, np.int64)
-        while len(frontier):
-            sources = columns.source[frontier]
-            sources = sources[~alive[sources]]
-            last_index[sources] = np.arange(len(sources))
-            fresh = sources[last_index[sources] == np.arange(len(sources))]  # each once
-            alive[fresh] = True
-            producers = producer[fresh]
-            producers = producers[producers >= 0]
-            frontier = producers[kind[producers] == CAS]
+    alive = columns.initial.copy()  # cluster -> whether its key ever held the value
+    alive[read_cluster] = True
+    completed_at = producing_at[ret[producing_at] < NEVER]
+    alive[cluster[completed_at]] = True
+    _mark_consumed(columns, producer, cas_at, alive)
     kept = alive[cluster]
     result = Zones(None, columns, kept)
 
@@ -156,19 +146,11 @@ def check_columns(columns: Columns) -> Zones:
         edges = ((at, write, "real time"), (write, at, "value"))
         return Zones(_finding(columns, "read-from-future", (at, write), edges), columns, kept)
 
-    # The earliest return and latest call of each cluster. The initial value was written before everything.
-    first = np.full(clusters, NEVER, np.int64)
-    last = np.full(clusters, -1, np.int64)
-    first[columns.initial] = -1
-    np.minimum.at(first, read_cluster, ret[reading_at])
-    np.maximum.at(last, read_cluster, call[reading_at])
-    effective = np.flatnonzero(kept & producing)
-    np.minimum.at(first, cluster[effective], ret[effective])
-    np.maximum.at(last, cluster[effective], call[effective])
-
+    first, last = _cluster_bounds(columns, kept)
     chain = np.arange(clusters)
     depth = np.zeros(clusters, np.int64)
-    if finding := _chains(result, producer, first, last, chain, depth, cas_at[kept[cas_at]]):
+    finding = _chains(result, producer, first, last, chain, depth, cas_at[kept[cas_at]])
+    if finding:
         return Zones(finding, columns, kept)
     result.chain = chain
     result.depth = depth
@@ -176,6 +158,33 @@ def check_columns(columns: Columns) -> Zones:
     result.last = last
     result.finding = _overlap(result, alive & (chain == np.arange(clusters)), producer)
     return result
+
+
+def _mark_consumed(columns: Columns, producer: Ints, cas_at: Ints, alive: Flags) -> None:
+    """Extend ``alive`` transitively: if a compare-and-set took effect, so did the producer of its source."""
+    frontier = cas_at[alive[columns.cluster[cas_at]]]
+    last_index = np.empty(len(alive), np.int64)
+    while len(frontier):
+        sources = columns.source[frontier]
+        sources = sources[~alive[sources]]
+        # Drop duplicates without sorting.
+        last_index[sources] = np.arange(len(sources))
+        distinct = sources[last_index[sources] == np.arange(len(sources))]
+        alive[distinct] = True
+        producers = producer[distinct]
+        producers = producers[producers >= 0]
+        frontier = producers[columns.kind[producers] == CAS]
+
+
+def _cluster_bounds(columns: Columns, kept: Flags) -> tuple[Ints, Ints]:
+    """The earliest return and the latest call of each cluster, among the operations that take effect."""
+    first = np.full(len(columns.key_of), NEVER, np.int64)
+    last = np.full(len(columns.key_of), -1, np.int64)
+    first[columns.initial] = -1  # the initial value was written before everything
+    cluster = columns.cluster[kept]
+    np.minimum.at(first, cluster, columns.ret[kept])
+    np.maximum.at(last, cluster, columns.call[kept])
+    return first, last
 
 
 def _earliest(positions: Ints, times: Ints) -> int:
@@ -209,19 +218,21 @@ def _chains(
         return _finding(columns, "consumed-twice", (int(pair[0]), int(pair[1]), int(producer[twice])), (), (twice,))
     linked, is_start = _rank_chains(source, target, chain, depth)
     if len(linked) < len(target) + np.count_nonzero(is_start):
+        # Some cluster is not reachable from the start of any chain, so it lies on a cycle.
         at = int(cas_at[np.argmin(_flags(linked, len(chain))[target])])
         source_producer = int(producer[columns.source[at]])
         return _finding(columns, "source-cycle", (at, source_producer), ((source_producer, at, "value"),))
 
-    number = np.cumsum(is_start) - 1
-    span = int(last[linked].max()) + 2
-    latest = np.maximum.accumulate(number * span + last[linked] + 1) - number * span - 1
+    # A running maximum of the calls within each chain. The offsets keep earlier chains from affecting later ones.
+    chain_number = np.cumsum(is_start) - 1
+    offset = chain_number * (int(last[linked].max()) + 2) + 1
+    latest = np.maximum.accumulate(offset + last[linked]) - offset
     before = np.concatenate(([-1], latest[:-1]))
     broken = ~is_start & (first[linked] < before)
     if broken.any():
         at = int(np.argmax(broken))
         late = int(linked[at])
-        earlier = linked[:at][number[:at] == number[at]]
+        earlier = linked[:at][chain_number[:at] == chain_number[at]]
         early = int(earlier[np.argmax(last[earlier])])
         returned = _locate(result, late, columns.ret, first)
         called = _locate(result, early, columns.call, last)
@@ -249,29 +260,31 @@ def _rank_chains(source: Ints, target: Ints, chain: Ints, depth: Ints) -> tuple[
     is_ruler = _flags(starts, len(chain))
     is_ruler[target[np.random.default_rng(0).random(len(target)) < 1 / LINKS_PER_RULER]] = True
     rulers = np.flatnonzero(is_ruler)
-    number = np.full(len(chain), -1, np.int64)  # cluster -> the ruler that reached it
-    number[rulers] = np.arange(len(rulers))
+    reached_by = np.full(len(chain), -1, np.int64)  # cluster -> the ruler that reached it
+    reached_by[rulers] = np.arange(len(rulers))
     depth[rulers] = 0
     next_ruler = np.full(len(rulers), -1, np.int64)
     steps = np.zeros(len(rulers), np.int64)
-    walking, at = np.arange(len(rulers)), rulers
+    walking = np.arange(len(rulers))
+    at = rulers
     for step in range(1, len(chain) + 1):
         at = successor[at]
         continues = at >= 0
         met = continues & is_ruler[at]
-        next_ruler[walking[met]] = number[at[met]]
+        next_ruler[walking[met]] = reached_by[at[met]]
         steps[walking[met]] = step
         continues &= ~met
-        walking, at = walking[continues], at[continues]
+        walking = walking[continues]
+        at = at[continues]
         if not len(at):
             break
-        number[at] = walking
+        reached_by[at] = walking
         depth[at] = step
-    root, offset = _ranked_rulers(next_ruler, steps, number[starts])
-    placed = number >= 0
-    placed[placed] = root[number[placed]] >= 0
+    root, offset = _ranked_rulers(next_ruler, steps, reached_by[starts])
+    placed = reached_by >= 0
+    placed[placed] = root[reached_by[placed]] >= 0
     clusters = np.flatnonzero(placed)
-    ruler = number[clusters]
+    ruler = reached_by[clusters]
     depth[clusters] += offset[ruler]
     chain[clusters] = rulers[root[ruler]]
     # Lay the chains end to end: a cluster's position follows from the lengths of the chains before its own.
@@ -311,8 +324,8 @@ def _locate(result: Zones, chain: int, times: Ints, bounds: Ints) -> int:
     columns = result.columns
     assert result.kept is not None
     owner = columns.cluster if result.chain is None else result.chain[columns.cluster]
-    found = np.flatnonzero(result.kept & (owner == chain) & (times == bounds[chain]))
-    return int(found[0]) if len(found) else -1
+    matches = np.flatnonzero(result.kept & (owner == chain) & (times == bounds[chain]))
+    return int(matches[0]) if len(matches) else -1
 
 
 def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
@@ -334,24 +347,26 @@ def _overlap(result: Zones, heads: Flags, producer: Ints) -> Finding | None:
     low = start + np.minimum(first, width - 2)
     high = start + last
     forward = first < last
-    at = np.flatnonzero(forward)
-    at = at[np.argsort(low[at], kind="stable")]
-    if len(at) > 1:
-        clash = low[at[1:]] < high[at[:-1]]
+    forward_at = np.flatnonzero(forward)
+    forward_at = forward_at[np.argsort(low[forward_at], kind="stable")]
+    if len(forward_at) > 1:
+        clash = low[forward_at[1:]] < high[forward_at[:-1]]
         if clash.any():
-            one = int(np.argmax(clash))
-            return _mutual_precedence(
-                result, producer, int(zones[at[one]]), int(zones[at[one + 1]]), "overlapping-values"
-            )
-    back = np.flatnonzero(~forward)
-    if len(at) and len(back):
-        before = np.searchsorted(low[at], high[back], side="left") - 1
+            index = int(np.argmax(clash))
+            earlier = int(zones[forward_at[index]])
+            later = int(zones[forward_at[index + 1]])
+            return _mutual_precedence(result, producer, earlier, later, "overlapping-values")
+    backward_at = np.flatnonzero(~forward)
+    if len(forward_at) and len(backward_at):
+        before = np.searchsorted(low[forward_at], high[backward_at], side="left") - 1
         possible = before >= 0
-        around = at[np.maximum(before, 0)]
-        clash = possible & (low[back] < high[around])
+        around = forward_at[np.maximum(before, 0)]
+        clash = possible & (low[backward_at] < high[around])
         if clash.any():
-            one = int(np.argmax(clash))
-            return _mutual_precedence(result, producer, int(zones[around[one]]), int(zones[back[one]]), "stale-value")
+            index = int(np.argmax(clash))
+            outer = int(zones[around[index]])
+            inner = int(zones[backward_at[index]])
+            return _mutual_precedence(result, producer, outer, inner, "stale-value")
     return None
 
 
@@ -361,11 +376,11 @@ def _ranked(first: Ints, last: Ints) -> tuple[Ints, Ints, int]:
     return np.searchsorted(times, first), np.searchsorted(times, last), len(times) + 3
 
 
-def _mutual_precedence(result: Zones, producer: Ints, one: int, two: int, rule: str) -> Finding:
+def _mutual_precedence(result: Zones, producer: Ints, chain_a: int, chain_b: int, rule: str) -> Finding:
     """The finding for two chains that must each precede the other."""
     assert result.first is not None and result.last is not None
-    ends_one, ends_two = (_locate(result, chain, result.columns.ret, result.first) for chain in (one, two))
-    calls_one, calls_two = (_locate(result, chain, result.columns.call, result.last) for chain in (one, two))
-    edges = ((ends_one, calls_two, "real time"), (ends_two, calls_one, "real time"))
-    operations = (int(producer[one]), int(producer[two]), ends_one, calls_two, ends_two, calls_one)
-    return _finding(result.columns, rule, operations, edges, (one, two))
+    return_a, return_b = (_locate(result, chain, result.columns.ret, result.first) for chain in (chain_a, chain_b))
+    call_a, call_b = (_locate(result, chain, result.columns.call, result.last) for chain in (chain_a, chain_b))
+    edges = ((return_a, call_b, "real time"), (return_b, call_a, "real time"))
+    operations = (int(producer[chain_a]), int(producer[chain_b]), return_a, call_b, return_b, call_a)
+    return _finding(result.columns, rule, operations, edges, (chain_a, chain_b))

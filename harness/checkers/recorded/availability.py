@@ -34,23 +34,24 @@ def check(case: Case) -> CheckResult:
         for op in case.calls
     )
     kinds = by_kind(operations, ended - began, None if healed is None else healed - began)
-    parts = [
-        f"{kind} in {found.share:.1%} of {found.width_ns / 1e6:.0f} ms windows, longest outage "
-        f"{found.longest_outage_ns / 1e6:.0f} ms"
-        for kind, found in kinds.items()
-        if found.share is not None
-    ]
+    parts = [_describe(kind, measured) for kind, measured in kinds.items() if measured.share is not None]
     summary = f"available for {'; '.join(parts)}" if parts else "no operation was attempted"
-    stats = _stats(availability_of(case)) | {"by_kind": {kind: _stats(found) for kind, found in kinds.items()}}
+    stats = _stats(availability_of(case)) | {"by_kind": {kind: _stats(measured) for kind, measured in kinds.items()}}
     coverage = all_of(len(case.calls), "operations")
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
 
 
-def _stats(found: Availability) -> dict[str, Any]:
+def _describe(kind: str, measured: Availability) -> str:
+    window_ms = measured.width_ns / 1e6
+    outage_ms = measured.longest_outage_ns / 1e6
+    return f"{kind} in {measured.share:.1%} of {window_ms:.0f} ms windows, longest outage {outage_ms:.0f} ms"
+
+
+def _stats(measured: Availability) -> dict[str, Any]:
     return {
-        "share": found.share,
-        "window_ns": found.width_ns,
-        "windows": len(found.tried),
-        "outages": [{"begin_ns": begin, "length_ns": end - begin} for begin, end in found.outages],
-        "longest_outage_ns": found.longest_outage_ns,
+        "share": measured.share,
+        "window_ns": measured.width_ns,
+        "windows": len(measured.tried),
+        "outages": [{"begin_ns": begin, "length_ns": end - begin} for begin, end in measured.outages],
+        "longest_outage_ns": measured.longest_outage_ns,
     }

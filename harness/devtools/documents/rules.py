@@ -5,6 +5,7 @@ import pkgutil
 import re
 from collections.abc import Iterator
 from importlib import import_module
+from typing import NamedTuple
 
 import msgspec
 
@@ -31,8 +32,10 @@ In the Paxos rules, an *agent* is a node, a *slot* is a position in the log, and
 a command that the cluster itself writes to the log, such as a membership change. In the *classic* deployment each role is a
 separate process. PMS is Lamport's "Paxos Made Simple", and PTP his "The Part-Time Parliament".
 """
-_SECTION = re.compile(r"\n\nRules?\b[^\n]*\n(?:-+\n)?(.*?)(?=\n\n|\Z)", re.DOTALL)
+_SECTION = re.compile(r"\n\nRules?\b[^\n]*\n(?:-+\n)?(?P<bullets>.*?)(?=\n\n|\Z)", re.DOTALL)
+"""The paragraph of a docstring that is headed "Rule" or "Rules"."""
 _BULLET = re.compile(r"^\* (?P<names>[^:]+): (?P<text>.*?)(?=^\* |\Z)", re.DOTALL | re.MULTILINE)
+"""For example, ``* agreement/two-values: all learners learn one value``. The text may span lines."""
 _NAME = re.compile(r"[a-z0-9-]+/[A-Za-z0-9-]+")
 _LISTED_FIRST = ("blackbox/", "consistency/", "linearizable", "models/", "versions/")
 _WITH_FOLDER = {package.__name__ for package in (blackbox, consistency, models, versions)}
@@ -45,38 +48,67 @@ class Rule(msgspec.Struct, frozen=True):
     text: str
 
 
+class CheckerDocs(NamedTuple):
+    name: str
+    """The file name, without ``.py``."""
+    about: str
+    """The first paragraph of the docstring."""
+    rules: list[Rule]
+
+
 def rules_of(docstring: str) -> list[Rule]:
     section = _SECTION.search(docstring)
     if section is None:
         return []
-    return [
-        Rule(tuple(_NAME.findall(bullet["names"])), " ".join(bullet["text"].split()))
-        for bullet in _BULLET.finditer(section[1])
-        if _NAME.search(bullet["names"])
-    ]
+    rules = []
+    for bullet in _BULLET.finditer(section["bullets"]):
+        names = tuple(_NAME.findall(bullet["names"]))
+        if names:
+            rules.append(Rule(names, _on_one_line(bullet["text"])))
+    return rules
 
 
-def checkers_with_rules() -> Iterator[tuple[str, str, list[Rule]]]:
-    """Yield the file name, the first paragraph of the docstring and the rules of each checker and oracle."""
+def checkers_with_rules() -> Iterator[CheckerDocs]:
+    """Yield each checker and oracle whose docstring lists rules."""
+    packages = (checkers, oracles, paxos_checkers, recorded, blackbox, consistency, models, versions)
     modules = {
         (module.name, package.__name__)
-        for package in (checkers, oracles, paxos_checkers, recorded, blackbox, consistency, models, versions)
+        for package in packages
         for module in pkgutil.iter_modules(package.__path__)
         if not module.ispkg
     }
     for name, package in sorted(modules):
         docstring = inspect.getdoc(import_module(f"{package}.{name}")) or ""
-        folder = f"{package.rpartition('.')[2]}/" if package in _WITH_FOLDER else ""
-        if rules := rules_of(docstring):
-            yield folder + name, " ".join(docstring.split("\n\n")[0].split()), rules
+        rules = rules_of(docstring)
+        if rules:
+            folder = f"{_unqualified(package)}/" if package in _WITH_FOLDER else ""
+            first_paragraph, _, _ = docstring.partition("\n\n")
+            yield CheckerDocs(folder + name, _on_one_line(first_paragraph), rules)
 
 
 def document() -> str:
     blocks = [_INTRO]
-    for name, about, rules in sorted(checkers_with_rules(), key=lambda one: not one[0].startswith(_LISTED_FIRST)):
-        rows = (("<br>".join(f"`{one}`" for one in rule.names), rule.text) for rule in rules)
-        blocks += [f"## `{name}.py`\n\n{about}\n", markdown_table(("rule", "what must hold"), rows)]
-        if name == linearizable.__name__.rpartition(".")[2]:
-            anomalies = ((f"`{NAME}/{one}`", found) for one, found in RULES.items())
+    for checker in sorted(checkers_with_rules(), key=_is_paxos_only):
+        blocks.append(f"## `{checker.name}.py`\n\n{checker.about}\n")
+        blocks.append(markdown_table(("rule", "what must hold"), map(_table_row, checker.rules)))
+        if checker.name == _unqualified(linearizable.__name__):
+            anomalies = ((f"`{NAME}/{anomaly}`", description) for anomaly, description in RULES.items())
             blocks.append(markdown_table(("rule", "what was found"), anomalies))
     return "\n".join(blocks)
+
+
+def _is_paxos_only(checker: CheckerDocs) -> bool:
+    return not checker.name.startswith(_LISTED_FIRST)
+
+
+def _table_row(rule: Rule) -> tuple[str, str]:
+    names = "<br>".join(f"`{name}`" for name in rule.names)
+    return names, rule.text
+
+
+def _unqualified(module_name: str) -> str:
+    return module_name.split(".")[-1]
+
+
+def _on_one_line(text: str) -> str:
+    return " ".join(text.split())

@@ -78,15 +78,23 @@ def confirm(
     if tries and not why_not:
         tries_made, rule = _try_in_real_time(*plans_for_real_time(trial, shrunk), tries, freely)
     return Confirmation(
-        trial.mutant, trial.source_hash, shrunk.rule, shrunk.plan, shrunk.faults_before, shrunk.faults_after,
-        in_simulator.rule == on_processes.rule and in_simulator.digest == on_processes.digest, tries_made, rule, why_not,
-    )  # fmt: skip
+        mutant=trial.mutant,
+        source_hash=trial.source_hash,
+        rule=shrunk.rule,
+        plan=shrunk.plan,
+        faults_before=shrunk.faults_before,
+        faults=shrunk.faults_after,
+        lockstep=in_simulator.rule == on_processes.rule and in_simulator.digest == on_processes.digest,
+        free_tries=tries_made,
+        free_rule=rule,
+        not_free=why_not,
+    )
 
 
 def why_not_in_real_time(ids: str) -> str:
     """Returns "" if the bug can be tried in real time."""
-    hidden = [one for one in find(ids) if one.seen_in.startswith(("simulated", "lockstep"))]
-    return "; ".join(f"{one.id} is seen in {one.seen_in}" for one in hidden if "free" not in one.seen_in)
+    hidden = [bug for bug in find(ids) if bug.seen_in.startswith(("simulated", "lockstep"))]
+    return "; ".join(f"{bug.id} is seen in {bug.seen_in}" for bug in hidden if "free" not in bug.seen_in)
 
 
 def plans_for_real_time(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan, str]:
@@ -95,8 +103,8 @@ def plans_for_real_time(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan,
     parts = plant(find(trial.mutant))
     for seed in range(trial.seed, trial.seed + RECORDED_SCHEDULES):
         original = killing_plan(replace(trial, seed=seed))
-        found, _ = first_violation(original, parts, as_recorded=True)
-        if found is not None and not found.rule.startswith("harness/"):
+        violation, _ = first_violation(original, parts, as_recorded=True)
+        if violation is not None and not violation.rule.startswith("harness/"):
             recorded = shrink(original, budget=SHRINK_BUDGET, as_recorded=True)
             if recorded.rule is not None:
                 return recorded.plan, original, recorded.rule
@@ -104,6 +112,7 @@ def plans_for_real_time(trial: Trial, shrunk: ShrinkResult) -> tuple[Plan, Plan,
 
 
 def _try_in_real_time(shrunk: Plan, original: Plan, rule: str, tries: int, run: Runner) -> tuple[int, str]:
+    """Return the number of tries made, and the rule that the last one broke or ""."""
     counts_liveness = rule.startswith("liveness/")
     longer = replace(
         shrunk,
@@ -115,9 +124,9 @@ def _try_in_real_time(shrunk: Plan, original: Plan, rule: str, tries: int, run: 
     for number in range(1, tries + 1):
         plan = longer if number % 2 else original
         plan = replace(plan, seed=plan.seed + number)
-        shown = next((one for one in run(plan).rules if counts_liveness or not one.startswith("liveness/")), "")
-        if shown and not run(replace(plan, mutant=None)).rules:
-            return number, shown
+        broken = [name for name in run(plan).rules if counts_liveness or not name.startswith("liveness/")]
+        if broken and not run(replace(plan, mutant=None)).rules:
+            return number, broken[0]
     return tries, ""
 
 
@@ -138,10 +147,10 @@ def confirm_all(
     progress: Progress | None = None,
     one: Callable[..., Confirmation] = confirm,
 ) -> list[Confirmation]:
-    """Confirm each bug's first kill. After an interrupt, the finished results are in ``state``."""
+    """Confirm each bug's first kill by calling ``one``. After an interrupt, the finished results are in ``state``."""
     first = first_kills(trials)
     known = {done.mutant: done for done in read_confirmations(state)} if state is not None else {}
-    found: list[Confirmation] = []
+    confirmations: list[Confirmation] = []
     for trial in first:
         done = known.get(trial.mutant)
         needs_more_tries = done is not None and not (done.free_rule or done.not_free) and done.free_tries < tries
@@ -149,13 +158,13 @@ def confirm_all(
             try:
                 done = one(trial, tries=tries)
             except KeyboardInterrupt:
-                return found
+                return confirmations
             if state is not None:
                 state_file.append(state, done)
-        found.append(done)
+        confirmations.append(done)
         if progress is not None:
-            progress(done, len(found), len(first))
-    return found
+            progress(done, len(confirmations), len(first))
+    return confirmations
 
 
 def read_confirmations(state: Path) -> list[Confirmation]:
@@ -174,26 +183,26 @@ simulator and then run on real processes: step by step (*lockstep*), and in real
 
 def table(confirmations: Sequence[Confirmation]) -> str:
     """The totals and one row per bug, in Markdown."""
-    in_lockstep = sum(one.lockstep for one in confirmations) / max(1, len(confirmations))
+    in_lockstep = sum(bug.lockstep for bug in confirmations) / max(1, len(confirmations))
     in_real_time = "none was tried in real time"
-    tried = [one for one in confirmations if one.free_tries]
+    tried = [bug for bug in confirmations if bug.free_tries]
     if tried:
-        share = sum(bool(one.free_rule) for one in tried) / len(tried)
-        tries = max(one.free_tries for one in tried)
+        share = sum(bool(bug.free_rule) for bug in tried) / len(tried)
+        tries = max(bug.free_tries for bug in tried)
         in_real_time = (
             f"of the {len(tried)} that were also tried in real time, {share:.0%} failed there too, within {tries} tries"
         )
     columns = ("id", "rule", "faults: generated", "shrunk", "lockstep", "real time: tries", "real time: rule")
-    rows = map(_cells, sorted(confirmations, key=lambda one: one.mutant))
+    rows = map(_cells, sorted(confirmations, key=lambda bug: bug.mutant))
     return (
         f"{in_lockstep:.0%} of {len(confirmations)} shrunk plans give the same violation and digest in lockstep, "
         f"at the first try; {in_real_time}.\n\n{markdown_table(columns, rows)}"
     )
 
 
-def _cells(one: Confirmation) -> tuple[object, ...]:
-    result = one.free_rule or one.not_free
+def _cells(bug: Confirmation) -> tuple[object, ...]:
+    result = bug.free_rule or bug.not_free
     if not result:
-        result = "not seen" if one.free_tries else "not tried"
-    same_digest = "yes" if one.lockstep else "no"
-    return one.mutant, one.rule, one.faults_before, one.faults, same_digest, one.free_tries or "-", result
+        result = "not seen" if bug.free_tries else "not tried"
+    same_digest = "yes" if bug.lockstep else "no"
+    return bug.mutant, bug.rule, bug.faults_before, bug.faults, same_digest, bug.free_tries or "-", result

@@ -21,22 +21,22 @@ def document(recorded: Recorded) -> str:
     columns = ("id", "bug", "family", "trials", "killed", *quantiles, "rule", "clients")
     harmless_table = markdown_table(
         ("id", "change", "why it is harmless", "schedules survived", "killed"),
-        ((one.id, one.about, one.why, one.schedules, one.killed) for one in matrix.harmless),
+        ((row.id, row.about, row.why, row.schedules, row.killed) for row in matrix.harmless),
     )
     return f"""\
 # The kill matrix
 
-Generated from `docs/kill-matrix.json`; do not edit. It shows how many *schedules* (simulated runs) it takes to *kill* (detect)
-each planted bug. A *trial* is one search with its own seeds, and a kill counts only if the same plan passes on the unmodified
-code. *Rule* gives the rules that detected the bug, with their numbers of trials. *Clients* is the share of kills that are
-visible in the client history alone.
+Generated from `docs/kill-matrix.json`; do not edit. It shows how many *schedules* (simulated runs) it takes to *kill*
+(detect) each planted bug. A *trial* is one search with its own seeds, and a kill counts only if the same plan passes on
+the unmodified code. *Rule* gives the rules that detected the bug, with their numbers of trials. *Clients* is the share
+of kills that are visible in the client history alone.
 
 {_totals(bugs)}{_misses(bugs, most_schedules)}
 
-The strategies were tuned with these bugs in view. The harness also reads each bug's code: the {aimed} bugs in optional features
-get three quarters of their plans from [the strategy for that feature](mutants.md#measure-many), which you could not choose for
-an unknown bug. A few trials say little about a single row, and bugs without a row have not been measured. For a forecast, see
-the [blind scores](../measured.md#blind-planted-bugs).
+The strategies were tuned with these bugs in view. The harness also reads each bug's code: the {aimed} bugs in optional
+features get three quarters of their plans from [the strategy for that feature](mutants.md#measure-many), which you
+could not choose for an unknown bug. A few trials say little about a single row, and bugs without a row have not been
+measured. For a forecast, see the [blind scores](../measured.md#blind-planted-bugs).
 
 {markdown_table(columns, map(_cells, bugs))}
 ## Equivalent mutants
@@ -55,8 +55,8 @@ def _totals(bugs: Sequence[BugRow]) -> str:
     typical = _number(median(medians)) if bugs else "-"
     within = []
     for limit in (1, 5, 20, 100):
-        found = sum(schedules <= limit for schedules in medians)
-        within.append(f"{found} within {limit}")
+        killed = sum(schedules <= limit for schedules in medians)
+        within.append(f"{killed} within {limit}")
     return (
         f"{len(bugs)} planted bugs and pairs were measured, {always_killed} of them killed in every trial.\n"
         f"The median bug takes {typical} schedules. By median number of schedules: {', '.join(within)}."

@@ -41,10 +41,11 @@ def disagreements(slot: Ints, value: Ints) -> Ints:
     if not len(slot):
         return np.zeros(0, np.int64)
     dense = slot
-    if slot.min() < 0 or slot.max() > 4 * len(slot) + 1024:
-        dense = np.unique(slot, return_inverse=True)[1]
+    too_sparse_to_index = slot.min() < 0 or slot.max() > 4 * len(slot) + 1024
+    if too_sparse_to_index:
+        _, dense = np.unique(slot, return_inverse=True)
     first = np.full(int(dense.max()) + 1, -1, np.int64)
-    first[dense[::-1]] = value[::-1]
+    first[dense[::-1]] = value[::-1]  # reversed, because the last assignment to an index wins
     return np.flatnonzero(first[dense] != value)
 
 
@@ -80,21 +81,24 @@ def check(case: Case) -> CheckResult:
 
 
 def _two_values(slot: int, chosen: Chosen, second: Learner, row: AgentEvent) -> Violation:
-    first, known = chosen.learner, chosen.value
-    who = "the same learner after a restart" if first[0] == second[0] and first != second else second[0]
+    first_name, first_incarnation = chosen.learner
+    second_name, second_incarnation = second
+    restarted = first_name == second_name and first_incarnation != second_incarnation
+    who = "the same learner after a restart" if restarted else second_name
     event = {"time_ns": row.time_ns, "ballot": row.ballot, "kind": row.kind}
     return Violation(
         rule="agreement/two-values",
         sentence=(
-            f"slot {slot} holds two values: {first[0]} (incarnation {first[1]}) learned {brief(known)}, "
-            f"{who} (incarnation {second[1]}) {row.kind} {brief(row.value)}"
+            f"slot {slot} holds two values: "
+            f"{first_name} (incarnation {first_incarnation}) learned {brief(chosen.value)}, "
+            f"{who} (incarnation {second_incarnation}) {row.kind} {brief(row.value)}"
         ),
         time_ns=row.time_ns,
         slot=slot,
-        agents=(first[0], second[0]),
-        values=(brief(known), brief(row.value)),
+        agents=(first_name, second_name),
+        values=(brief(chosen.value), brief(row.value)),
         details={
-            "first": {"agent": first[0], "incarnation": first[1], "time_ns": chosen.time_ns},
-            "second": {"agent": second[0], "incarnation": second[1], **event},
+            "first": {"agent": first_name, "incarnation": first_incarnation, "time_ns": chosen.time_ns},
+            "second": {"agent": second_name, "incarnation": second_incarnation, **event},
         },
     )

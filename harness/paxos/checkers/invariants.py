@@ -8,12 +8,15 @@ Some rules can be checked only during a simulation.
 The simulator writes their violations to the record, and they are read here.
 """
 
+from typing import NamedTuple
+
 import msgspec
 
 from harness.checkers.case import MAX_VIOLATIONS, SEEN, Case
 from harness.checkers.coverage import all_of
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.rows import AgentEvent
 from nemesis.plan import changes_members
 
 NAME = "invariants"
@@ -21,9 +24,39 @@ ABOUT = "Ballots, promises, votes and decisions obey the rules of Paxos at every
 NOT_SIMULATED = "these are the oracles that see every step of a simulated run"
 
 
+class _Event(NamedTuple):
+    agent: int
+    incarnation: int
+    row: AgentEvent
+
+
 def check(case: Case) -> CheckResult:
+    oracles = _oracles(case)
+    until_ns = _truncated_at_ns(case)
+    events = _events_in_order(case, until_ns)
+    situations = _replay(case, events, oracles)
+    stats = {"events": len(events), "judged_until_ns": until_ns, "situations": situations}
+
+    by_oracles = oracles.violations[:MAX_VIOLATIONS]
+    notes = [row.evidence for row in case.faults if row.fault == -1 and row.kind == SEEN]
+    by_simulator = msgspec.convert(notes, list[Violation])
+    problems = case.problems["trace"]
+    # If a trace is missing or damaged (not just at its size limit), promises and votes seem to disappear.
+    has_gaps = any("truncated at its size limit" not in problem for problem in problems)
+    if by_simulator or (by_oracles and not has_gaps):
+        violations = tuple(sorted((*by_oracles, *by_simulator), key=lambda violation: violation.time_ns))
+        return CheckResult(NAME, Verdict.FAIL, violations[0].sentence, violations, stats, ABOUT)
+    if problems:
+        stats["suspicions"] = [violation.rule for violation in by_oracles]
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, f"the trace is incomplete ({problems[0]})", (), stats, ABOUT)
+    summary = f"{len(events)} events obey every rule that can be checked in a record"
+    coverage = all_of(len(events), "traced events")
+    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
+
+
+def _oracles(case: Case) -> OnlineOracles:
     colocated = case.plan.cluster.deployment == "collapsed"
-    oracles = OnlineOracles(
+    return OnlineOracles(
         case.roster.voters,
         case.roster.quorum,
         dict(enumerate(case.roster.names)),
@@ -31,46 +64,34 @@ def check(case: Case) -> CheckResult:
         decree_slots=case.plan.limits.window if colocated else 0,
         changes_members=changes_members(case.plan),
     )
-    # Once a trace has reached its size limit, steps may be missing.
-    until = min((rows[-1].time_ns for rows in case.trace.values() if rows and rows[-1].kind == "bounded"), default=None)
+
+
+def _truncated_at_ns(case: Case) -> int | None:
+    """When the first trace reached its size limit. From then on, steps may be missing."""
+    last_rows = [rows[-1] for rows in case.trace.values() if rows]
+    return min((row.time_ns for row in last_rows if row.kind == "bounded"), default=None)
+
+
+def _events_in_order(case: Case, until_ns: int | None) -> list[_Event]:
     ids = {name: agent for agent, name in enumerate(case.roster.names)}
-    rows = [
-        (row.time_ns, rank, ids[name], incarnation, row)
-        for rank, part in enumerate((case.trace, case.decided))
-        for (name, incarnation), events in part.items()
-        if name in ids
-        for row in events
-        if until is None or row.time_ns < until
-    ]
-    rows.sort(key=lambda item: item[:2])  # stable: each file keeps its order, and steps precede their decisions
+    events = []
+    for (name, incarnation), rows in (*case.trace.items(), *case.decided.items()):
+        if name in ids:
+            in_time = (row for row in rows if until_ns is None or row.time_ns < until_ns)
+            events += [_Event(ids[name], incarnation, row) for row in in_time]
+    # The sort is stable: each file keeps its order, and steps precede their decisions.
+    events.sort(key=lambda event: event.row.time_ns)
+    return events
+
+
+def _replay(case: Case, events: list[_Event], oracles: OnlineOracles) -> list[str]:
+    """Feed all events to the oracles. Returns the coverage points that were reached before the final power cut."""
     cut_ns = None if case.final_cut is None else case.final_cut[0]
     situations = None
-    for time_ns, _, agent, incarnation, row in rows:
-        if situations is None and cut_ns is not None and time_ns >= cut_ns:
+    for agent, incarnation, row in events:
+        if situations is None and cut_ns is not None and row.time_ns >= cut_ns:
             situations = list(oracles.situations.all_reached())
-        oracles.observe(agent, incarnation, time_ns, row.kind, row.ballot, row.slot, row.value, row.extra)
+        oracles.observe(agent, incarnation, row.time_ns, row.kind, row.ballot, row.slot, row.value, row.extra)
     if situations is None:
         situations = list(oracles.situations.all_reached())
-    stats = {"events": len(rows), "judged_until_ns": until, "situations": situations}
-    found = tuple(oracles.violations[:MAX_VIOLATIONS])
-    problems = case.problems["trace"]
-    notes = [row.evidence for row in case.faults if (row.fault, row.kind) == (-1, SEEN)]
-    by_simulator = msgspec.convert(notes, list[Violation])
-    # If a trace is missing or damaged (not just at its size limit), promises and votes seem to disappear.
-    has_gaps = any("truncated at its size limit" not in problem for problem in problems)
-    if by_simulator or (found and not has_gaps):
-        found = tuple(sorted((*found, *by_simulator), key=lambda one: one.time_ns))
-        return CheckResult(NAME, Verdict.FAIL, found[0].sentence, found, stats, ABOUT)
-    if problems:
-        text = f"the trace is incomplete ({problems[0]})"
-        return CheckResult(
-            NAME,
-            Verdict.INCONCLUSIVE,
-            text,
-            violations=(),
-            stats=stats | {"suspicions": [v.rule for v in found]},
-            about=ABOUT,
-        )
-    summary = f"{len(rows)} events obey every rule that can be checked in a record"
-    coverage = all_of(len(rows), "traced events")
-    return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)
+    return situations

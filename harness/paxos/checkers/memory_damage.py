@@ -19,34 +19,42 @@ from harness.record.rows import AgentEvent
 
 REPAIRS = frozenset({"state_damaged", "installed"})
 """The events that replace a damaged state."""
+_END = 1 << 62
+"""Later than every slot and every time."""
 
 
 def excused_calls(case: Case) -> frozenset[int]:
     """Indexes of the calls whose answers only the damage explains."""
-    found: set[int] = set()
+    excused: set[int] = set()
     for event in case.faults:
-        if event.kind == "rot" and event.edge == "begin":
-            for name in event.targets:
-                entry = event.evidence.get(name, {})
-                calls = {
-                    call.index: call
-                    for call in case.calls
-                    if call.type == "ok" and call.node == case.roster.names.index(name) and call.ret_ns is not None
-                    if call.ret_ns >= event.time_ns
-                }
-                if "key" in entry:
-                    found.update(_explained_by_entry(case, calls, entry))
-                elif "client" in entry:
-                    found.update(one.index for one in calls.values() if _is_cached_answer(one, entry))
-    return frozenset(found)
+        if event.kind != "rot" or event.edge != "begin":
+            continue
+        for name in event.targets:
+            damage = event.evidence.get(name, {})
+            calls = _answered_since(case, name, event.time_ns)
+            if "key" in damage:
+                excused.update(_explained_by_damage(case, calls, damage))
+            elif "client" in damage:
+                excused.update(call.index for call in calls.values() if _is_cached_answer(call, damage))
+    return frozenset(excused)
 
 
-def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any]) -> Iterator[int]:
-    """Replay the log with and without the damage, and yield the calls whose answers match only the damaged replay."""
-    right, wrong = KeyValueModel(), KeyValueModel()
+def _answered_since(case: Case, name: str, since_ns: int) -> dict[int, Call]:
+    """The calls that this agent answered from that time on, by index."""
+    answered = (call for call in case.calls if call.type == "ok" and call.node == case.roster.names.index(name))
+    return {call.index: call for call in answered if call.ret_ns is not None and call.ret_ns >= since_ns}
+
+
+def _explained_by_damage(case: Case, calls: dict[int, Call], damage: dict[str, Any]) -> Iterator[int]:
+    """Replay the log with and without the damage, and yield the calls whose answers match only the damaged replay.
+
+    ``damage`` says which ``key`` was set to which ``value``, and ``after`` which slot.
+    """
+    right = KeyValueModel()
+    wrong = KeyValueModel()
     damaged = False
-    explained: set[int] = set()
-    sound: set[int] = set()
+    match_wrong: set[int] = set()
+    match_right: set[int] = set()
     damaged_values: dict[str, list[Any]] = {}
     """Key -> values that only the damaged state has held."""
     reads = sorted((call for call in case.local_reads if call.index in calls), key=lambda call: call.seen, reverse=True)
@@ -55,29 +63,31 @@ def _explained_by_entry(case: Case, calls: dict[int, Call], entry: dict[str, Any
         while reads and reads[-1].seen < slot:
             call = reads.pop()
             if call.result == right.state.get(call.key):
-                sound.add(call.index)
+                match_right.add(call.index)
             if call.result == wrong.state.get(call.key):
-                explained.add(call.index)
+                match_wrong.add(call.index)
 
-    for one in case.entries:
-        if not damaged and one.slot > entry["after"]:
-            read_up_to(entry["after"])
-            wrong.state[entry["key"]], damaged = entry["value"], True
-            damaged_values[entry["key"]] = [entry["value"]]
-        read_up_to(one.slot)
-        command = one.command
-        if command.f not in KNOWN or (one.skip is not None and not (one.skip == "duplicate" and command.f == "read")):
+    for entry in case.entries:
+        if not damaged and entry.slot > damage["after"]:
+            read_up_to(damage["after"])
+            damaged = True
+            wrong.state[damage["key"]] = damage["value"]
+            damaged_values[damage["key"]] = [damage["value"]]
+        read_up_to(entry.slot)
+        command = entry.command
+        executed = entry.skip is None or (entry.skip == "duplicate" and command.f == "read")
+        if command.f not in KNOWN or not executed:
             continue
         key = command.key
         outcomes = [model.step(command.f, command.key, command.value, command.expected) for model in (right, wrong)]
         if damaged and wrong.state.get(key) != right.state.get(key):
             damaged_values.setdefault(key, []).append(wrong.state.get(key))
-        if one.call is not None and one.call.index in calls:
-            _note_matches(one.call, outcomes, (sound, explained))
+        if entry.call is not None and entry.call.index in calls:
+            _note_matches(entry.call, outcomes, (match_right, match_wrong))
     if not damaged:
-        wrong.state[entry["key"]] = entry["value"]
-    read_up_to(1 << 62)
-    yield from explained - sound
+        wrong.state[damage["key"]] = damage["value"]
+    read_up_to(_END)
+    yield from match_wrong - match_right
     if case.plan.cluster.reads != "log":  # the log does not show which state answered a read
         answered = [call for call in calls.values() if call.f == "read"]
         yield from (call.index for call in answered if call.result in damaged_values.get(call.key, ()))
@@ -95,11 +105,11 @@ def explains(outcome: Outcome, call: Call) -> bool:
     return difference(call.f, call.result, call.applied, call.seen, outcome) is None
 
 
-def _is_cached_answer(call: Call, entry: dict[str, Any]) -> bool:
+def _is_cached_answer(call: Call, damage: dict[str, Any]) -> bool:
     """Whether the call is a retry that was answered with the damaged result cached in its session."""
-    if (call.process, call.seq) != (entry["client"], entry["seq"]):
+    if (call.process, call.seq) != (damage["client"], damage["seq"]):
         return False
-    answer = entry["answer"]
+    answer = damage["answer"]
     if call.f == "cas":
         return [call.applied, call.seen] == list(answer)
     return bool(answer == (call.seen if call.f == "append" else call.result))
@@ -114,7 +124,7 @@ class DamagePeriods:
             begun = next((index for index, row in enumerate(rows) if row.kind == "state_rotted"), None)
             if begun is not None:
                 repaired = (row.time_ns for row in rows[begun:] if row.kind in REPAIRS)
-                self._times[learner] = (rows[begun].time_ns, next(repaired, 1 << 62))
+                self._times[learner] = (rows[begun].time_ns, next(repaired, _END))
 
     def has(self, learner: Learner, time_ns: int) -> bool:
         """Whether this learner's state was damaged at that time."""

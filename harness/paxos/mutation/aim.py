@@ -27,17 +27,17 @@ MODULES = {
 """For each strategy, the modules of ``paxos_impl`` whose bugs need that strategy."""
 METHODS = {
     "members": (
-        "check_next_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_missing_values", "has_pre_votes",
-        "log_change",
+        "check_next_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_missing_values",
+        "has_pre_votes", "log_change",
     ),
     "forgetful": (
-        "may_answer", "may_campaign_after_data_loss", "may_vote_in", "may_confirm", "floor_to_report", "knows_all_before",
-        "rejoin", "on_join", "on_join_due", "admit", "first_slot_of", "is_member", "note_incarnation",
-        "begin_as_new_member",
+        "may_answer", "may_campaign_after_data_loss", "may_vote_in", "may_confirm", "floor_to_report",
+        "knows_all_before", "rejoin", "on_join", "on_join_due", "admit", "first_slot_of", "is_member",
+        "note_incarnation", "begin_as_new_member",
     ),
     "checksums": (
-        "checksum_of", "checksum_of_rest", "clear", "is_checksum_due", "may_lead", "step_down_if_unsound", "withdraw_answers",
-        "is_usable", "discard_state", "forget_checksums", "on_rebuild_due", "may_send_snapshots",
+        "checksum_of", "checksum_of_rest", "clear", "is_checksum_due", "may_lead", "step_down_if_unsound",
+        "withdraw_answers", "is_usable", "discard_state", "forget_checksums", "on_rebuild_due", "may_send_snapshots",
     ),
     "reads": ("confirm_reads", "note_vote", "is_quorum_of"),
     "epochs": ("begin_epoch", "epoch_has_begun", "bind"),
@@ -45,8 +45,8 @@ METHODS = {
     "long_promise": ("is_same_promise", "add_promise_page", "prepare_for", "ask_for_more"),
     "heavy": (
         "is_large", "is_large_snapshot_due", "on_piece_due", "_write_piece", "has_room", "report_position",
-        "applied_by_a_learner", "needs_skipped_slot", "stable_slot_of_reachable", "forget_long_results", "freeze", "thaw",
-        "reads_frozen_entries", "on_snapshot_taken", "fetch_pages", "send_page",
+        "applied_by_a_learner", "needs_skipped_slot", "stable_slot_of_reachable", "forget_long_results", "freeze",
+        "thaw", "reads_frozen_entries", "on_snapshot_taken", "fetch_pages", "send_page",
     ),
     "malformed": ("problem_with",),
     PORTFOLIO: ("has_promises", "is_quorum", "is_chosen"),
@@ -75,8 +75,12 @@ def strategy_for(strategy: str, mutants: Sequence[Mutant], seed: int = 0) -> str
     """The strategy that generates this seed's plan in a trial of ``strategy``."""
     if strategy != PORTFOLIO or seed % PORTFOLIO_EVERY == PORTFOLIO_EVERY - 1:
         return strategy
-    needed = next((some for mutant in mutants for some in _needs(mutant) if some), [strategy])
-    return needed[seed // PORTFOLIO_EVERY % len(needed)]
+    turn = seed // PORTFOLIO_EVERY
+    for mutant in mutants:
+        for candidates in _needs(mutant):
+            if candidates:
+                return candidates[turn % len(candidates)]
+    return strategy
 
 
 def _needs(mutant: Mutant) -> Iterator[list[str]]:

@@ -8,6 +8,7 @@ import contextlib
 import functools
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import chain
 from types import FunctionType
 from typing import Any
 
@@ -47,19 +48,18 @@ class CallCounter:
 
     def wrap(self, method: str, function: Callable[..., Any]) -> Callable[..., Any]:
         calls = self._calls
-        otherwise = self._differences
-        aside = self._ignoring
-
+        differences = self._differences
+        ignoring = self._ignoring
         rule = self._rules.get(method)
 
         @functools.wraps(function)
         def counted(*args: Any, **options: Any) -> Any:
-            if aside():
+            if ignoring():
                 return function(*args, **options)
             calls[method] += 1
             answer = function(*args, **options)
-            if rule is not None:
-                otherwise[method] += _differs(answer, rule, args, options)
+            if rule is not None and _differs(answer, rule, args, options):
+                differences[method] += 1
             return answer
 
         return counted
@@ -67,7 +67,8 @@ class CallCounter:
     def end_schedule(self) -> None:
         self._runs += 1
         for method, calls in self._calls.items():
-            self._schedules[method] += calls > self._calls_before_run[method]
+            if calls > self._calls_before_run[method]:
+                self._schedules[method] += 1
         self._calls_before_run.update(self._calls)
 
     def result(self) -> tuple[MethodCalls, ...]:
@@ -82,7 +83,9 @@ def _differs(answer: Any, rule: Callable[..., Any], args: Any, options: Any) -> 
         expected = rule(*args, **options)
     except Exception:
         return True
-    return bool(bool(answer) != expected if isinstance(expected, bool) else answer != expected)
+    if isinstance(expected, bool):
+        answer = bool(answer)
+    return bool(answer != expected)
 
 
 @contextlib.contextmanager
@@ -92,18 +95,18 @@ def counting(mutants: Sequence[Mutant]) -> Iterator[CallCounter]:
     methods = _methods(mutants)
     counter = CallCounter(methods, _rules(mutants), lambda: TrialRestarts.under_way)
     try:
-        for method, (class_, name, found) in methods.items():
+        for method, (class_, name, original) in methods.items():
             # Unlike ``setattr``, this bypasses any metaclass.
-            type.__setattr__(class_, name, _counted(found, functools.partial(counter.wrap, method)))
+            type.__setattr__(class_, name, _counted(original, functools.partial(counter.wrap, method)))
         yield counter
     finally:
-        for class_, name, found in methods.values():
-            type.__setattr__(class_, name, found)
+        for class_, name, original in methods.values():
+            type.__setattr__(class_, name, original)
 
 
 def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
     """The correct methods to compare with. Empty if more than one class is planted, because the bugs could interact."""
-    classes = [each for one in mutants for each in one.classes]
+    classes = [planted for mutant in mutants for planted in mutant.classes]
     if len(classes) != 1:
         return {}
     place, class_ = classes[0]
@@ -114,46 +117,47 @@ def _rules(mutants: Sequence[Mutant]) -> dict[str, Callable[..., Any]]:
 def _methods(mutants: Sequence[Mutant]) -> dict[str, tuple[type, str, Any]]:
     """Map the name of each overridden method to (class, attribute, value).
     ``__init__`` counts only if nothing else does."""
-    found: dict[tuple[type, str], Any] = {}
-    for one in mutants:
-        for place, class_ in one.classes:
+    overrides: dict[tuple[type, str], Any] = {}
+    for mutant in mutants:
+        for place, class_ in mutant.classes:
             base = getattr(CORRECT, place)
-            above = class_.__mro__[: class_.__mro__.index(base)]
-            for owner in [each for each in above if each.__module__ == class_.__module__]:
-                found |= {(owner, name): value for name, value in vars(owner).items() if hasattr(base, name)}
-    countable = [(owner, name) for (owner, name), value in found.items() if _can_count(value)]
+            subclasses = class_.__mro__[: class_.__mro__.index(base)]
+            for owner in [subclass for subclass in subclasses if subclass.__module__ == class_.__module__]:
+                overrides |= {(owner, name): value for name, value in vars(owner).items() if hasattr(base, name)}
+    countable = [(owner, name) for (owner, name), value in overrides.items() if _can_count(value)]
     kept = [(owner, name) for owner, name in countable if not name.startswith("__")]
     if not kept:
         kept = [(owner, name) for owner, name in countable if name == "__init__"]
-    times = Counter(name for _, name in kept)
+    name_counts = Counter(name for _, name in kept)
     methods = {}
     for owner, name in kept:
-        label = name if times[name] == 1 else f"{owner.__name__}.{name}"
-        methods[label] = (owner, name, found[owner, name])
+        label = name if name_counts[name] == 1 else f"{owner.__name__}.{name}"
+        methods[label] = (owner, name, overrides[owner, name])
     return methods
 
 
-def _can_count(found: Any) -> bool:
-    kind = type(found)
-    return kind in (FunctionType, staticmethod, classmethod) or (kind is property and found.fget is not None)
+def _can_count(attribute: Any) -> bool:
+    kind = type(attribute)
+    return kind in (FunctionType, staticmethod, classmethod) or (kind is property and attribute.fget is not None)
 
 
-def _counted(found: Any, wrap: Callable[[Any], Any]) -> Any:
-    if type(found) is property:
-        return property(wrap(found.fget), found.fset, found.fdel, found.__doc__)
-    if type(found) in (staticmethod, classmethod):
-        return type(found)(wrap(found.__func__))
-    return wrap(found)
+def _counted(attribute: Any, wrap: Callable[[Any], Any]) -> Any:
+    if type(attribute) is property:
+        return property(wrap(attribute.fget), attribute.fset, attribute.fdel, attribute.__doc__)
+    if type(attribute) in (staticmethod, classmethod):
+        return type(attribute)(wrap(attribute.__func__))
+    return wrap(attribute)
 
 
 def total(many: Iterable[tuple[MethodCalls, ...]]) -> tuple[MethodCalls, ...]:
+    """Add up the counts of several trials, method by method."""
     sums: dict[str, MethodCalls] = {}
-    for one in (one for trial in many for one in trial):
-        old = sums.get(one.method, MethodCalls(one.method, 0, 0, 0, 0))
-        otherwise = None if old.otherwise is None or one.otherwise is None else old.otherwise + one.otherwise
-        calls = old.calls + one.calls
-        schedules = old.schedules + one.schedules
-        sums[one.method] = MethodCalls(one.method, calls, schedules, old.of + one.of, otherwise)
+    for new in chain.from_iterable(many):
+        old = sums.get(new.method, MethodCalls(new.method, calls=0, schedules=0, of=0, otherwise=0))
+        otherwise = None if old.otherwise is None or new.otherwise is None else old.otherwise + new.otherwise
+        calls = old.calls + new.calls
+        schedules = old.schedules + new.schedules
+        sums[new.method] = MethodCalls(new.method, calls, schedules, old.of + new.of, otherwise)
     return tuple(sums.values())
 
 
@@ -162,12 +166,14 @@ def sentence(calls: Sequence[MethodCalls]) -> str:
     if not calls:
         return ""
     parts = []
-    for one in (one for one in calls if one.calls):
-        times = "once" if one.calls == 1 else f"{one.calls} times"
-        if one.otherwise is not None:
-            times += f", {one.otherwise or 'never'} with a different result than the correct code"
-        parts.append(f"{one.method} was called in {one.schedules} of them ({times})")
-    never = [one.method for one in calls if not one.calls]
+    for counted in calls:
+        if not counted.calls:
+            continue
+        times = "once" if counted.calls == 1 else f"{counted.calls} times"
+        if counted.otherwise is not None:
+            times += f", {counted.otherwise or 'never'} with a different result than the correct code"
+        parts.append(f"{counted.method} was called in {counted.schedules} of them ({times})")
+    never = [counted.method for counted in calls if not counted.calls]
     if never:
         verb = "was" if len(never) == 1 else "were"
         parts.append(

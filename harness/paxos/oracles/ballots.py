@@ -31,40 +31,44 @@ class Ballots(BaseOracle):
         self.highest_seen: dict[int, int] = {}
         """For each node, the highest round among its ballots that other nodes have seen."""
         self.used_by: dict[Ballot, tuple[int, int]] = {}
+        """The (node, incarnation) that last used each ballot."""
         self.first_slot: dict[Ballot, int] = {}
         self.led: dict[Ballot, tuple[int, int]] = {}
+        """The (node, incarnation) that finished phase 1 of each ballot."""
 
     def mark_seen(self, ballot: Ballot) -> None:
         """Record that another node has promised this ballot or voted in it."""
         if ballot not in self.seen_by_others:
             self.seen_by_others.add(ballot)
-            self.highest_seen[ballot[1]] = max(ballot[0], self.highest_seen.get(ballot[1], -1))
+            round_, owner = ballot
+            self.highest_seen[owner] = max(round_, self.highest_seen.get(owner, -1))
 
     def on_recovered_round(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         highest = self.highest_seen.get(agent, -1)
-        if ballot[0] < highest:
+        recovered, _ = ballot
+        if recovered < highest:
             what = (
-                f"(incarnation {inc}) restarts as if it had tried no round above {ballot[0]}, although other nodes "
+                f"(incarnation {inc}) restarts as if it had tried no round above {recovered}, although other nodes "
                 f"have seen its {show((highest, agent))}"
             )
-            self.sink.blame("ballot/forgotten", agent, what, time_ns, ballot=(highest, agent), recovered=ballot[0])
+            self.sink.blame("ballot/forgotten", agent, what, time_ns, ballot=(highest, agent), recovered=recovered)
 
-    def _check_use(self, agent: int, incarnation: int, time_ns: int, ballot: Ballot, what: str) -> None:
-        who = (agent, incarnation)
-        if agent != ballot[1]:
-            sentence = f"{what} {show(ballot)}, which belongs to {self.sink.name(ballot[1])}"
-            self.sink.blame("ballot/not-owner", agent, sentence, time_ns, other=ballot[1], ballot=ballot)
-        known = self.used_by.setdefault(ballot, who)
-        if known != who:
-            if ballot in self.seen_by_others and known[0] == agent:
-                sentence = (
-                    f"(incarnation {incarnation}) {what} {show(ballot)}, which its incarnation {known[1]} used before "
-                    "it restarted"
-                )
-                self.sink.blame("ballot/reused", agent, sentence, time_ns, ballot=ballot)
-            self.used_by[ballot] = who
+    def _check_use(self, agent: int, incarnation: int, time_ns: int, ballot: Ballot, verb: str) -> None:
+        _, owner = ballot
+        if agent != owner:
+            sentence = f"{verb} {show(ballot)}, which belongs to {self.sink.name(owner)}"
+            self.sink.blame("ballot/not-owner", agent, sentence, time_ns, other=owner, ballot=ballot)
+        last_agent, last_incarnation = self.used_by.get(ballot, (agent, incarnation))
+        restarted = last_agent == agent and last_incarnation != incarnation
+        if restarted and ballot in self.seen_by_others:
+            sentence = (
+                f"(incarnation {incarnation}) {verb} {show(ballot)}, which its incarnation {last_incarnation} used "
+                "before it restarted"
+            )
+            self.sink.blame("ballot/reused", agent, sentence, time_ns, ballot=ballot)
+        self.used_by[ballot] = (agent, incarnation)
 
     def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self._check_use(agent, inc, time_ns, ballot, "prepares")
@@ -76,8 +80,7 @@ class Ballots(BaseOracle):
         self.mark_seen(ballot)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        leads = self.led.get(ballot)
-        if leads is None or leads[0] != agent or leads[1] != inc:
+        if self.led.get(ballot) != (agent, inc):
             self._check_use(agent, inc, time_ns, ballot, "proposes in")
             what = f"proposes {brief(value)} in slot {slot} at {show(ballot)} without having completed phase 1"
             self.sink.blame("ballot/not-led", agent, what, time_ns, slot, (value,), ballot=ballot)

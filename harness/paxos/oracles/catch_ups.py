@@ -18,6 +18,7 @@ Assumptions about the events
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
@@ -29,6 +30,16 @@ Request = tuple[int, int]
 MAX_IN_A_ROW = 6
 """This many requests in a row to one peer for one slot are a violation.
 Fewer are allowed, as replies may be in flight."""
+
+
+@dataclass
+class _Streak:
+    """A learner's consecutive equal requests."""
+
+    request: tuple[int, int, int]
+    """(slot, peer, changes of commit source)"""
+    since_ns: int
+    length: int = 0
 
 
 class CatchUps(BaseOracle):
@@ -43,11 +54,10 @@ class CatchUps(BaseOracle):
         self.decisions = decisions
         self.deadline_ns = election_timeout_ns // 2
         self.floor: dict[int, int] = {}
+        """For each agent, the last slot that it may have compacted."""
         self.open: dict[int, dict[Request, int]] = {}
         """For each agent, its unanswered requests and when each one first arrived."""
-        self.in_a_row: dict[int, tuple[tuple[int, int, int], int, int]] = {}
-        """Learner -> ((slot, peer, changes of commit source), number of consecutive such requests,
-        time of the first one)."""
+        self.in_a_row: dict[int, _Streak] = {}
         self.fetched: dict[int, Counter[tuple[int, int]]] = {}
         """For each learner, request counts by (peer, page).
         They are reset when a page arrives or it asks for values."""
@@ -67,13 +77,17 @@ class CatchUps(BaseOracle):
         self.floor[agent] = max(slot, self.floor.get(agent, 0))
 
     def on_told_learn(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        if waiting := self.open.get(agent):
-            self.open[agent] = {request: at_ns for request, at_ns in waiting.items() if request[1] != slot}
+        waiting = self.open.get(agent, {})
+        for requester, first_slot in list(waiting):
+            if first_slot == slot:
+                del waiting[requester, first_slot]
 
     def on_told_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         """``slot``: the snapshot's slot; ``extra``: the recipient."""
-        if waiting := self.open.get(agent):
-            self.open[agent] = {one: at_ns for one, at_ns in waiting.items() if one[0] != extra or one[1] > slot}
+        waiting = self.open.get(agent, {})
+        for requester, first_slot in list(waiting):
+            if requester == extra and first_slot <= slot:
+                del waiting[requester, first_slot]
 
     def on_told_catch_up(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
@@ -81,15 +95,15 @@ class CatchUps(BaseOracle):
         self.fetched.pop(agent, None)
         peer, peer_changes = extra
         request = (slot, peer, peer_changes)
-        before, times, since_ns = self.in_a_row.get(agent, (request, 0, time_ns))
-        if before != request:
-            times, since_ns = 0, time_ns
-        self.in_a_row[agent] = (request, times + 1, since_ns)
-        others = [one for one in self.learners if one not in (agent, peer)]
-        if times + 1 == MAX_IN_A_ROW and others:
+        streak = self.in_a_row.get(agent)
+        if streak is None or streak.request != request:
+            streak = self.in_a_row[agent] = _Streak(request, since_ns=time_ns)
+        streak.length += 1
+        has_other_peers = any(learner not in (agent, peer) for learner in self.learners)
+        if streak.length == MAX_IN_A_ROW and has_other_peers:
             what = (
-                f"has asked {self.sink.name(peer)} {times + 1} times for the values chosen from slot {slot} on, and no "
-                f"other peer for {(time_ns - since_ns) / 1e9:.3f} s"
+                f"has asked {self.sink.name(peer)} {streak.length} times for the values chosen from slot {slot} on, "
+                f"and no other peer for {(time_ns - streak.since_ns) / 1e9:.3f} s"
             )
             self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=peer)
 
@@ -101,8 +115,9 @@ class CatchUps(BaseOracle):
         asked = self.fetched.setdefault(agent, Counter())
         asked[extra] += 1
         if extra is not None and asked[extra] == MAX_IN_A_ROW:
-            what = f"has asked {self.sink.name(extra[0])} {MAX_IN_A_ROW} times for page {extra[1]}, and no other peer"
-            self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=extra[0])
+            peer, page = extra
+            what = f"has asked {self.sink.name(peer)} {MAX_IN_A_ROW} times for page {page}, and no other peer"
+            self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=peer)
 
     def on_heard_catch_up(
         self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any

@@ -59,7 +59,7 @@ class Progress:
         self.covered = slot
         for slots in (self.chosen, self.open):
             if slots:
-                slots -= {one for one in slots if one <= slot}
+                slots -= {other for other in slots if other <= slot}
 
 
 class Decisions(BaseOracle):
@@ -75,7 +75,9 @@ class Decisions(BaseOracle):
         self.chosen: dict[int, tuple[Any, int, int]] = {}
         """Slot -> (value, agent, incarnation) of the first learner."""
         self.outcome: dict[int, tuple[Any, int]] = {}
+        """Slot -> (outcome, agent) of the first learner that applied it."""
         self.state: dict[int, tuple[Any, int]] = {}
+        """Slot -> (checksum, agent) of the first state that was reported after it."""
         self.progress_of: dict[int, Progress] = {}
         self.damaged: set[int] = set()
         """Agents whose state is damaged by a fault, and not compared until it is replaced."""
@@ -122,29 +124,36 @@ class Decisions(BaseOracle):
 
     def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         known = self.chosen.get(slot)
-        if known is not None and known[0] is not value and value is not None and known[0] != value:
-            self._report_conflict("decision/not-chosen", "applies", agent, inc, time_ns, slot, value)
+        if known is not None and value is not None:
+            known_value, _, _ = known
+            if known_value is not value and known_value != value:
+                self._report_conflict("decision/not-chosen", "applies", agent, inc, time_ns, slot, value)
         progress = self.progress_of.get(agent) or self.progress(agent)
         if progress.slot + 1 != slot and progress.incarnation == inc:
             what = f"(incarnation {inc}) applies slot {slot}, but its state is at slot {progress.slot}"
             self.sink.blame("decision/order", agent, what, time_ns, slot)
-        progress.incarnation, progress.slot = inc, slot
+        progress.incarnation = inc
+        progress.slot = slot
         if progress.covered + 1 == slot:  # a fast path for ``cover``
             progress.covered = slot
             progress.chosen.discard(slot)
         else:
             progress.cover(slot)
-        if extra is not None:
-            first = self.outcome.get(slot)
-            if first is None:
-                self.outcome[slot] = (extra, DAMAGED if agent in self.damaged else agent)
-                self.first_applied(agent, inc, time_ns, ballot, slot, value, extra)
-            elif first[0] != extra and first[1] == DAMAGED:
-                self.outcome[slot] = (extra, agent)
-            elif first[0] != extra and agent not in self.damaged:
-                outcome, other = first
-                what = f"{self.sink.name(agent)} and {self.sink.name(other)} apply slot {slot} with different outcomes"
-                self.sink.add("decision/outcomes", what, time_ns, (other, agent), slot, outcomes=[outcome, extra])
+        if extra is None:
+            return
+        first = self.outcome.get(slot)
+        if first is None:
+            self.outcome[slot] = (extra, DAMAGED if agent in self.damaged else agent)
+            self.first_applied(agent, inc, time_ns, ballot, slot, value, extra)
+            return
+        outcome, other = first
+        if outcome == extra:
+            return
+        if other == DAMAGED:
+            self.outcome[slot] = (extra, agent)
+        elif agent not in self.damaged:
+            what = f"{self.sink.name(agent)} and {self.sink.name(other)} apply slot {slot} with different outcomes"
+            self.sink.add("decision/outcomes", what, time_ns, (other, agent), slot, outcomes=[outcome, extra])
 
     def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         progress = self.progress(agent)
@@ -161,11 +170,14 @@ class Decisions(BaseOracle):
 
     def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         self.damaged.discard(agent)
-        before, progress = self.progress(agent), Progress(inc)
-        self.progress_of[agent] = progress
-        progress.incarnation, progress.slot = before.incarnation, before.slot
+        before = self.progress(agent)
+        progress = self.progress_of[agent] = Progress(inc)
         if before.incarnation != inc and isinstance(extra, dict) and "commit" in extra:
-            progress.incarnation, progress.slot = inc, int(extra["commit"])
+            progress.incarnation = inc
+            progress.slot = int(extra["commit"])
+        else:
+            progress.incarnation = before.incarnation
+            progress.slot = before.slot
 
     def on_stopped(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
         if isinstance(extra, dict):
@@ -187,10 +199,10 @@ class Decisions(BaseOracle):
     def _compare_state(self, agent: int, time_ns: int, slot: int, digest: Any) -> None:
         if digest is None or agent in self.damaged:
             return
-        first = self.state.setdefault(slot, (digest, agent))
-        if first[0] != digest:
-            sentence = f"after slot {slot} the states of {self.sink.name(agent)} and {self.sink.name(first[1])} differ"
-            self.sink.add("decision/states", sentence, time_ns, (first[1], agent), slot, digests=[first[0], digest])
+        first_digest, other = self.state.setdefault(slot, (digest, agent))
+        if first_digest != digest:
+            sentence = f"after slot {slot} the states of {self.sink.name(agent)} and {self.sink.name(other)} differ"
+            self.sink.add("decision/states", sentence, time_ns, (other, agent), slot, digests=[first_digest, digest])
 
     def _report_conflict(self, rule: str, verb: str, agent: int, inc: int, time_ns: int, slot: int, value: Any) -> None:
         chosen, learner, learner_inc = self.chosen[slot]

@@ -24,22 +24,25 @@ def force_election(
     """Make exactly this quorum elect the candidate: advance their clocks until they would grant a pre-vote, and the
     candidate's clock until it campaigns."""
     voters = [name for name in quorum if name != candidate]
-    return [
-        inject("clock_jump", agents(names), trigger, hops(plan, draw, 2.0, 6.0), after_ns=after_ns, offset_ns=ahead_ns)
-        for names, ahead_ns in ((voters, timeout_ns(plan)), ([candidate], 5 * timeout_ns(plan)))
-        if names
-    ]
+    faults = []
+    for names, offset_ns in ((voters, timeout_ns(plan)), ([candidate], 5 * timeout_ns(plan))):
+        if names:
+            length_ns = hops(plan, draw, 2.0, 6.0)
+            jump = inject("clock_jump", agents(names), trigger, length_ns, after_ns=after_ns, offset_ns=offset_ns)
+            faults.append(jump)
+    return faults
 
 
 def clock_jumps(
     plan: Plan, voters: Sequence[str], candidates: Sequence[str], at_ns: int, length_ns: int
 ) -> list[Fault]:
     """Advance the voters' clocks until they would grant a pre-vote, and the candidates' clocks until they campaign."""
-    return [
-        inject("clock_jump", agents(names), at_ns, length_ns, offset_ns=ahead_ns)
-        for names, ahead_ns in ((voters, timeout_ns(plan)), (candidates, 2 * timeout_ns(plan)))
-        if names
-    ]
+    faults = []
+    if voters:
+        faults.append(inject("clock_jump", agents(voters), at_ns, length_ns, offset_ns=timeout_ns(plan)))
+    if candidates:
+        faults.append(inject("clock_jump", agents(candidates), at_ns, length_ns, offset_ns=2 * timeout_ns(plan)))
+    return faults
 
 
 def campaign_first(plan: Plan, name: str) -> Fault:
@@ -59,18 +62,19 @@ def reelect_leader(plan: Plan, draw: Draw, at_ns: int = 0, trigger: str | None =
     again_ns = hops(plan, draw, 4.0, 7.0)
     probability = choice(draw, (0.3, 0.6, 0.9))
     jitter_ns = hops(plan, draw, 6.0, 24.0)
-    leader = "leader" if trigger is None else "it"
+    leader = "leader" if trigger is None else "it"  # "it" is the node that fired the trigger
     short_ns = hops(plan, draw, 2.0, 6.0)
-    steps: list[tuple[str, str, int, int, Params]] = [
-        ("reorder", leader, 0, again_ns, {"probability": probability, "jitter_ns": jitter_ns, "way": "in"}),
-        ("clock_jump", leader, steps_down_ns, short_ns, {"offset_ns": 2 * timeout_ns(plan)}),
-        ("clock_jump", leader, again_ns, short_ns, {"offset_ns": 5 * timeout_ns(plan)}),
-        ("clock_jump", "others", again_ns, short_ns, {"offset_ns": timeout_ns(plan)}),
-    ]
-    return [
-        inject(kind, target, at_ns + after_ns, length_ns, **params)
-        if trigger is None
-        else inject(kind, target, trigger, length_ns, after_ns=after_ns, **params)
-        for kind, target, after_ns, length_ns, params in steps
-        if trigger is not None or at_ns + after_ns < plan.duration_ns
-    ]
+    faults = []
+
+    def add(kind: str, target: str, params: Params, *, after_ns: int, length_ns: int = short_ns) -> None:
+        if trigger is not None:
+            faults.append(inject(kind, target, trigger, length_ns, after_ns=after_ns, **params))
+        elif at_ns + after_ns < plan.duration_ns:
+            faults.append(inject(kind, target, at_ns + after_ns, length_ns, **params))
+
+    late_replies: Params = {"probability": probability, "jitter_ns": jitter_ns, "way": "in"}
+    add("reorder", leader, late_replies, after_ns=0, length_ns=again_ns)
+    add("clock_jump", leader, {"offset_ns": 2 * timeout_ns(plan)}, after_ns=steps_down_ns)
+    add("clock_jump", leader, {"offset_ns": 5 * timeout_ns(plan)}, after_ns=again_ns)
+    add("clock_jump", "others", {"offset_ns": timeout_ns(plan)}, after_ns=again_ns)
+    return faults

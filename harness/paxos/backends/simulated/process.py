@@ -38,11 +38,11 @@ class SimulatedProcess:
 
     # The slots are only for speed.
     __slots__ = (
-        "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "commit_source", "commit_source_changes", "config",
-        "corrupted", "crashed", "disk", "disk_draw", "disk_faults", "disk_was_damaged", "drifts", "free_ns", "heard_ns",
-        "held_until_ns", "id", "in_a_step", "inbox", "incarnation", "last_sent", "led_by", "led_ns", "make_trace", "name",
-        "node", "parts", "paused", "processor", "seed", "sender", "spec", "step_costs_ns", "sync_extras_ns", "timer_missed",
-        "up", "waiting", "wake_ns",
+        "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "commit_source", "commit_source_changes",
+        "config", "corrupted", "crashed", "disk", "disk_draw", "disk_faults", "disk_was_damaged", "drifts", "free_ns",
+        "heard_ns", "held_until_ns", "id", "in_a_step", "inbox", "incarnation", "last_sent", "led_by", "led_ns",
+        "make_trace", "name", "node", "parts", "paused", "processor", "seed", "sender", "spec", "step_costs_ns",
+        "sync_extras_ns", "timer_missed", "up", "waiting", "wake_ns",
     )  # fmt: skip
 
     def __init__(self, spec: AgentSpec, config: Config, parts: Parts, seed: int, make_trace: MakeTrace) -> None:
@@ -139,10 +139,10 @@ class SimulatedProcess:
 
     def rot(self, part: str, seed: str) -> Evidence:
         """Corrupt one entry of the agent's in-memory state, and remember it for ``look_for_rot``."""
-        found = self.damage(part, seed)
-        if "after" in found:
-            self.corrupted = (self.incarnation, found)
-        return found
+        evidence = self.damage(part, seed)
+        if "after" in evidence:
+            self.corrupted = (self.incarnation, evidence)
+        return evidence
 
     def damage(self, part: str, seed: str) -> Evidence:
         assert self.node is not None
@@ -150,8 +150,11 @@ class SimulatedProcess:
 
     def look_for_rot(self) -> None:
         """Trace an event if the entry that ``rot`` damaged in this incarnation is still damaged."""
-        if self.up and self.node is not None and self.corrupted is not None and self.corrupted[0] == self.incarnation:
-            self.report_rot(self.corrupted[1])
+        if not self.up or self.node is None or self.corrupted is None:
+            return
+        incarnation, evidence = self.corrupted
+        if incarnation == self.incarnation:
+            self.report_rot(evidence)
 
     def report_rot(self, found: Evidence) -> None:
         assert self.node is not None
